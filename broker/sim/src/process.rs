@@ -26,6 +26,9 @@ use crate::world::{Core, Speed, Starvation};
 
 /// How much a scrub may read between two writes: a whole segment, since all segments are smaller.
 const SCRUB_STEP_BYTES: u64 = 1 << 20;
+/// How often the journal may sort old segments by group, and its allowance for that.
+const AGE_EVERY_BATCHES: u64 = 32;
+const SORT_STEP_BYTES: u64 = 256 << 10;
 /// A queue without a majority continues after this time, if its policy allows that.
 const RECOVERS_AFTER: Duration = Duration::from_secs(4);
 
@@ -352,6 +355,10 @@ impl Running {
         }
         if self.journal.is_scrubbing() {
             self.journal.grant(SCRUB_STEP_BYTES);
+        }
+        if self.written.is_multiple_of(AGE_EVERY_BATCHES) {
+            self.journal.age_segments();
+            self.journal.grant(SORT_STEP_BYTES);
         }
         self.chore = self.journal.next_chore();
         self.journal.upkeep().map_err(Violation::of)

@@ -79,10 +79,10 @@ fn run(kept: u64, low_space_bytes: u64) -> Outcome {
     Outcome { moved: f64::from(moved) / BATCHES as f64, out_of_order: jumps_back as f64 / places.len() as f64, used }
 }
 
-/// The journal does not gather on a disk with less than twice the limit free, which gives the figure to compare with.
+/// Without space for a cold segment, bodies trickle into the open one, which gives the figure to compare with.
 #[test]
 fn a_stream_with_a_tenth_of_the_writes_is_moved_about_once() {
-    let (trickled, growing, limited) = (run(u64::MAX, FREE_BYTES / 4 * 3), run(u64::MAX, 0), run(700, 0));
+    let (trickled, growing, limited) = (run(u64::MAX, FREE_BYTES), run(u64::MAX, 0), run(700, 0));
     let all = format!("{trickled:.3?}\n{growing:.3?}\n{limited:.3?}");
     println!("{all}");
     assert!(trickled.moved > 4.0 && growing.moved < 1.1 && limited.moved < 1.6, "{all}");

@@ -3,6 +3,7 @@
 mod asides;
 mod bad_blocks;
 mod bad_inodes;
+mod cold_segments;
 mod crashes;
 mod damage;
 mod full_disk;

@@ -182,6 +182,13 @@ impl Scene {
         self.check_messages()
     }
 
+    /// Writes without background work, until the garbage is well above the space that is left.
+    fn publish_until_under_pressure(&mut self) {
+        while self.disk.space().expect("space").free_bytes > 14 * self.volume.segment_bytes {
+            self.write().expect("there is space");
+        }
+    }
+
     /// Stops after a write that relocation has yet to catch up with.
     fn publish_until_a_pass(&mut self) {
         let is_found = (0..1_000).any(|_| {
@@ -192,16 +199,19 @@ impl Scene {
     }
 }
 
-/// The volume has the proportions of 8 GiB with default settings.
+/// The volumes have the proportions of 8, 4 and 2 GiB with default settings.
 #[test]
 fn a_volume_with_80_percent_live_raises_no_alarm_and_writes_under_two_and_a_half_times() {
-    for live_percent in [60, 80] {
-        let volume = Volume { segment_bytes: 512 << 10, segments: 128, live_percent };
+    for (segments, live_percent) in [(128, 60), (128, 80), (64, 80), (32, 60)] {
+        let volume = Volume { segment_bytes: 512 << 10, segments, live_percent };
         let mut scene = Scene::filled(volume);
         let (before, batches) = (scene.disk.written_bytes(), 2 * volume.kept_messages());
         scene.publish(batches).expect("there is space");
         let written = (scene.disk.written_bytes() - before) as f64 / (2 * batches * volume.message_bytes()) as f64;
-        println!("{live_percent} % live: {written:.2} bytes written for each published, {} alarms", scene.alarms);
+        println!(
+            "{live_percent} % of {segments} segments: {written:.2} bytes written for each published, {} alarms",
+            scene.alarms
+        );
         assert!(scene.alarms == 0 && written < 2.5);
         assert_eq!(scene.check_messages(), Ok(()));
         let (usage, live_bytes) = (scene.journal.usage(), scene.places.len() as u64 * volume.message_bytes());
@@ -254,7 +264,7 @@ fn publish_during_a_hold(hides_links: bool) -> Result<(), String> {
     if hides_links {
         scene.disk.hide_links();
     }
-    scene.publish_until_a_pass();
+    scene.publish_until_under_pressure();
     let (hold, files) = scene.journal.hold("backup").expect("a hold");
     scene.restart(1)?;
     let mut held = scene.places.clone();
@@ -292,5 +302,5 @@ fn relocation_comes_to_rest_without_writes() {
         scene.moved
     };
     assert_eq!(moved_after_idling(), moved_after_idling());
-    assert!(!scene.journal.has_work());
+    assert!(!scene.journal.has_work(), "{:?} in {:?}", scene.journal.usage(), scene.disk.list());
 }

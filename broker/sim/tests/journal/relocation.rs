@@ -14,9 +14,9 @@ use holdfast_sim::rng::Rng;
 
 /// 50 GB in segments of the production size (64 MiB).
 const SEGMENTS_OF_50_GB: u64 = 50_000_000_000 / (64 << 20) + 1;
-/// The number of segments that may be on disk beyond twice the live bytes: the open and the spare one, and some that
-/// are being emptied.
-const SLACK_SEGMENTS: u64 = 6;
+/// The number of segments that may be on disk beyond twice the live bytes: the open and the spare one, one that a pass
+/// has ended early, and some that are being emptied.
+const SLACK_SEGMENTS: u64 = 7;
 const RECORD_BYTES: u64 = 56;
 
 /// A replica as the journal sees it: a log, and live messages below the compacted prefix.
@@ -382,5 +382,6 @@ fn moved_bytes_are_limited_by_writes_and_grants() {
     assert!((MIB..=ADVANCE).contains(&at_first), "{at_first} bytes were moved");
     journal.grant(2 * MIB);
     let then = settle(&mut journal);
-    assert!((MIB..=2 * MIB + MIB / 2).contains(&then), "{then} bytes were moved for 2 MiB");
+    // Moves are reported when their segment is complete, so `then` may include some of the advance.
+    assert!(then >= MIB && at_first + then <= ADVANCE + 2 * MIB, "{then} bytes were moved for 2 MiB");
 }

@@ -28,7 +28,7 @@ fn round(journal: &mut Journal<RealFileSystem>, ops: Vec<Op>) -> Option<Op> {
     journal.upkeep().unwrap()?.moves.map(|moves| Op::MovesTaken { id: moves.id })
 }
 
-/// The steps of 15 small writes and 15 idle rounds, while segments are emptied, removed and scrubbed. Each old segment has a
+/// The steps of 10 small writes and 10 idle rounds, while segments are emptied, removed and scrubbed. Each old segment has a
 /// group with a body, a tombstone, and much garbage. A log entry keeps every other one.
 ///
 /// No segment begins meanwhile: its header would list all older ones.
@@ -48,8 +48,8 @@ fn steps_beside(segments: u64) -> u64 {
     let mut response = None;
     let steps = steps_of(|| {
         journal.begin_scrub();
-        for index in 1..=30 {
-            let ops = (index <= 15).then(|| entry(1, index, 10)).into_iter().chain(response.take());
+        for index in 1..=20 {
+            let ops = (index <= 10).then(|| entry(1, index, 10)).into_iter().chain(response.take());
             response = round(&mut journal, ops.collect());
         }
     });

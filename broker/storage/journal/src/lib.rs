@@ -38,7 +38,8 @@
 //! - A full segment is never written to again, except for its footer. The footer lists the records, so that a start
 //!   need not read them. It also has a checksum of the segment for scrubbing (`footer`, `scrub`).
 //! - A body that was moved to another segment stays readable at its old place until the caller uses the new one
-//!   (`relocation`).
+//!   (`moves`).
+//! - A segment of relocated bodies is complete and durable before it gets a segment's name (`attach`).
 //! - After a failed write or sync the journal refuses everything. It retries nothing (`writer`).
 //! - A segment is removed only when no later replay can need a record in it (`accounting`).
 //! - Old records in a file that is used again are never taken for new ones, and nobody else reads that file (`reuse`).

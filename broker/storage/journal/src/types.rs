@@ -225,7 +225,8 @@ pub struct Space {
     /// [`JournalConfig::reserve_bytes`], or 0 while the reserve is used up.
     pub reserve_bytes: u64,
     /// Less than [`JournalConfig::low_space_bytes`] is free, or the reserve is used up. `low` becomes false only a
-    /// quarter above the threshold, so that it does not flap.
+    /// quarter above the threshold, so that it does not flap. While the journal frees space, it may borrow up
+    /// to two segments or half of the threshold, whichever is less.
     ///
     /// While `low` is true, publishers must be blocked, on this member and for all groups that need this member for a
     /// majority. Elections, acknowledgements, purges, deletes and log-ins continue.

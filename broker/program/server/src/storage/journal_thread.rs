@@ -25,9 +25,10 @@ const WRITE_BYTES: u64 = 32 << 20;
 const IDLE: Duration = Duration::from_secs(1);
 /// How often background work gets a new allowance.
 const GRANT_EVERY: Duration = Duration::from_millis(100);
-/// Size of each allowance. All background work together gets ten allowances a second, which are 8 MiB, a tenth of what
-/// a slow network volume can do.
+/// Size of each allowance. Ten allowances a second are 8 MiB, a tenth of what a slow network volume can do.
 const GRANT_BYTES: u64 = 800 << 10;
+/// Messages that outlive one or two of these intervals are sorted by group; see [`Journal::age_segments`].
+const AGE_EVERY: Duration = Duration::from_secs(30);
 /// All sealed segments are read for the first time after this at the latest, even if the interval is longer.
 const FIRST_SCRUB: Duration = Duration::from_secs(3600);
 
@@ -35,8 +36,10 @@ const FIRST_SCRUB: Duration = Duration::from_secs(3600);
 const UPKEEP_EVERY: Duration = Duration::from_millis(10);
 const SMALL_BYTES: u64 = 64 << 10;
 
-/// While space is running out, the next write waits up to this long for relocation to catch up.
-const MAX_CATCH_UP: Duration = Duration::from_millis(100);
+/// While space is running out, the next write waits for relocation to catch up. It waits at most as long as the last
+/// write took, within these limits.
+const MIN_CATCH_UP: Duration = Duration::from_millis(100);
+const MAX_CATCH_UP: Duration = Duration::from_millis(300);
 /// How long a shutdown stores checkpoints. Groups that get none replay more at the next start.
 pub const LAST_CHECKPOINTS_WITHIN: Duration = Duration::from_secs(5);
 
@@ -161,6 +164,7 @@ pub fn start<F: HoldingFileSystem>(
             is_low: false,
             busy: 0,
             granted_at,
+            aged_at: now,
             scrub_interval,
             scrub_at,
         };
@@ -213,6 +217,7 @@ struct Writer<F: HoldingFileSystem> {
     /// Chores under way.
     busy: usize,
     granted_at: Instant,
+    aged_at: Instant,
     scrub_interval: Duration,
     scrub_at: Instant,
 }
@@ -250,6 +255,7 @@ impl<F: HoldingFileSystem> Writer<F> {
             if let Some(since) = waiting_since {
                 self.metrics.journal_wait_seconds.observe(since.elapsed().as_secs_f64());
             }
+            let write_began = Instant::now();
             if !self.write(&mut together, bytes)? || ends {
                 return Ok(());
             }
@@ -268,7 +274,8 @@ impl<F: HoldingFileSystem> Writer<F> {
                 continue;
             }
             kept_up_at = began;
-            if !self.keep_up()? || (!pauses && !self.catch_up(began + MAX_CATCH_UP)?) {
+            let deadline = began + (began - write_began).clamp(MIN_CATCH_UP, MAX_CATCH_UP);
+            if !self.keep_up()? || (!pauses && !self.catch_up(deadline)?) {
                 return Ok(());
             }
             self.metrics.journal_upkeep_seconds.observe(began.elapsed().as_secs_f64());
@@ -395,6 +402,10 @@ impl<F: HoldingFileSystem> Writer<F> {
         if now >= self.scrub_at {
             self.scrub_at = now + self.scrub_interval;
             self.journal.begin_scrub();
+        }
+        if now.duration_since(self.aged_at) >= AGE_EVERY {
+            self.aged_at = now;
+            self.journal.age_segments();
         }
         if now.duration_since(self.granted_at) >= GRANT_EVERY {
             self.granted_at = now;

@@ -44,6 +44,13 @@ pub fn is_segment(name: &str) -> bool {
     crate::format::segment::segment_number(name).is_some()
 }
 
+impl<F: FileSystem> Journal<F> {
+    /// Whether a hold keeps the segment's file.
+    pub(crate) fn is_held(&self, number: u32) -> bool {
+        self.open_segment(number).is_some_and(|segment| segment.file.is_linked())
+    }
+}
+
 impl<F: HoldingFileSystem> Journal<F> {
     /// Makes a hold with all files of the journal, as they are durable now. A start on the hold recovers the same as a
     /// start on the present files. Takes as long as syncing a directory.

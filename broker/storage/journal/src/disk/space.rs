@@ -31,6 +31,10 @@ pub(crate) struct SpaceWatch {
     low: bool,
     reported: Option<Space>,
     seen: DiskSpace,
+    /// Files were removed since `seen` was measured.
+    is_outdated: bool,
+    /// A [pass](crate::upkeep::pass) uses space that it is about to give back; see [`Self::loan_bytes`].
+    pub(crate) is_lending: bool,
     /// Files of dead segments that wait to be used again ([`crate::upkeep::reuse`]). They count as free space, since they are
     /// removed as soon as space is needed.
     pub(crate) spare_files: Vec<String>,
@@ -66,11 +70,13 @@ impl SpaceWatch {
 
     /// Returns a report if the free space has changed notably.
     pub(crate) fn look<F: FileSystem>(&mut self, fs: &F) -> Option<Space> {
+        self.is_outdated = false;
         self.seen = fs.space().ok()?;
         let free_bytes = self.seen.free_bytes;
         // `low` ends only some way above the threshold, so that it does not flap.
         let enough = if self.low { self.low_bytes + self.low_bytes / 4 } else { self.low_bytes };
-        self.low = free_bytes < enough || !self.has_reserve;
+        let lent = if self.is_lending { self.loan_bytes() } else { 0 };
+        self.low = free_bytes < enough - lent || !self.has_reserve;
         let spare_files = if self.has_plenty() { self.spare_files.len() as u64 } else { 0 };
         let free_bytes = free_bytes + spare_files * self.segment_bytes;
         let space = Space {
@@ -115,6 +121,18 @@ impl SpaceWatch {
         }
     }
 
+    /// How far a pass may take the free space below the alarm's limit. Otherwise, the work that prevents the alarm on a
+    /// small volume would raise it.
+    fn loan_bytes(&self) -> u64 {
+        if self.low { 0 } else { (self.low_bytes / 2).min(2 * self.segment_bytes) }
+    }
+
+    /// What a pass can write before publishers are blocked.
+    pub(crate) fn headroom_with_loan(&self) -> u64 {
+        let overdrawn = self.low_bytes.saturating_sub(self.seen.free_bytes);
+        self.headroom_bytes().saturating_add(self.loan_bytes()).saturating_sub(overdrawn)
+    }
+
     /// Whether there is enough space to retry operations that failed for lack of space.
     pub(crate) fn has_room(&self) -> bool {
         self.seen.free_bytes >= self.low_bytes.max(1)
@@ -127,7 +145,16 @@ impl SpaceWatch {
 
     /// Called when files were removed, so that there may be space for the reserve.
     pub(crate) fn files_removed(&mut self) {
-        self.looks_to_wait = 0;
+        (self.looks_to_wait, self.is_outdated) = (0, true);
+    }
+
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.is_outdated
+    }
+
+    /// Whether the log itself is about to need the last free space.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.low && (!self.has_reserve || self.seen.free_bytes < self.segment_bytes)
     }
 
     /// Whether to create the reserve again. It must be missing, and the free space must stay above the threshold.

@@ -161,6 +161,20 @@ impl ListedGroup {
         Self { key, records: 0, entries: None, hard_state: None, control: false }
     }
 
+    /// Lists the groups of a batch, ascending. `groups` is used for its allocation.
+    pub(crate) fn list(records: &[Record], mut groups: Vec<Self>) -> Vec<Self> {
+        groups.clear();
+        for run in records.chunk_by(|one, next| one.key == next.key) {
+            let mut listed = Self::new(run[0].key);
+            run.iter().for_each(|record| listed.add(record));
+            groups.push(listed);
+        }
+        // The sort is stable, so the runs of a group stay in their order.
+        groups.sort_by_key(|listed| listed.key);
+        groups.dedup_by(|later, listed| listed.absorb(later));
+        groups
+    }
+
     pub(crate) fn add(&mut self, record: &Record) {
         self.records += 1;
         match record.kind {

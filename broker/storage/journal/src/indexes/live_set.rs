@@ -93,6 +93,11 @@ impl LiveSet {
         self.get(index).is_some()
     }
 
+    /// An upper bound of the number of indexes, which takes no walk.
+    pub(crate) fn capacity(&self) -> u64 {
+        self.blocks.len() as u64 * 64
+    }
+
     /// Adds the index, or changes its size.
     pub(crate) fn insert(&mut self, index: u64, size: RecordSize) {
         let block = self.blocks.entry(index / 64).or_default();

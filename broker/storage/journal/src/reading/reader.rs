@@ -6,6 +6,7 @@ use crate::types::Location;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 /// Clones are cheap and see the same segments.
@@ -44,6 +45,8 @@ const MOST_BYTES_BETWEEN: u64 = 4 << 10;
 const MOST_BYTES_AT_ONCE: u64 = 256 << 10;
 /// A larger payload is read on its own, since a system call is cheaper than copying it out of a shared buffer.
 const MOST_COPIED_BYTES: u32 = 32 << 10;
+/// The size of each read of [`ReadableSegment::prefetch`].
+const PREFETCH_BYTES: usize = 2 << 20;
 
 /// For `vec![0; len]`, jemalloc returns used pages to the kernel. Faulting them in again costs three times the read.
 fn buffer_of(len: usize) -> Vec<u8> {
@@ -58,7 +61,24 @@ pub(crate) struct ReadableSegment<F> {
     pub epoch: u64,
 }
 
+/// The outcome of [`ReadableSegment::prefetch`].
+pub(crate) struct Prefetched {
+    /// `None` at the end of the file, and after an error. The read of the affected record will report it.
+    pub next: Option<u64>,
+    pub disk_bytes: u64,
+}
+
 impl<F: StoredFile> ReadableSegment<F> {
+    /// Loads the first piece from `offset` on that is not in the page cache.
+    pub(crate) fn prefetch(&self, mut offset: u64) -> Prefetched {
+        let mut buffer = buffer_of(PREFETCH_BYTES.min(self.file.len().unwrap_or(0) as usize));
+        while let Ok(Some(PREFETCH_BYTES)) = self.file.read_cached(offset, &mut buffer) {
+            offset += PREFETCH_BYTES as u64;
+        }
+        let count = self.file.read_at(offset, &mut buffer).unwrap_or(0);
+        Prefetched { next: (count == PREFETCH_BYTES).then_some(offset + count as u64), disk_bytes: count as u64 }
+    }
+
     /// Reads and verifies the payload of a record.
     pub(crate) fn read(&self, location: Location) -> Result<Bytes, ReadError> {
         let read = self.read_by(location, |offset, buffer| self.file.read_at(offset, buffer).map(Some));
@@ -151,17 +171,24 @@ pub(crate) type Segments<F> = BTreeMap<u32, Arc<ReadableSegment<F>>>;
 /// Reads the payloads that a [`crate::Journal`] wrote.
 pub struct JournalReader<F: FileSystem> {
     segments: Arc<RwLock<Segments<F::File>>>,
+    /// Counts the reads that may wait for the disk.
+    read_bytes: Arc<AtomicU64>,
 }
 
 impl<F: FileSystem> Clone for JournalReader<F> {
     fn clone(&self) -> Self {
-        Self { segments: Arc::clone(&self.segments) }
+        Self { segments: Arc::clone(&self.segments), read_bytes: Arc::clone(&self.read_bytes) }
     }
 }
 
 impl<F: FileSystem> JournalReader<F> {
     pub(crate) fn new(segments: Segments<F::File>) -> Self {
-        Self { segments: Arc::new(RwLock::new(segments)) }
+        Self { segments: Arc::new(RwLock::new(segments)), read_bytes: Arc::default() }
+    }
+
+    /// What all clones have read since the last call.
+    pub(crate) fn take_read_bytes(&self) -> u64 {
+        self.read_bytes.swap(0, Ordering::Relaxed)
     }
 
     pub(crate) fn insert(&self, number: u32, segment: Arc<ReadableSegment<F::File>>) {
@@ -180,6 +207,7 @@ impl<F: FileSystem> JournalReader<F> {
 impl<F: FileSystem> EntryReader for JournalReader<F> {
     fn read(&self, location: Location) -> Result<Bytes, ReadError> {
         let segment = self.segment(location.segment).ok_or(ReadError::Gone { location })?;
+        self.read_bytes.fetch_add(u64::from(location.len), Ordering::Relaxed);
         segment.read(location)
     }
 
@@ -195,6 +223,7 @@ impl<F: FileSystem> EntryReader for JournalReader<F> {
         std::iter::from_fn(move || {
             if read.is_empty() {
                 let span = Span::first_of(left)?;
+                self.read_bytes.fetch_add(span.end - span.start, Ordering::Relaxed);
                 left = &left[span.locations.len()..];
                 match self.segment(span.locations[0].segment) {
                     Some(segment) => segment.read_span(&span, &mut read),

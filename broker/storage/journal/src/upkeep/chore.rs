@@ -7,9 +7,10 @@ use crate::format::checkpoint;
 use crate::format::footer::Footer;
 use crate::format::record::Mark;
 use crate::format::segment::{SealedSegment, segment_name};
-use crate::reading::reader::{ReadError, ReadableSegment};
+use crate::reading::reader::{Prefetched, ReadError, ReadableSegment};
 use crate::recovery::set_aside;
 use crate::types::{Checkpoint, Finding, GroupKey, JournalError};
+use crate::upkeep::cold_segment::{ColdFile, Copied};
 use crate::upkeep::relocation::LiveBody;
 use crate::upkeep::reuse::{Reclaimed, reclaim};
 use crate::upkeep::scrub::{ScrubPlace, Scrubbed, scrub};
@@ -64,6 +65,10 @@ pub(crate) enum Task<F: FileSystem> {
     Open { segment: Segment<F>, sealed: SealedSegment },
     /// Read the bodies that are to be moved.
     Read { segment: Segment<F>, bodies: Vec<LiveBody> },
+    /// Load the next part of the segment that is being emptied into the page cache.
+    Prefetch { segment: Segment<F>, offset: u64 },
+    /// Copy bodies to a cold segment.
+    Copy { segment: Segment<F>, bodies: Vec<LiveBody>, to: ColdFile },
     /// Read the next part of a segment, and check it. The scrub's progress is saved before a file's first part.
     Scrub { segment: Segment<F>, place: ScrubPlace, save: Option<ScrubProgress> },
     /// Read the next part of a checkpoint file, and check it.
@@ -101,6 +106,8 @@ pub(crate) enum Outcome<F: FileSystem> {
     SetAside(Vec<Finding>),
     Opened(Option<Footer>),
     Read(Vec<(LiveBody, Result<Bytes, ReadError>)>),
+    Prefetched(Prefetched),
+    Copied(Copied),
     Scrubbed {
         number: u32,
         found: Scrubbed,
@@ -109,11 +116,13 @@ pub(crate) enum Outcome<F: FileSystem> {
 }
 
 impl<F: FileSystem> Outcome<F> {
-    /// Whether a footer or a checkpoint found the disk full. With a quota, the free space does not show that.
+    /// Whether a footer, a checkpoint or a copy found the disk full. With a quota, the free space does not show that.
     pub(crate) fn lacked_space(&self) -> bool {
         matches!(
             self,
-            Self::Sealed { footer_bytes: Ok(0), .. } | Self::Stored { stored: Err(JournalError::NoSpace { .. }), .. }
+            Self::Sealed { footer_bytes: Ok(0), .. }
+                | Self::Copied(Copied { batch: Err(JournalError::NoSpace { .. }), .. })
+                | Self::Stored { stored: Err(JournalError::NoSpace { .. }), .. }
         )
     }
 }
@@ -154,6 +163,8 @@ impl<F: FileSystem> Chore<F> {
             Task::Read { segment, bodies } => {
                 Outcome::Read(bodies.into_iter().map(|body| (body, segment.read(body.location))).collect())
             }
+            Task::Prefetch { segment, offset } => Outcome::Prefetched(segment.prefetch(offset)),
+            Task::Copy { segment, bodies, to } => Outcome::Copied(to.copy(&fs, &segment, bodies)),
             Task::Scrub { segment, place, save } => {
                 save.inspect(|progress| progress.save(&fs));
                 Outcome::Scrubbed { number: place.sealed.number, found: scrub(&segment, place) }

@@ -6,7 +6,9 @@ use crate::format::segment::segment_name;
 use crate::types::{GroupKey, JournalError, Upkeep};
 use crate::upkeep::aside::Aside;
 use crate::upkeep::chore::{Chore, Done, Outcome, Sealing, Task};
-use crate::upkeep::gathering::Gathering;
+use crate::upkeep::locality::Locality;
+use crate::upkeep::moves::PendingMoves;
+use crate::upkeep::pass::Pass;
 use crate::upkeep::pressure::Pressure;
 use crate::upkeep::relocation::Relocation;
 use crate::upkeep::reuse::{Reuse, WANTED_FILES};
@@ -28,7 +30,7 @@ pub(crate) const MOSTLY_DEAD: u64 = 500;
 /// follower some seconds to fetch them.
 const GRANTS_BETWEEN_CALLS: u32 = 30;
 
-/// While publishers are blocked, a pass gets this many times the granted bytes, since they leave the disk unused.
+/// While publishers are blocked, relocation gets this many times the granted bytes, since they leave the disk unused.
 const GRANTS_DURING_ALARM: u64 = 4;
 
 pub(crate) struct Keeper<F: FileSystem> {
@@ -54,7 +56,11 @@ pub(crate) struct Keeper<F: FileSystem> {
     pub(crate) space: SpaceWatch,
     pub(crate) aside: Aside,
     pub(crate) relocation: Relocation,
-    pub(crate) gathering: Gathering,
+    pub(crate) pass: Option<Pass>,
+    /// The last pass was abandoned, so the next segment is emptied without one.
+    pub(crate) has_pass_failed: bool,
+    pub(crate) moves: PendingMoves,
+    pub(crate) locality: Locality,
     pub(crate) pressure: Pressure,
     pub(crate) reuse: Reuse<F>,
     pub(crate) scrub: Scrub,
@@ -83,7 +89,10 @@ impl<F: FileSystem> Keeper<F> {
             space,
             aside: Aside::default(),
             relocation: Relocation::default(),
-            gathering: Gathering::default(),
+            pass: None,
+            has_pass_failed: false,
+            moves: PendingMoves::default(),
+            locality: Locality::default(),
             pressure: Pressure::default(),
             reuse: Reuse::new(),
             scrub: Scrub::default(),
@@ -96,12 +105,16 @@ impl<F: FileSystem> Keeper<F> {
     }
 
     pub(crate) fn take_spare(&mut self) -> Option<NewFile<F>> {
-        self.spare.take().map(Spare::take).map(|(number, file)| NewFile { number, file, spare_name: None })
+        self.spare.take().map(Spare::take).map(|(number, file)| NewFile::empty(number, file))
     }
 
     /// Whether a file for the next segment is ready.
     pub(crate) fn has_spare(&self) -> bool {
         self.spare.is_some() || !self.space.spare_files.is_empty()
+    }
+
+    pub(crate) fn is_pass_complete(&self) -> bool {
+        self.pass.as_ref().is_some_and(|pass| pass.is_complete)
     }
 
     pub(crate) fn new_number(&mut self) -> u32 {
@@ -135,6 +148,10 @@ impl<F: FileSystem> Journal<F> {
     }
 
     fn next_task(&mut self) -> Option<Task<F>> {
+        let lacks_spare = self.keeper.is_pass_complete() && self.keeper.spare_refused && !self.keeper.has_spare();
+        if lacks_spare || self.keeper.space.is_exhausted() {
+            self.abandon_pass();
+        }
         if self.keeper.space.spare_files.len() < WANTED_FILES
             && let Some(task) = self.reclaim_task()
         {
@@ -166,19 +183,33 @@ impl<F: FileSystem> Journal<F> {
         let (filled, size_bytes) = (self.active_bytes(), self.segment_bytes());
         let are_batches_small = filled <= self.active_batches() * SMALL_BATCH_BYTES;
         let keeper = &mut self.keeper;
-        if keeper.wants_spares && !keeper.has_spare() && !keeper.spare_refused && filled >= spare::made_at(size_bytes) {
+        let is_due = keeper.is_pass_complete() || keeper.wants_spares && filled >= spare::made_at(size_bytes);
+        if is_due && !keeper.has_spare() && !keeper.spare_refused {
             return Some(Task::Spare { number: keeper.new_number(), size_bytes });
         }
-        keeper.spare.as_ref()?.next_piece(filled, size_bytes).filter(|_| are_batches_small).map(Task::Prepare)
+        // A complete pass is about to rename the file.
+        let wants_zeros = are_batches_small && keeper.wants_spares && !keeper.is_pass_complete();
+        keeper.spare.as_ref()?.next_piece(filled, size_bytes).filter(|_| wants_zeros).map(Task::Prepare)
+    }
+
+    /// Gives the next segment's file a number above all others. The caller syncs the directory.
+    pub(crate) fn renumber_spare(&mut self) -> Result<(), JournalError> {
+        let Some(old) = self.keeper.spare.as_ref().map(|spare| segment_name(spare.number)) else { return Ok(()) };
+        let number = self.keeper.new_number();
+        self.file_system()
+            .rename(&old, &segment_name(number))
+            .map_err(|error| JournalError::io("rename", &old, error))?;
+        self.keeper.spare.iter_mut().for_each(|spare| spare.number = number);
+        Ok(())
     }
 
     /// Whether [`Journal::next_chore`], [`Journal::upkeep`] and [`Journal::grant`] should be called soon even if
     /// nothing is written.
     pub fn has_work(&self) -> bool {
         let keeper = &self.keeper;
-        let moves = keeper.relocation.is_picking() || keeper.relocation.has_bodies() || self.is_wasteful();
+        let moves = keeper.relocation.source().is_some() || self.is_wasteful();
         let footers = !keeper.unsealed.is_empty() || !keeper.retried.is_empty();
-        let moves = moves || keeper.gathering.is_under_way() || keeper.pressure.is_in_pass();
+        let moves = moves || keeper.pass.is_some() || keeper.moves.has_unreported() || self.next_to_sort().is_some();
         moves || keeper.scrub.is_under_way() || footers || keeper.aside.has_work() || keeper.reuse.has_work()
     }
 
@@ -241,6 +272,8 @@ impl<F: FileSystem> Journal<F> {
             Outcome::Reserve(Err(error)) => return Err(error),
             Outcome::Opened(footer) => self.relocation_opened(footer),
             Outcome::Read(bodies) => self.relocation_read(bodies),
+            Outcome::Prefetched(prefetched) => self.relocation_prefetched(prefetched),
+            Outcome::Copied(copied) => self.relocation_copied(copied)?,
             Outcome::Scrubbed { number, found } => self.scrub_done(number, found),
             Outcome::CheckpointScrubbed(found) => self.checkpoint_scrubbed(found),
         }
@@ -251,9 +284,10 @@ impl<F: FileSystem> Journal<F> {
     /// It limits how fast old segments are scrubbed, and how fast they are emptied while nothing is written. Each call
     /// also frees a piece of the surplus files.
     pub fn grant(&mut self, bytes: u64) {
-        let pace = self.keeper.pressure.pace();
+        let pace = self.pace();
         let times = if pace.is_some() && self.keeper.space.is_low() { GRANTS_DURING_ALARM } else { 1 };
         self.keeper.relocation.grant(bytes.saturating_mul(times), pace);
+        self.keeper.locality.grant(bytes, self.reader().take_read_bytes());
         self.keeper.scrub.grant(bytes);
         self.keeper.reuse.may_shrink = true;
         self.keeper.pins_rest = self.keeper.pins_rest.saturating_sub(1);
@@ -265,7 +299,7 @@ impl<F: FileSystem> Journal<F> {
         if self.is_poisoned() {
             return Err(JournalError::Poisoned);
         }
-        self.separate_gathered()?;
+        self.finish_pass()?;
         self.write_own_records()?;
         let became_idle = self.prove_when_idle()?;
         let fs = self.file_system().clone();
@@ -286,7 +320,7 @@ impl<F: FileSystem> Journal<F> {
             self.keeper.retried.append(&mut self.keeper.refused);
         }
         self.name_pinning(became_idle);
-        let news = std::mem::take(&mut self.keeper.news);
+        let news = Upkeep { moves: self.keeper.moves.next_report(), ..std::mem::take(&mut self.keeper.news) };
         Ok((news != Upkeep::default()).then_some(news))
     }
 
@@ -298,27 +332,29 @@ impl<F: FileSystem> Journal<F> {
     /// blocked, so no group applies enough entries to compact its log by itself. Without the report the publishers
     /// would stay blocked for ever.
     fn name_pinning(&mut self, became_idle: bool) {
-        // A pass fills segments so quickly that followers would have no time between two reports.
-        let in_new_segment = self.keeper.pins_told_in != self.active_number() && !self.keeper.pressure.is_in_pass();
+        // Relocation fills segments so quickly that followers would have no time between two reports.
+        let is_by_caller = self.keeper.pressure.written_since_pinning >= self.segment_bytes() / 2;
+        let in_new_segment = self.keeper.pins_told_in != self.active_number() && is_by_caller;
         if in_new_segment {
             self.keeper.pins_told.clear();
         }
-        if self.keeper.space.is_low() && (in_new_segment || self.keeper.pins_rest == 0) {
+        let pinning = if self.keeper.space.is_low() && (in_new_segment || self.keeper.pins_rest == 0) {
             self.keeper.pins_rest = GRANTS_BETWEEN_CALLS;
             let newest = self.older().keys().next_back().copied();
-            self.keeper.news.pinning = newest.map_or_else(Vec::new, |newest| self.accounting().groups_pinning(newest));
+            newest.map_or_else(Vec::new, |newest| self.accounting().groups_pinning(newest))
         } else if let Some(pinning) = self.pinning_under_pressure() {
-            self.keeper.news.pinning = pinning;
+            pinning
         } else if (in_new_segment || became_idle) && self.is_wasteful() {
-            let untold = self.pinning().into_iter().filter(|key| !self.keeper.pins_told.contains(key));
-            self.keeper.news.pinning = untold.collect();
+            self.pinning().into_iter().filter(|key| !self.keeper.pins_told.contains(key)).collect()
         } else {
             return;
-        }
-        if !self.keeper.news.pinning.is_empty() {
+        };
+        if !pinning.is_empty() {
             self.keeper.pressure.written_since_pinning = 0;
         }
-        self.keeper.pins_told.extend(&self.keeper.news.pinning);
+        self.keeper.pins_told.extend(&pinning);
+        let with_scattered: BTreeSet<GroupKey> = self.keeper.news.pinning.drain(..).chain(pinning).collect();
+        self.keeper.news.pinning.extend(with_scattered);
         self.keeper.pins_told_in = self.active_number();
     }
 

@@ -7,7 +7,10 @@
 //! | `aside` | stores checkpoints and removes files |
 //! | `accounting` | which segments are still needed |
 //! | `relocation` | moves live bodies out of old segments |
-//! | `gathering` | keeps long-lived bodies in segments of their own |
+//! | `pass` | chooses the segments to empty, and where their bodies go |
+//! | `cold_segment` | builds a segment of relocated bodies beside the log |
+//! | `moves` | reports the new locations |
+//! | `locality` | sorts long-lived messages by group |
 //! | `pressure` | frees space faster as the volume fills |
 //! | `spare` | prepares the next segment's file |
 //! | `reuse` | uses the files of dead segments again |
@@ -20,8 +23,11 @@
 pub(crate) mod accounting;
 pub(crate) mod aside;
 pub(crate) mod chore;
-pub(crate) mod gathering;
+pub(crate) mod cold_segment;
 pub(crate) mod keeper;
+pub(crate) mod locality;
+pub(crate) mod moves;
+pub(crate) mod pass;
 pub(crate) mod pressure;
 pub(crate) mod relocation;
 pub(crate) mod reuse;

@@ -1,29 +1,30 @@
 //! Moves live bodies out of old segments, so that the segments can be removed.
 //!
-//! One segment is emptied at a time. Its footer lists the records, and the accounting says which are live. A chore
-//! ([`crate::upkeep::chore`]) reads the live bodies, and the next batch includes them as new bodies. The old segment stays
-//! until the caller confirms the new locations.
+//! One segment, the *source*, is emptied at a time. Its footer lists the records, and the accounting says which are live.
+//! During a [pass](crate::upkeep::pass), chores copy the live bodies to a cold segment. Otherwise they only read them, and
+//! the next batch includes them. The source stays until the caller confirms the [moves](crate::upkeep::moves).
 //!
 //! Only bodies below their group's prefix are moved. Entries above the prefix stay until the group compacts its log.
-//! If there are many, they get segments of their own ([`crate::upkeep::gathering`]).
 
 use crate::disk::filesystem::FileSystem;
 use crate::format::footer::{Footer, FooterRecords};
 use crate::format::record::{Kind, LISTED_GROUP_BYTES, RECORD_HEADER_BYTES, Record};
-use crate::reading::reader::ReadError;
-use crate::types::{Damage, GroupKey, Location, MovedBody, Moves};
-use crate::upkeep::accounting::Candidates;
+use crate::reading::reader::{Prefetched, ReadError};
+use crate::types::{Damage, GroupKey, JournalError, Location, MovedBody};
+use crate::upkeep::accounting::BodyState;
 use crate::upkeep::chore::Task;
-use crate::upkeep::keeper::MOSTLY_DEAD;
+use crate::upkeep::cold_segment::Copied;
+use crate::upkeep::pass::{Pass, Reason};
 use crate::writing::writer::Journal;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The bytes that are moved with one batch.
+/// The bytes that are moved with one batch of the caller.
 const STEP_BYTES: u64 = 256 << 10;
-/// While bodies are gathered, a step is as large as the caller has earned since the last one, up to this size. Large
-/// batches would otherwise outweigh the bodies.
-const LARGEST_STEP_BYTES: u64 = 2 << 20;
+/// The bytes that one chore copies to a cold segment. It takes more if the caller has earned more since the last one,
+/// because the journal hands out only one chore for each write.
+const PASS_STEP_BYTES: u64 = 1 << 20;
+const MAX_STEP_BYTES: u64 = 4 << 20;
 /// The writing thread examines this many footer records at a time, which takes about a millisecond.
 const STEP_RECORDS: usize = 20_000;
 /// The bytes that may be moved grow with those that the caller writes, up to this number.
@@ -31,22 +32,32 @@ const MOST_CREDIT_BYTES: u64 = 4 << 20;
 /// How many bytes may be moved for each byte that the caller writes. At this rate, segments that are two thirds live
 /// are emptied as fast as new segments are filled.
 const EARNED_PER_BYTE: u64 = 2;
-/// During a pass, the credit may grow to this many bytes for each unit of its pace.
-const MAX_CREDIT_PER_PACE: u64 = 4 << 20;
-/// Segments with a larger live part, in thousandths, are not emptied. Emptying them would write nine times what it
-/// frees.
-pub(crate) const NEARLY_ALL_LIVE: u64 = 900;
+/// Under pressure, the credit may grow to this many bytes for each unit of the pace.
+const MAX_CREDIT_PER_PACE: u64 = 16 << 20;
 
 /// A live body in the segment that is being emptied.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LiveBody {
     kind: Kind,
-    key: GroupKey,
-    index: u64,
+    pub key: GroupKey,
+    pub index: u64,
     pub location: Location,
 }
 
+impl LiveBody {
+    /// Its record at a new location.
+    pub(crate) fn record(&self, payload: Bytes) -> Record {
+        Record { kind: Kind::Body, key: self.key, index: self.index, term: 0, payload }
+    }
+
+    pub(crate) fn moved_to(&self, to: Location) -> MovedBody {
+        MovedBody { key: self.key, index: self.index, from: self.location, to }
+    }
+}
+
+#[derive(Default)]
 enum Step {
+    #[default]
     Idle,
     /// A chore reads the footer.
     Opening,
@@ -58,7 +69,7 @@ enum Step {
     Moving {
         todo: VecDeque<LiveBody>,
     },
-    /// A chore reads payloads.
+    /// A chore reads or copies payloads.
     Reading {
         todo: VecDeque<LiveBody>,
     },
@@ -70,38 +81,23 @@ enum Step {
     },
 }
 
+#[derive(Default)]
 pub(crate) struct Relocation {
     segment: u32,
     step: Step,
+    /// Where to go on loading the source into the page cache. Bodies are copied group by group, which would take a small
+    /// read for each body of a scattered segment.
+    prefetch_from: Option<u64>,
     /// The number of bytes that may be moved now.
     credit: u64,
     /// What the caller's writes have added to the credit since the last step.
     earned: u64,
-    last_id: u64,
-    /// Moves that the caller has not confirmed, with their old segments.
-    awaited: BTreeMap<u64, u32>,
+    /// The bodies in the batch that is being written.
     leaving: Vec<LiveBody>,
-    /// See [`crate::Usage::relocated_bytes`].
-    pub moved_bytes: u64,
-}
-
-impl Default for Relocation {
-    fn default() -> Self {
-        Self {
-            segment: 0,
-            step: Step::Idle,
-            credit: 0,
-            earned: 0,
-            last_id: 0,
-            awaited: BTreeMap::new(),
-            leaving: Vec::new(),
-            moved_bytes: 0,
-        }
-    }
 }
 
 impl Relocation {
-    /// `pace` is that of the [pass](crate::upkeep::pressure) under way.
+    /// `pace` is that under [pressure](crate::upkeep::pressure).
     pub(crate) fn earn(&mut self, written_bytes: u64, pace: Option<u64>) {
         let bytes = written_bytes.saturating_mul(pace.unwrap_or(EARNED_PER_BYTE));
         self.earned = self.earned.saturating_add(bytes);
@@ -113,20 +109,19 @@ impl Relocation {
         self.credit = self.credit.saturating_add(bytes).min(limit);
     }
 
-    /// A pass begins without the credit of earlier writes, which would make the next write wait for it.
-    pub(crate) fn forfeit_credit(&mut self) {
-        self.credit = 0;
+    /// The segment that is being emptied.
+    pub(crate) fn source(&self) -> Option<u32> {
+        (!matches!(self.step, Step::Idle)).then_some(self.segment)
+    }
+
+    pub(crate) fn cancel(&mut self) {
+        self.step = Step::Idle;
     }
 
     pub(crate) fn removed(&mut self, segment: u32) {
         if self.segment == segment {
-            self.step = Step::Idle;
+            self.cancel();
         }
-    }
-
-    /// Whether the writing thread has work to do before the next chore.
-    pub(crate) fn is_picking(&self) -> bool {
-        matches!(self.step, Step::Picking { .. })
     }
 
     /// Bytes that the moved bodies add to the next batch.
@@ -152,29 +147,43 @@ impl<F: FileSystem> Journal<F> {
     /// Whether space is running out, and relocation has not kept pace with the writes. The caller should then run chores
     /// and [`Journal::upkeep`] for a moment before it writes again. That delays publishers less than the disk alarm would.
     pub fn is_relocation_behind(&self) -> bool {
-        let relocation = &self.keeper.relocation;
-        let waits = self.keeper.own_refused || matches!(relocation.step, Step::Idle) && self.pass_awaits_caller();
-        self.keeper.pressure.is_in_pass() && !waits && relocation.credit >= self.step_bytes()
+        let keeper = &self.keeper;
+        let has_work = keeper.relocation.source().is_some() || keeper.pass.is_some();
+        let is_due = keeper.relocation.credit >= self.step_bytes() || keeper.is_pass_complete();
+        has_work && is_due && !keeper.own_refused && self.is_space_urgent()
     }
 
     fn step_bytes(&self) -> u64 {
-        if self.keeper.pressure.is_in_pass() {
+        if self.keeper.pass.is_some() {
+            self.keeper.relocation.earned.clamp(PASS_STEP_BYTES, MAX_STEP_BYTES).min(self.segment_bytes() / 4)
+        } else if self.is_under_pressure() {
             // A step that does not fit ends the open segment early.
-            return LARGEST_STEP_BYTES.min(self.segment_bytes() / 8);
+            MAX_STEP_BYTES.min(self.segment_bytes() / 8)
+        } else {
+            STEP_BYTES
         }
-        let largest = if self.keeper.gathering.is_under_way() { LARGEST_STEP_BYTES } else { STEP_BYTES };
-        self.keeper.relocation.earned.clamp(STEP_BYTES, largest)
+    }
+
+    /// Sorting uses spare bandwidth, unless it keeps a pass waiting that would free space.
+    fn credit(&mut self) -> &mut u64 {
+        let sorts = matches!(self.keeper.pass, Some(Pass { reason: Reason::Locality, .. }));
+        match sorts && !self.is_wasteful() && !self.is_under_pressure() {
+            true => &mut self.keeper.locality.credit,
+            false => &mut self.keeper.relocation.credit,
+        }
+    }
+
+    fn spend(&mut self, bytes: u64) {
+        let credit = self.credit();
+        *credit = credit.saturating_sub(bytes);
     }
 
     /// Continues relocation until a chore is needed, and returns that chore's task.
     pub(crate) fn relocation_task(&mut self) -> Option<Task<F>> {
-        match std::mem::replace(&mut self.keeper.relocation.step, Step::Idle) {
+        match std::mem::take(&mut self.keeper.relocation.step) {
             Step::Idle => self.begin_relocation(),
-            Step::Picking { records, found } => {
-                self.pick(records, found);
-                None
-            }
-            Step::Moving { todo } => self.read_next(todo),
+            Step::Picking { records, found } => self.pick(records, found).and_then(|todo| self.move_next(todo)),
+            Step::Moving { todo } => self.move_next(todo),
             step => {
                 self.keeper.relocation.step = step;
                 None
@@ -183,39 +192,13 @@ impl<F: FileSystem> Journal<F> {
     }
 
     fn begin_relocation(&mut self) -> Option<Task<F>> {
-        if self.pass_awaits_caller() {
-            return None;
-        }
-        let is_wasteful = self.is_wasteful();
-        let victim = self.next_of_pass().or_else(|| self.segment_to_gather(is_wasteful));
-        let victim = victim.or_else(|| is_wasteful.then(|| self.victim())?)?;
-        let sealed = *self.older().get(&victim)?;
-        let segment = self.open_segment(victim)?;
+        let source = self.next_source()?;
+        let sealed = *self.older().get(&source)?;
+        let segment = self.open_segment(source)?;
+        let prefetch_from = self.accounting().usage(source).is_worth_sorting().then_some(0);
         let relocation = &mut self.keeper.relocation;
-        (relocation.segment, relocation.step) = (victim, Step::Opening);
+        (relocation.segment, relocation.step, relocation.prefetch_from) = (source, Step::Opening, prefetch_from);
         Some(Task::Open { segment, sealed })
-    }
-
-    /// Chooses the segment to empty next: the oldest of those with about the smallest live part.
-    ///
-    /// While groups are asked to release a mostly dead segment, that is the cheaper way to free space. Segments that are
-    /// mostly live wait for it if the disk allows.
-    fn victim(&self) -> Option<u32> {
-        let candidates = Candidates::below(NEARLY_ALL_LIVE);
-        let victim = self.accounting().segments().oldest_movable(candidates, self.active_number()).next()?;
-        let may_wait = self.accounting().usage(victim).live_part() >= MOSTLY_DEAD && self.keeper.space.has_plenty();
-        (!may_wait || self.newest_pinned().is_none()).then_some(victim)
-    }
-
-    /// Whether the log uses much more space than its live records. It may use 80 % more and one segment. While the disk
-    /// is nearly full, it may use at most two segments more, because publishers wait for that space.
-    pub(crate) fn is_wasteful(&self) -> bool {
-        let totals = self.accounting().segments().totals();
-        let live = totals.live_bytes;
-        let most_when_low = if self.keeper.space.is_low() { 2 * self.segment_bytes() } else { u64::MAX };
-        let tolerated = (live / 5 * 4).saturating_add(self.segment_bytes()).min(most_when_low);
-        let used = self.used_bytes() - totals.awaited_bytes;
-        used > live.saturating_add(tolerated)
     }
 
     /// Called when a chore has read the footer.
@@ -232,63 +215,94 @@ impl<F: FileSystem> Journal<F> {
         }
     }
 
-    fn pick(&mut self, mut records: FooterRecords, mut found: BTreeMap<(GroupKey, u64), LiveBody>) {
-        let segment = self.keeper.relocation.segment;
+    /// Returns the live bodies in the order of their groups, once the whole footer is examined.
+    fn pick(
+        &mut self,
+        mut records: FooterRecords,
+        mut found: BTreeMap<(GroupKey, u64), LiveBody>,
+    ) -> Option<VecDeque<LiveBody>> {
+        let limit = self.keeper.pass.as_ref().map_or(usize::MAX, Pass::bodies_left);
         for _ in 0..STEP_RECORDS {
-            let Some((record, location)) = records.next() else {
-                let todo = found.into_values().collect();
-                self.keeper.relocation.step = Step::Moving { todo };
-                return;
+            let Some((Record { kind, key, index, .. }, location)) = records.next() else {
+                return Some(found.into_values().collect());
             };
-            let Record { kind, key, index, .. } = record;
-            if self.accounting().is_live_body(kind, key, index, segment) {
-                found.insert((key, index), LiveBody { kind, key, index, location });
+            let body = LiveBody { kind, key, index, location };
+            if (found.len() < limit || found.contains_key(&(key, index))) && self.is_still_there(&body) {
+                found.insert((key, index), body);
             }
         }
         self.keeper.relocation.step = Step::Picking { records, found };
+        None
+    }
+
+    pub(crate) fn state_of(&self, body: &LiveBody) -> BodyState {
+        self.accounting().body_state(body.kind, body.key, body.index, body.location.segment)
     }
 
     fn is_still_there(&self, body: &LiveBody) -> bool {
-        self.accounting().is_live_body(body.kind, body.key, body.index, body.location.segment)
+        self.state_of(body) == BodyState::Live
     }
 
-    fn read_next(&mut self, mut todo: VecDeque<LiveBody>) -> Option<Task<F>> {
-        let mut bodies = Vec::new();
-        let mut bytes = 0;
-        let step_bytes = self.step_bytes();
-        while bytes < step_bytes.min(self.keeper.relocation.credit)
+    fn move_next(&mut self, mut todo: VecDeque<LiveBody>) -> Option<Task<F>> {
+        while todo.pop_front_if(|body| !self.is_still_there(body)).is_some() {}
+        let Some(segment) = self.open_segment(self.keeper.relocation.segment).filter(|_| !todo.is_empty()) else {
+            self.relocation_ended();
+            return self.begin_relocation();
+        };
+        let (step_bytes, credit) = (self.step_bytes(), *self.credit());
+        // Each step of a pass costs a sync and padding.
+        let min_bytes = if self.keeper.pass.is_some() { step_bytes.min(STEP_BYTES) } else { 1 };
+        let prefetch = self.keeper.relocation.prefetch_from;
+        if credit < min_bytes || prefetch.is_some() {
+            self.keeper.relocation.step = Step::Moving { todo };
+            return prefetch.filter(|_| credit >= min_bytes).map(|offset| Task::Prefetch { segment, offset });
+        }
+        let bodies = self.take_step(&mut todo, step_bytes.min(credit));
+        self.keeper.relocation.step = Step::Reading { todo };
+        Some(match &self.keeper.pass {
+            Some(pass) => Task::Copy { segment, bodies, to: pass.cold.file.clone() },
+            None => Task::Read { segment, bodies },
+        })
+    }
+
+    fn take_step(&mut self, todo: &mut VecDeque<LiveBody>, step_bytes: u64) -> Vec<LiveBody> {
+        let (mut bodies, mut bytes) = (Vec::new(), 0);
+        while bytes < step_bytes
             && let Some(body) = todo.pop_front()
         {
             if self.is_still_there(&body) {
-                bytes += u64::from(body.location.len) + 1;
+                bytes += u64::from(body.location.len) + RECORD_HEADER_BYTES as u64;
                 bodies.push(body);
             }
         }
-        let segment = self.open_segment(self.keeper.relocation.segment);
-        match segment {
-            Some(segment) if !bodies.is_empty() => {
-                let relocation = &mut self.keeper.relocation;
-                relocation.credit = relocation.credit.saturating_sub(bytes);
-                relocation.earned = 0;
-                relocation.step = Step::Reading { todo };
-                Some(Task::Read { segment, bodies })
-            }
-            _ if todo.is_empty() => {
-                self.relocation_ended();
-                None
-            }
-            _ => {
-                self.keeper.relocation.step = Step::Moving { todo };
-                None
-            }
-        }
+        self.spend(bytes);
+        self.keeper.relocation.earned = 0;
+        bodies
     }
 
-    /// Called when nothing more can be moved out of the segment.
+    /// Called when nothing more can be moved out of the segment. During a pass, the copied bodies still count as its own.
     fn relocation_ended(&mut self) {
         let segment = self.keeper.relocation.segment;
-        self.accounting_mut().set_stuck(segment);
-        self.keeper.relocation.step = Step::Idle;
+        let last_copied = self.keeper.pass.as_ref().and_then(|pass| pass.cold.bodies().next_back());
+        if last_copied.is_none_or(|body| body.location.segment != segment) {
+            self.accounting_mut().set_stuck(segment);
+        }
+        self.keeper.relocation.cancel();
+    }
+
+    /// Only sorting pays for these reads. Freeing space must keep its pace.
+    pub(crate) fn relocation_prefetched(&mut self, Prefetched { next, disk_bytes }: Prefetched) {
+        self.keeper.relocation.prefetch_from = next;
+        self.keeper.locality.credit = self.keeper.locality.credit.saturating_sub(disk_bytes);
+    }
+
+    /// Called when a chore has copied payloads to the cold segment.
+    pub(crate) fn relocation_copied(&mut self, Copied { batch, unreadable }: Copied) -> Result<(), JournalError> {
+        if let Step::Reading { todo } = std::mem::take(&mut self.keeper.relocation.step) {
+            self.keeper.relocation.step = Step::Moving { todo };
+        }
+        self.report_unreadable(unreadable);
+        self.pass_copied(batch)
     }
 
     /// Called when a chore has read payloads. Unreadable payloads stay where they are, and are reported.
@@ -307,7 +321,11 @@ impl<F: FileSystem> Journal<F> {
             true => Step::Moving { todo },
             false => Step::Ready { todo, bodies, seen_by_upkeep: false },
         };
-        for (body, error) in damaged {
+        self.report_unreadable(damaged);
+    }
+
+    fn report_unreadable(&mut self, unreadable: Vec<(LiveBody, ReadError)>) {
+        for (body, error) in unreadable {
             if self.is_still_there(&body) {
                 let LiveBody { key, index, .. } = body;
                 self.keeper.news.damaged.push(Damage { key, index, why: error.to_string() });
@@ -327,8 +345,7 @@ impl<F: FileSystem> Journal<F> {
             if !self.is_still_there(&body) {
                 continue;
             }
-            let record = Record { kind: Kind::Body, key: body.key, index: body.index, term: 0, payload };
-            self.accounting_mut().hold(body.location.segment, true);
+            let record = body.record(payload);
             self.accounting_mut().apply(&record, active, body.location.len);
             self.keeper.relocation.leaving.push(body);
             records.push(record);
@@ -337,31 +354,8 @@ impl<F: FileSystem> Journal<F> {
 
     /// Called when the moved bodies are durable. `locations` begins with their new locations.
     pub(crate) fn moves_written(&mut self, locations: &[Location]) {
-        let relocation = &mut self.keeper.relocation;
-        let leaving = std::mem::take(&mut relocation.leaving);
-        let Some(first) = leaving.first() else { return };
-        relocation.last_id += 1;
-        relocation.awaited.insert(relocation.last_id, first.location.segment);
-        let news = self.keeper.news.moves.get_or_insert_with(Moves::default);
-        news.id = relocation.last_id;
-        for (body, to) in leaving.into_iter().zip(locations) {
-            let LiveBody { key, index, location: from, .. } = body;
-            relocation.moved_bytes += u64::from(to.len);
-            news.bodies.push(MovedBody { key, index, from, to: *to });
-        }
-    }
-
-    /// Called when the caller uses the new locations.
-    pub(crate) fn moves_taken(&mut self, id: u64) {
-        let relocation = &mut self.keeper.relocation;
-        let later = relocation.awaited.split_off(&id.saturating_add(1));
-        let taken = std::mem::replace(&mut relocation.awaited, later);
-        let let_go: Vec<u32> = taken
-            .into_values()
-            .filter(|segment| !relocation.awaited.values().any(|awaited| awaited == segment))
-            .collect();
-        for segment in let_go {
-            self.accounting_mut().hold(segment, false);
-        }
+        let leaving = self.keeper.relocation.leaving.drain(..);
+        let moved: Vec<MovedBody> = leaving.zip(locations).map(|(body, to)| body.moved_to(*to)).collect();
+        self.report_moves(&moved);
     }
 }

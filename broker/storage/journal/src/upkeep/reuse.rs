@@ -14,7 +14,7 @@
 //! A file is removed instead if anybody else may still read it: a hold, a reader, or another process.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
-use crate::format::segment::segment_name;
+use crate::format::segment::{Stamp, segment_name};
 use crate::reading::reader::ReadableSegment;
 use crate::types::{Finding, JournalError};
 use crate::upkeep::chore::{self, Task, sync_dir};
@@ -44,6 +44,10 @@ pub(crate) struct Reuse<F: FileSystem> {
 impl<F: FileSystem> Reuse<F> {
     pub(crate) fn new() -> Self {
         Self { is_allowed: false, first: AtomicU32::new(0), dead: Vec::new(), may_shrink: false }
+    }
+
+    pub(crate) fn stamp_of(&self, number: u32) -> Stamp {
+        if self.is_allowed { Stamp::of(number) } else { Stamp::NONE }
     }
 
     /// Neither this segment nor an older one will be used again.
@@ -152,7 +156,7 @@ impl<F: FileSystem> Journal<F> {
             self.keeper.aside.let_go(name);
             return None;
         };
-        Some(NewFile { number: self.keeper.new_number(), file, spare_name: Some(name) })
+        Some(NewFile { number: self.keeper.new_number(), file, spare_name: Some(name), cold_epoch: None })
     }
 
     /// Lets a chore remove all files that wait to be used again.

@@ -31,8 +31,16 @@ pub(crate) struct Active<F: FileSystem> {
 pub(crate) struct NewFile<F: FileSystem> {
     pub number: u32,
     pub file: F::File,
-    /// Its present name, if it is the file of a dead segment. Otherwise it has its segment's name already, durably.
+    /// Its present name, if it is the file of a dead or a cold segment. Otherwise it has its segment's name already, durably.
     pub spare_name: Option<String>,
+    /// The epoch of its batches, if it is a [cold segment](crate::upkeep::cold_segment).
+    pub cold_epoch: Option<u64>,
+}
+
+impl<F: FileSystem> NewFile<F> {
+    pub(crate) fn empty(number: u32, file: F::File) -> Self {
+        Self { number, file, spare_name: None, cold_epoch: None }
+    }
 }
 
 /// Creates a file with a durable name for a segment, with space for at least `needed_bytes`. On a full disk, the file
@@ -57,7 +65,7 @@ pub(crate) fn create_file<F: FileSystem>(
         }
     };
     sync_dir(fs)?;
-    Ok(NewFile { number, file, spare_name: None })
+    Ok(NewFile::empty(number, file))
 }
 
 /// Turns a file into a segment by writing and syncing its header. A reused file gets its name only then.
@@ -68,14 +76,16 @@ pub(crate) fn begin_segment<F: FileSystem>(
     (fs, keeper): (&F, &mut Keeper<F>),
     config: &JournalConfig,
     reader: &JournalReader<F>,
-    NewFile { number, file, spare_name }: NewFile<F>,
+    NewFile { number, file, spare_name, cold_epoch }: NewFile<F>,
     first_sequence: u64,
     older: &LargeMap<u32, SealedSegment>,
 ) -> Result<Active<F>, JournalError> {
     let name = segment_name(number);
-    let epoch = file_epoch(config.nonce, number);
-    let size_bytes = file.len().map_err(|error| JournalError::io("read", &name, error))?;
-    let stamp = if keeper.reuse.is_allowed { Stamp::of(number) } else { Stamp::NONE };
+    let epoch = cold_epoch.unwrap_or_else(|| file_epoch(config.nonce, number));
+    let len = file.len().map_err(|error| JournalError::io("read", &name, error))?;
+    // If the next header is damaged, a start expects its file to have at least this size.
+    let size_bytes = if cold_epoch.is_some() { len.min(config.segment_bytes) } else { len };
+    let stamp = keeper.reuse.stamp_of(number);
     let header = SegmentHeader {
         number,
         block_bytes: config.block_bytes,

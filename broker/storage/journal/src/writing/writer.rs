@@ -4,6 +4,7 @@ use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::disk::identity::{self, StoredIdentity};
 use crate::disk::space::SpaceWatch;
 use crate::format::checkpoint::{self, checkpoint_name};
+use crate::format::checksum::Summed;
 use crate::format::footer::FooterBuilder;
 use crate::format::record::{
     BatchHeader, HardStatePayload, Kind, LISTED_GROUP_BYTES, ListedGroup, Mark, Record, bare_record, corrupt_record,
@@ -24,7 +25,7 @@ use crate::upkeep::chore;
 use crate::upkeep::keeper::Keeper;
 use crate::upkeep::unnamed::Unnamed;
 use crate::writing::batch_buffer::BatchBuffer;
-use crate::writing::open_segment::{Active, begin_segment, create_file};
+use crate::writing::open_segment::{Active, NewFile, begin_segment, create_file};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -170,11 +171,7 @@ impl<F: FileSystem> Journal<F> {
     pub fn usage(&self) -> Usage {
         let used_bytes = self.used_bytes();
         let live_bytes = self.accounting.segments().totals().live_bytes.min(used_bytes);
-        Usage {
-            live_bytes,
-            reclaimable_bytes: used_bytes - live_bytes,
-            relocated_bytes: self.keeper.relocation.moved_bytes,
-        }
+        Usage { live_bytes, reclaimable_bytes: used_bytes - live_bytes, relocated_bytes: self.keeper.moves.moved_bytes }
     }
 
     fn plan(&self, batches: &[Batch]) -> Result<Plan, JournalError> {
@@ -281,9 +278,9 @@ impl<F: FileSystem> Journal<F> {
         self.marks_written();
         // Only the caller's records allow further bodies to be moved. If moved bodies did so too, relocation would
         // never end.
-        self.keeper.relocation.earn(asked_bytes, self.keeper.pressure.pace());
+        self.keeper.relocation.earn(asked_bytes, self.pace());
         self.keeper.pressure.note_written(asked_bytes);
-        self.keeper.gathering.written_bytes += asked_bytes;
+        self.keeper.locality.written_bytes += asked_bytes;
         for number in going {
             let segment = self.reader.remove(number);
             self.older.remove(&number);
@@ -337,16 +334,7 @@ impl<F: FileSystem> Journal<F> {
 
     /// Encodes a batch into the buffer.
     fn encode(&mut self, records: &[Record]) -> Vec<Location> {
-        let mut groups = std::mem::take(&mut self.listed);
-        groups.clear();
-        for run in records.chunk_by(|one, next| one.key == next.key) {
-            let mut listed = ListedGroup::new(run[0].key);
-            run.iter().for_each(|record| listed.add(record));
-            groups.push(listed);
-        }
-        // The sort is stable, so the runs of a group stay in their order.
-        groups.sort_by_key(|listed| listed.key);
-        groups.dedup_by(|later, listed| listed.absorb(later));
+        let groups = ListedGroup::list(records, std::mem::take(&mut self.listed));
         let header = BatchHeader {
             epoch: self.active.segment.epoch,
             sequence: self.next_sequence,
@@ -365,6 +353,20 @@ impl<F: FileSystem> Journal<F> {
     /// Begins a new segment for a batch of this size. The old segment is completely synced, and a chore writes its
     /// footer. An old segment without a batch is removed.
     pub(crate) fn roll(&mut self, batch_bytes: u64) -> Result<(), JournalError> {
+        let file = match self.keeper.take_spare().or_else(|| self.take_spare_file()) {
+            Some(spare) => spare,
+            None => {
+                self.give_up_spare_files();
+                self.remove_gone();
+                let header_bytes = SegmentHeader::bytes_for(self.older.len() + 1, self.config.block_bytes);
+                create_file(&self.fs, &self.config, &mut self.keeper, header_bytes + batch_bytes)?
+            }
+        };
+        self.roll_to(file)
+    }
+
+    /// Begins the next segment in this file. After [`JournalError::NoSpace`], the open segment stays in use.
+    pub(crate) fn roll_to(&mut self, file: NewFile<F>) -> Result<(), JournalError> {
         let is_fresh = self.is_fresh();
         let last_sequence = self.next_sequence - 1;
         let sealed = SealedSegment {
@@ -375,16 +377,6 @@ impl<F: FileSystem> Journal<F> {
             last_sequence,
             proven: last_sequence,
         };
-        let file = match self.keeper.take_spare().or_else(|| self.take_spare_file()) {
-            Some(spare) => spare,
-            None => {
-                self.give_up_spare_files();
-                self.remove_gone();
-                let header_bytes = SegmentHeader::bytes_for(self.older.len() + 1, self.config.block_bytes);
-                create_file(&self.fs, &self.config, &mut self.keeper, header_bytes + batch_bytes)?
-            }
-        };
-        // Done only after the new file exists. Without space for it, the open segment stays in use.
         if !is_fresh {
             self.older.insert(sealed.number, sealed);
         }
@@ -412,6 +404,23 @@ impl<F: FileSystem> Journal<F> {
             self.keeper.unsealed.push_back(Unsealed { sealed, segment, footer });
         }
         Ok(())
+    }
+
+    /// Moves the end of the log behind the batches that the new open segment has already.
+    pub(crate) fn skip_written(&mut self, content: &[Summed], next_sequence: u64) {
+        for summed in content {
+            self.active.footer.summed_content(*summed);
+            self.active.position += u64::from(summed.len);
+        }
+        self.next_sequence = next_sequence;
+    }
+
+    pub(crate) fn active_footer(&mut self) -> &mut FooterBuilder {
+        &mut self.active.footer
+    }
+
+    pub(crate) fn config(&self) -> &JournalConfig {
+        &self.config
     }
 
     pub(crate) fn older(&self) -> &LargeMap<u32, SealedSegment> {

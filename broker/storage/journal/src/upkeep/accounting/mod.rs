@@ -11,9 +11,11 @@
 //! | `group` | the live records of one group |
 //! | `segment_table` | what is live in each segment, with totals and ordered sets |
 //! | `presence` | which groups have records in which segments |
+//! | `interleaving` | how finely groups interleave in a segment |
 //! | `recount` | checks all of these in tests |
 
 mod group;
+mod interleaving;
 mod presence;
 pub(crate) mod recount;
 mod segment_table;
@@ -21,6 +23,7 @@ mod segment_table;
 pub(crate) use self::segment_table::Candidates;
 
 use self::group::GroupAccount;
+use self::interleaving::Interleaving;
 use self::presence::Presence;
 use self::segment_table::{SegmentTable, SegmentUse};
 use crate::format::record::{
@@ -34,6 +37,7 @@ use crate::indexes::live_set::RecordSize;
 use crate::indexes::runs::Runs;
 use crate::types::{Corruption, GroupKey, Incarnation};
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 /// Marks records about the journal itself.
 pub(crate) const JOURNAL_KEY: GroupKey =
@@ -50,8 +54,21 @@ pub(crate) struct Accounting {
     tombstones: LargeMap<GroupKey, Tombstone>,
     segments: SegmentTable,
     presence: Presence,
+    interleaving: Interleaving,
     /// The groups that have log entries, by the segment of their first one.
     log_starts: BTreeSet<(u32, GroupKey)>,
+}
+
+/// What has become of a body's record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BodyState {
+    Live,
+    /// The group needs nothing at its index.
+    Dead,
+    /// The group is gone.
+    Destroyed,
+    /// Another record has the index, or may get it.
+    Replaced,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +83,10 @@ impl Accounting {
     /// Registers a full segment, even if it has no readable record.
     pub(crate) fn sealed(&mut self, sealed: &SealedSegment) {
         self.segments.add(sealed.number);
-        self.segments.update(sealed.number, |used| used.content_bytes = sealed.end);
+        let groups = self.presence.groups_in(sealed.number).count() as u64;
+        let is_scattered = self.interleaving.is_scattered(sealed.number, u64::from(sealed.end), groups);
+        self.segments
+            .update(sealed.number, |used| (used.content_bytes, used.is_scattered) = (sealed.end, is_scattered));
     }
 
     pub(crate) fn set_footer(&mut self, segment: u32, footer_bytes: u32) {
@@ -74,6 +94,7 @@ impl Accounting {
     }
 
     pub(crate) fn entries(&mut self, run: &EntryRun, segment: u32) {
+        self.interleaving.note_entry(run.key, segment);
         self.change_group(run.key, segment, |group, segments| group.entries(run, segment, segments));
     }
 
@@ -132,6 +153,9 @@ impl Accounting {
         }
         if record.kind == Kind::Destroy {
             return self.destroy(record.key, segment);
+        }
+        if record.kind == Kind::Entry {
+            self.interleaving.note_entry(record.key, segment);
         }
         let size = RecordSize::dithered(record.index, len);
         self.change_group(record.key, segment, |group, segments| match record.kind {
@@ -225,6 +249,11 @@ impl Accounting {
         self.segments.update(segment, |used| used.is_awaited = hold);
     }
 
+    /// See [`SegmentUse::is_copied`].
+    pub(crate) fn set_copied(&mut self, segment: u32, is_copied: bool) {
+        self.segments.update(segment, |used| used.is_copied = is_copied);
+    }
+
     /// Notes that the bodies which are still in the segment cannot be moved.
     pub(crate) fn set_stuck(&mut self, segment: u32) {
         self.segments.update(segment, |used| used.stuck_bodies = used.bodies);
@@ -243,29 +272,38 @@ impl Accounting {
         &self.segments
     }
 
-    /// Whether the live body of the index is in `segment`, in a record of this kind. If the segment has several such
-    /// records, the last of them is meant.
-    pub(crate) fn is_live_body(&self, kind: Kind, key: GroupKey, index: u64, segment: u32) -> bool {
-        self.groups.get(&key).is_some_and(|group| {
-            let as_body = group.installed.contains(index);
-            index <= group.compacted
-                && kind == if as_body { Kind::Body } else { Kind::Entry }
-                && group.bodies.live.contains(index)
-                && group.bodies.segment_of(index) == Some(segment)
-        })
+    /// The state of the record of this kind and index in `segment`. If the segment has several, the last of them is meant.
+    pub(crate) fn body_state(&self, kind: Kind, key: GroupKey, index: u64, segment: u32) -> BodyState {
+        let Some(group) = self.groups.get(&key) else { return BodyState::Destroyed };
+        let live_kind = if group.installed.contains(index) { Kind::Body } else { Kind::Entry };
+        if index > group.compacted {
+            BodyState::Replaced
+        } else if !group.bodies.live.contains(index) {
+            BodyState::Dead
+        } else if kind == live_kind && group.bodies.segment_of(index) == Some(segment) {
+            BodyState::Live
+        } else {
+            BodyState::Replaced
+        }
     }
 
-    /// As [`Accounting::is_live_body`], but also for log entries above the prefix.
+    /// Whether the record is a live body, or a log entry above the prefix.
     pub(crate) fn is_live(&self, kind: Kind, key: GroupKey, index: u64, segment: u32) -> bool {
         let in_log = self.groups.get(&key).is_some_and(|group| {
             kind == Kind::Entry && group.log.live.contains(index) && group.log.segment_of(index) == Some(segment)
         });
-        in_log || self.is_live_body(kind, key, index, segment)
+        in_log || self.body_state(kind, key, index, segment) == BodyState::Live
     }
 
     /// Groups that have log entries above their prefix in this segment or an older one.
     pub(crate) fn groups_pinning(&self, segment: u32) -> Vec<GroupKey> {
-        let pinning = self.log_starts.iter().take_while(|(start, _)| *start <= segment);
+        self.groups_starting_in(0..=segment)
+    }
+
+    /// Groups whose first log entry is in one of these segments.
+    pub(crate) fn groups_starting_in(&self, segments: RangeInclusive<u32>) -> Vec<GroupKey> {
+        let from_first = self.log_starts.range((*segments.start(), GroupKey::default())..);
+        let pinning = from_first.take_while(|(start, _)| segments.contains(start));
         let mut keys: Vec<GroupKey> = pinning.map(|(_, key)| *key).collect();
         keys.sort_unstable();
         keys
@@ -282,6 +320,11 @@ impl Accounting {
     /// The group's live bodies, including those written for indexes above the prefix.
     pub(crate) fn bodies(&self, key: GroupKey) -> Runs {
         self.groups.get(&key).map_or_else(Runs::default, |group| group.bodies.live.indexes())
+    }
+
+    /// An upper bound.
+    pub(crate) fn body_count(&self, key: GroupKey) -> u64 {
+        self.groups.get(&key).map_or(0, |group| group.bodies.live.capacity())
     }
 
     pub(crate) fn mark(&self, key: GroupKey) -> Option<&Mark> {

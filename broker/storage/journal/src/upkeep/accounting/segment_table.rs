@@ -2,10 +2,13 @@
 
 use crate::indexes::large_map::LargeMap;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// Segments are sorted into bands by their live part. A band is this many thousandths wide, and the limits that
 /// callers name are rounded down to a multiple of it.
 const BAND_WIDTH: u64 = 25;
+/// A scattered segment with a smaller live part, in thousandths, is not worth reading whole.
+const WORTH_SORTING: u64 = 250;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SegmentUse {
@@ -28,6 +31,10 @@ pub(crate) struct SegmentUse {
     pub stuck_bodies: u64,
     /// Bodies were moved into it, or came with a snapshot.
     pub is_cold: bool,
+    /// The pass under way has taken it as a source.
+    pub is_copied: bool,
+    /// See [`crate::upkeep::locality`].
+    pub is_scattered: bool,
 }
 
 /// A choice among the segments that can be emptied.
@@ -59,6 +66,13 @@ enum Class {
     },
 }
 
+/// What keeps a scattered segment from being sorted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Obstacle {
+    None,
+    LogEntries,
+}
+
 impl SegmentUse {
     pub(crate) fn size_bytes(&self) -> u64 {
         u64::from(self.content_bytes) + u64::from(self.footer_bytes)
@@ -69,6 +83,19 @@ impl SegmentUse {
         self.live_bytes * 1000 / self.size_bytes().max(1)
     }
 
+    pub(crate) fn is_worth_sorting(&self) -> bool {
+        self.is_scattered && self.live_part() >= WORTH_SORTING
+    }
+
+    /// `None` if the segment is not to be sorted.
+    fn obstacle(&self) -> Option<Obstacle> {
+        match self.is_worth_sorting().then(|| self.class())?? {
+            Class::Removable => None,
+            Class::Movable { .. } => Some(Obstacle::None),
+            Class::Pinned { .. } => Some(Obstacle::LogEntries),
+        }
+    }
+
     fn class(&self) -> Option<Class> {
         let band = || self.live_part().min(1000) / BAND_WIDTH;
         if self.entries > 0 {
@@ -76,7 +103,7 @@ impl SegmentUse {
         } else if self.is_awaited {
             None
         } else if self.bodies > 0 {
-            (self.footer_bytes > 0 && self.stuck_bodies != self.bodies)
+            (self.footer_bytes > 0 && self.stuck_bodies != self.bodies && !self.is_copied)
                 .then(|| Class::Movable { band: band(), is_cold: self.is_cold })
         } else {
             (self.separators == 0).then_some(Class::Removable)
@@ -104,6 +131,7 @@ pub(crate) struct SegmentTable {
     segments: LargeMap<u32, SegmentUse>,
     /// No class is empty.
     classes: LargeMap<Class, Members>,
+    scattered: BTreeSet<(Obstacle, u32)>,
     totals: Totals,
 }
 
@@ -141,6 +169,12 @@ impl SegmentTable {
     fn changed(&mut self, number: u32, before: Option<SegmentUse>, after: Option<SegmentUse>) {
         let (left, joined) = (before.and_then(|used| used.class()), after.and_then(|used| used.class()));
         let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
+        if before.obstacle() != after.obstacle() {
+            if let Some(obstacle) = before.obstacle() {
+                self.scattered.remove(&(obstacle, number));
+            }
+            self.scattered.extend(after.obstacle().map(|obstacle| (obstacle, number)));
+        }
         let awaited = |used: SegmentUse| if used.is_awaited { used.size_bytes() } else { 0 };
         self.totals = Totals {
             live_bytes: self.totals.live_bytes + after.live_bytes - before.live_bytes,
@@ -202,6 +236,17 @@ impl SegmentTable {
         self.classes.range(bands).filter_map(|(_, members)| members.numbers.last().copied()).max()
     }
 
+    /// The oldest scattered segment before `before` that can be emptied.
+    pub(crate) fn oldest_scattered(&self, before: u32) -> Option<u32> {
+        self.scattered.range(..(Obstacle::None, before)).next().map(|(_, number)| *number)
+    }
+
+    /// The scattered segments among these that log entries keep, oldest first.
+    pub(crate) fn pinned_scattered(&self, numbers: Range<u32>) -> impl Iterator<Item = u32> {
+        let pinned = (Obstacle::LogEntries, numbers.start)..(Obstacle::LogEntries, numbers.end);
+        self.scattered.range(pinned).map(|(_, number)| *number)
+    }
+
     /// For tests: panics unless the totals and sets match a full recount. Returns all segments.
     pub(crate) fn recount(&self) -> impl Iterator<Item = (&u32, &SegmentUse)> {
         let mut classes = LargeMap::<Class, Members>::default();
@@ -217,6 +262,8 @@ impl SegmentTable {
             awaited_bytes: self.segments.values().filter(|used| used.is_awaited).map(SegmentUse::size_bytes).sum(),
         };
         assert_eq!((&self.classes, self.totals), (&classes, totals));
+        let scattered = self.segments.iter().filter_map(|(number, used)| Some((used.obstacle()?, *number)));
+        assert_eq!(self.scattered, scattered.collect());
         self.segments.iter()
     }
 }
