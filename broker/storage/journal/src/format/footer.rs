@@ -101,6 +101,11 @@ impl FooterBuilder {
         self.records += 1;
     }
 
+    /// See [`Footer::records`].
+    pub(crate) fn records(&self, segment: u32) -> FooterRecords {
+        FooterRecords::new(segment, Bytes::copy_from_slice(&self.bytes), self.records)
+    }
+
     pub(crate) fn finish(self, segment: &SealedSegment) -> Vec<u8> {
         let mut out = Vec::with_capacity(HEADER_BYTES + self.bytes.len());
         out.extend_from_slice(&MAGIC);
@@ -174,15 +179,7 @@ impl Footer {
 
     /// The records, in order. Entries and bodies have an empty payload.
     pub(crate) fn records(&self) -> FooterRecords {
-        let left = self.records;
-        FooterRecords {
-            segment: self.number,
-            bytes: self.bytes.clone(),
-            position: 0,
-            groups: Vec::new(),
-            next_offset: 0,
-            left,
-        }
+        FooterRecords::new(self.number, self.bytes.clone(), self.records)
     }
 }
 
@@ -197,6 +194,10 @@ pub(crate) struct FooterRecords {
 }
 
 impl FooterRecords {
+    fn new(segment: u32, bytes: Bytes, left: u64) -> Self {
+        Self { segment, bytes, position: 0, groups: Vec::new(), next_offset: 0, left }
+    }
+
     /// Whether the iterator returned as many records as the footer announces. If it ends earlier, the footer was not
     /// written by this program.
     pub(crate) fn is_complete(&self) -> bool {

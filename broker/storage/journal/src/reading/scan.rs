@@ -1,6 +1,5 @@
 //! Reads the batches of one segment, and tells a torn write from corruption.
 
-use crate::format::footer::is_elsewhere;
 use crate::format::record::{BatchHeader, ListedGroup, RECORD_HEADER_BYTES, Record, RecordHeader};
 use crate::format::segment::align_up;
 use crate::types::{GroupKey, Location};
@@ -58,19 +57,6 @@ pub(crate) struct ScanEnd {
 /// Passes each batch and gap of the segment to `sink`.
 pub(crate) fn scan(plan: &ScanPlan, file: &Bytes, sink: &mut dyn FnMut(Scanned)) -> ScanEnd {
     Scanner { plan, file }.run(sink)
-}
-
-/// Lets go of the file's bytes, which would otherwise stay in memory during the whole replay. Only the first and the last
-/// batch keep their entries and bodies, since they may be compared or written again.
-pub(crate) fn detach_payloads(scanned: &mut [Scanned]) {
-    let last = scanned.len().saturating_sub(1);
-    for (position, found) in scanned.iter_mut().enumerate() {
-        let Scanned::Batch(batch) = found else { continue };
-        for (record, _) in batch.records.iter_mut().chain(&mut batch.rest) {
-            let is_needed = position == 0 || position == last || !is_elsewhere(record.kind);
-            record.payload = if is_needed { Bytes::copy_from_slice(&record.payload) } else { Bytes::new() };
-        }
-    }
 }
 
 /// Whether a torn write has left something behind the last batch, which ends at `cut`. This decides only what is

@@ -35,13 +35,14 @@ use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::disk::identity::{self, StoredIdentity};
 use crate::disk::space::SpaceWatch;
 use crate::format::checkpoint::{self, checkpoint_name, is_checkpoint_name};
-use crate::format::footer::{Footer, FooterBuilder, is_elsewhere};
+use crate::format::footer::{Footer, is_elsewhere};
 use crate::format::record::{Mark, Record, corrupt_record};
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name, segment_number};
 use crate::indexes::entry_run::EntryRun;
 use crate::indexes::large_map::LargeMap;
+use crate::reading::condensed::{CondensedScan, ScanRest};
 use crate::reading::reader::{JournalReader, ReadableSegment, Segments};
-use crate::reading::scan::{ScanLimit, ScanPlan, Scanned, ScannedBatch, scan};
+use crate::reading::scan::{ScanLimit, ScanPlan, Scanned, ScannedBatch};
 use crate::reading::whole_segment::{self, WholeSegment};
 use crate::recovery::inspection::Scrutiny;
 use crate::recovery::replay::Replay;
@@ -50,7 +51,6 @@ use crate::upkeep::accounting::{Accounting, JOURNAL_KEY};
 use crate::upkeep::chore;
 use crate::upkeep::unnamed;
 use crate::writing::writer::{Journal, Resume, Unsealed, batch_bytes};
-use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -267,7 +267,7 @@ impl<F: FileSystem> Recovery<F> {
 
     /// Returns the sequence number of the last batch.
     fn replay_all(&mut self, newest: Newest, present: BTreeSet<u32>) -> Result<u64, JournalError> {
-        let removed = removed_segments(&newest.scanned, &present);
+        let removed = removed_segments(&newest.scanned.found, &present);
         let listed = match &newest.older {
             Some(older) => older.clone(),
             None => self.list_older(&newest, &present)?,
@@ -350,15 +350,16 @@ impl<F: FileSystem> Recovery<F> {
             first_sequence: sealed.first_sequence,
             limit: ScanLimit::Sealed { last_sequence, proven: sealed.proven },
         };
-        let mut scanned = Vec::new();
-        let found = scan(&plan, &bytes, &mut |found| scanned.push(found));
+        let (mut scanned, found) = CondensedScan::of(&plan, &bytes);
+        scanned.complete_footer(&bytes, sealed.proven, found.cut);
+        drop(bytes);
         let segment = Arc::new(ReadableSegment { file, epoch: sealed.epoch });
-        let footer = rebuilt_footer(&bytes, &scanned, sealed.proven, found.cut);
-        if let Some(footer) = footer.filter(|_| header.is_some()) {
+        let has_batches = scanned.found.iter().any(|found| matches!(found, Scanned::Batch(_)));
+        let rest = self.take_condensed(number, scanned);
+        if let Some(footer) = rest.footer.filter(|_| header.is_some()) {
             self.unsealed.push(Unsealed { sealed, segment: Arc::clone(&segment), footer });
         }
-        let has_batches = scanned.iter().any(|found| matches!(found, Scanned::Batch(_)));
-        for found in scanned {
+        for found in rest.found {
             let is_unproven = matches!(&found, Scanned::Batch(batch) if batch.sequence > sealed.proven);
             self.take(number, found, is_unproven);
         }
@@ -447,6 +448,17 @@ impl<F: FileSystem> Recovery<F> {
             self.damage(name, "its contents do not match the checksum in its footer");
         }
         is_sound
+    }
+
+    /// Replays the intact batches at the beginning of a segment. The caller passes the rest to [`Self::take`].
+    fn take_condensed(&mut self, segment: u32, scanned: CondensedScan) -> ScanRest {
+        if matches!(scanned.found.first(), Some(Scanned::Batch(_))) {
+            self.account_for_tail();
+        }
+        scanned.replay(segment, |record, location| {
+            self.replay.apply(record, location);
+            self.accounting.apply(record, segment, location.len);
+        })
     }
 
     /// Replays a batch, or notes lost batches. `is_tail` means that the batch may not be durable.
@@ -563,21 +575,4 @@ impl<F: FileSystem> Recovery<F> {
             self.unread_files.note(name);
         }
     }
-}
-
-/// Builds the footer of a segment without one, up to the batch `proven`. Returns `None` if a batch is damaged.
-fn rebuilt_footer(bytes: &Bytes, scanned: &[Scanned], proven: u64, end: u64) -> Option<FooterBuilder> {
-    let mut builder = FooterBuilder::default();
-    let mut content = end;
-    for found in scanned {
-        match found {
-            Scanned::Batch(batch) if batch.sequence > proven => content = content.min(batch.offset),
-            Scanned::Batch(batch) if batch.damaged.is_empty() => {
-                batch.records.iter().for_each(|(record, location)| builder.record(record, *location));
-            }
-            _ => return None,
-        }
-    }
-    builder.content(bytes.get(..content as usize)?);
-    Some(builder)
 }

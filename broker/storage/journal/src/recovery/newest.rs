@@ -1,12 +1,13 @@
 //! The newest segment. Only this segment may end in a torn write, and no newer header says how long it is.
 
-use super::{Recovery, rebuilt_footer};
+use super::Recovery;
 use crate::disk::filesystem::{FileSystem, StoredFile};
-use crate::format::footer::{Footer, FooterBuilder};
+use crate::format::footer::Footer;
 use crate::format::record::{Kind, indexes_of};
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name};
+use crate::reading::condensed::{CondensedScan, ScanRest};
 use crate::reading::reader::ReadableSegment;
-use crate::reading::scan::{ScanEnd, ScanLimit, ScanPlan, Scanned, detach_payloads, find_first_batch, is_torn, scan};
+use crate::reading::scan::{ScanEnd, ScanLimit, ScanPlan, Scanned, find_first_batch, is_torn};
 use crate::reading::whole_segment::WholeSegment;
 use crate::types::JournalError;
 use crate::upkeep::accounting::JOURNAL_KEY;
@@ -19,7 +20,7 @@ pub(super) struct Newest {
     pub(super) number: u32,
     epoch: u64,
     pub(super) first_sequence: u64,
-    pub(super) scanned: Vec<Scanned>,
+    pub(super) scanned: CondensedScan,
     end: ScanEnd,
     /// A torn write has left something behind the last batch.
     is_torn: bool,
@@ -30,8 +31,6 @@ pub(super) struct Newest {
     made_bytes: u64,
     /// The older segments that the header lists; `None` if the header is damaged.
     pub(super) older: Option<Vec<SealedSegment>>,
-    /// The footer that the segment should get; `None` if a batch is damaged.
-    footer: Option<FooterBuilder>,
     /// The segment has a footer. So it was full, and another segment was begun.
     was_sealed: bool,
 }
@@ -45,7 +44,7 @@ impl Newest {
     /// Whether the first batch exists. If the segment was begun when the process started, the first batch is a copy of
     /// the last batch in the segment before, which may not have been durable there.
     pub(super) fn begins_with_a_batch(&self) -> bool {
-        matches!(self.scanned.first(), Some(Scanned::Batch(batch)) if batch.sequence == self.first_sequence)
+        matches!(self.scanned.found.first(), Some(Scanned::Batch(batch)) if batch.sequence == self.first_sequence)
     }
 }
 
@@ -79,15 +78,14 @@ impl<F: FileSystem> Recovery<F> {
                 first_sequence,
                 limit: ScanLimit::Open,
             };
-            let mut scanned = Vec::new();
-            let end = scan(&plan, &whole.bytes, &mut |found| scanned.push(found));
+            let (mut scanned, end) = CondensedScan::of(&plan, &whole.bytes);
             let spared = whole.leave_out_unwritten(end.cut);
             self.note_unreadable(&name, &whole, spared);
             let unreadable_end = whole.unreadable_end();
             let WholeSegment { file, bytes, .. } = whole;
-            let footer = header
-                .as_ref()
-                .and_then(|_| rebuilt_footer(&bytes, &scanned, end.last_sequence.saturating_sub(1), end.cut));
+            if header.is_some() {
+                scanned.complete_footer(&bytes, end.last_sequence.saturating_sub(1), end.cut);
+            }
             let was_sealed =
                 Footer::load(&file, end.cut as u32).is_some_and(|found| (found.number, found.epoch) == (number, epoch));
             self.segments.insert(number, Arc::new(ReadableSegment { file, epoch }));
@@ -95,7 +93,6 @@ impl<F: FileSystem> Recovery<F> {
             let is_torn = is_torn(&bytes, end.cut, epoch, header.as_ref().is_none_or(|header| header.is_reused));
             let older = header.map(|header| header.older);
             let file_bytes = bytes.len() as u64;
-            detach_payloads(&mut scanned);
             return Ok(Some(Newest {
                 number,
                 epoch,
@@ -107,7 +104,6 @@ impl<F: FileSystem> Recovery<F> {
                 unreadable_end,
                 made_bytes,
                 older,
-                footer,
                 was_sealed,
             }));
         }
@@ -157,7 +153,8 @@ impl<F: FileSystem> Recovery<F> {
         // If blocks behind the last batch are unreadable, leave the file as it is. They may have contained more than a
         // torn write.
         let is_read = newest.unreadable_end <= newest.end.cut;
-        let Newest { number, epoch, first_sequence, scanned, end, file_bytes, footer, was_sealed, .. } = newest;
+        let Newest { number, epoch, first_sequence, scanned, end, file_bytes, was_sealed, .. } = newest;
+        let ScanRest { found: scanned, footer } = self.take_condensed(number, scanned);
         if newest.is_torn && lost.is_none() {
             let what = format!("the last write was torn; the log is truncated at byte {} of {file_bytes}", end.cut);
             self.find(&name, &what);
@@ -213,7 +210,7 @@ fn lost_at_the_end(newest: &Newest, name: &str, has_successor: bool) -> Option<S
         return (!has_successor).then_some(missing);
     }
     // The file's size is durable before the first batch is written, so a crash cannot have made the file shorter.
-    if newest.was_shortened() && !newest.scanned.is_empty() && !(has_successor && *file_bytes == end.cut) {
+    if newest.was_shortened() && !newest.scanned.found.is_empty() && !(has_successor && *file_bytes == end.cut) {
         return Some(format!("{name} was cut: it has {file_bytes} bytes of {made_bytes}"));
     }
     (*unreadable_end > end.cut)

@@ -84,7 +84,7 @@ impl<F: FileSystem> Recovery<F> {
             last = segment.scanned.pop();
         }
         if let Some(before) = listed.last_mut() {
-            before.proven -= u64::from(is_copied(last.as_ref(), newest.scanned.first()));
+            before.proven -= u64::from(is_copied(last.as_ref(), newest.scanned.found.first()));
         }
         Ok(listed)
     }
@@ -110,7 +110,7 @@ impl<F: FileSystem> Recovery<F> {
             }
             let removed: BTreeSet<u32> = scanned.iter().flat_map(removals).collect();
             older.retain(|sealed| !removed.contains(&sealed.number));
-            own.proven -= u64::from(is_copied(scanned.last(), newest.scanned.first()));
+            own.proven -= u64::from(is_copied(scanned.last(), newest.scanned.found.first()));
             older.extend((!scanned.is_empty()).then_some(own));
             return Ok(Some(older));
         }
