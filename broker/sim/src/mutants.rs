@@ -285,6 +285,9 @@ pub enum Mutation {
     /// Packing loses messages of a stream, and nobody compares the checksum.
     #[cfg(feature = "mutants")]
     PackLacksMessage,
+    /// A base skips the payloads of unchanged shared parts, but does not list these parts.
+    #[cfg(feature = "mutants")]
+    SkippedPartsUnlisted,
     /// A delivery that the gateway's replica lacks is skipped, and later ones reach the consumer.
     #[cfg(feature = "mutants")]
     MissOvertaken,
@@ -390,6 +393,9 @@ pub enum Mutation {
     /// Compaction brings a deleted key back.
     #[cfg(feature = "mutants")]
     TombstoneIgnored,
+    /// Compaction in several rounds marks the record after the one that was replaced.
+    #[cfg(feature = "mutants")]
+    MarksShifted,
     /// Two members of a consumer group own one partition.
     #[cfg(feature = "mutants")]
     AssignedBeforeRevoked,
@@ -570,6 +576,8 @@ impl Mutation {
         #[cfg(feature = "mutants")]
         Self::PackLacksMessage,
         #[cfg(feature = "mutants")]
+        Self::SkippedPartsUnlisted,
+        #[cfg(feature = "mutants")]
         Self::MissOvertaken,
         #[cfg(feature = "mutants")]
         Self::OtherEntryDelivered,
@@ -640,6 +648,8 @@ impl Mutation {
         #[cfg(feature = "mutants")]
         Self::TombstoneIgnored,
         #[cfg(feature = "mutants")]
+        Self::MarksShifted,
+        #[cfg(feature = "mutants")]
         Self::AssignedBeforeRevoked,
     ];
 
@@ -702,6 +712,7 @@ impl Mutation {
             Self::NoJumpAfterRecovery
             | Self::SkippedCommandsRead
             | Self::PackLacksMessage
+            | Self::SkippedPartsUnlisted
             | Self::OtherPackSpliced
             | Self::RetentionEarly
             | Self::TwoActiveOfName
@@ -737,6 +748,7 @@ impl Mutation {
             | Self::CommitNotStored
             | Self::SurvivorLost
             | Self::TombstoneIgnored
+            | Self::MarksShifted
             | Self::AssignedBeforeRevoked => Profile::Kafka,
             #[cfg(feature = "mutants")]
             Self::ResendNotDeduplicated => Profile::Mixed,
@@ -885,6 +897,7 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::NoJumpAfterRecovery) => Some(Mutant::NoJumpAfterRecovery),
             Some(Mutation::SkippedCommandsRead) => Some(Mutant::SkippedCommandsRead),
             Some(Mutation::PackLacksMessage) => Some(Mutant::PackLacksMessage),
+            Some(Mutation::SkippedPartsUnlisted) => Some(Mutant::SkippedPartsUnlisted),
             Some(Mutation::MissOvertaken) => Some(Mutant::MissOvertaken),
             Some(Mutation::OtherEntryDelivered) => Some(Mutant::OtherEntryDelivered),
             Some(Mutation::BlocksConfused) => Some(Mutant::BlocksConfused),
@@ -920,6 +933,7 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::CommitNotStored) => Some(Mutant::CommitNotStored),
             Some(Mutation::SurvivorLost) => Some(Mutant::SurvivorLost),
             Some(Mutation::TombstoneIgnored) => Some(Mutant::TombstoneIgnored),
+            Some(Mutation::MarksShifted) => Some(Mutant::MarksShifted),
             Some(Mutation::AssignedBeforeRevoked) => Some(Mutant::AssignedBeforeRevoked),
             Some(Mutation::CodePanics) => Some(Mutant::CodePanics),
             _ => None,

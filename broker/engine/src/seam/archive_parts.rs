@@ -10,6 +10,8 @@ use bytes::Bytes;
 use holdfast_archive::{Archive, Earlier, Error, Inventory, Kind, Packer, Salt, Sealed, Shipment};
 use holdfast_journal::{EntryReader, GroupKey, Location, ReadError};
 use holdfast_queue::ids::GroupId;
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::{AnyMachine, Machine};
 use holdfast_replica::{Content, MachineAt, Record};
 
@@ -56,6 +58,8 @@ pub(crate) struct Piece {
     pub(crate) begins: Option<u64>,
     /// As in the order, if a state begins with this piece.
     pub(crate) shared_page: Option<u64>,
+    /// The state's machine, if that page is not 0. It tells which payloads need not be read.
+    pub(crate) pinned: Option<Box<AnyMachine>>,
     pub(crate) records: Vec<Record>,
     /// Ends a state.
     pub(crate) machine: Option<MachineAt<Snapshot>>,
@@ -68,10 +72,11 @@ pub(crate) enum Snapshot {
 
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Packed {
-    /// The index of the last record.
+    /// The index of the last record that was packed or skipped.
     pub(crate) last: Option<u64>,
     pub(crate) has_machine: bool,
     pub(crate) bytes: u64,
+    pub(crate) unchanged_parts: usize,
 }
 
 impl Packing {
@@ -166,7 +171,7 @@ impl ShipNews {
     fn pack_piece(
         &mut self,
         packer: &mut Packer,
-        piece: Piece,
+        mut piece: Piece,
         earlier: Option<Earlier>,
         reader: &impl EntryReader,
     ) -> Result<Packed, Error> {
@@ -174,12 +179,22 @@ impl ShipNews {
             packer.begin(GroupId(piece.key.group), incarnation_of(piece.key), piece.kind, after);
             earlier.into_iter().for_each(|earlier| packer.share(earlier));
         }
+        let mut packed = Packed::default();
+        if let Some(machine) = piece.pinned.as_deref().and_then(AnyMachine::queue) {
+            packed.unchanged_parts = packer.skip_unchanged(machine)?;
+        }
+        let skipped_to = piece.records.last().and_then(|last| packer.unchanged_up_to(last.index));
+        piece.records.retain(|record| packer.unchanged_up_to(record.index).is_none());
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::SkippedPartsUnlisted) && packed.unchanged_parts > 0 {
+            packer.share(Earlier::default());
+        }
         let on_disk = |record: &Record| match record.content {
             Content::OnDisk(location) => Some(location),
             Content::InMemory(_) => None,
         };
         let locations: Vec<Location> = piece.records.iter().filter_map(on_disk).collect();
-        let (mut read, mut packed) = (reader.read_all(&locations), Packed::default());
+        let mut read = reader.read_all(&locations);
         for Record { index, term, content } in piece.records {
             let payload = match content {
                 Content::InMemory(payload) => payload,
@@ -199,10 +214,14 @@ impl ShipNews {
             }
             (packed.last, packed.bytes) = (Some(index), packed.bytes + payload.len() as u64);
         }
+        packed.last = skipped_to.or(packed.last);
         if let Some(MachineAt { index, term, machine }) = piece.machine {
             let snapshot = match machine {
                 Snapshot::Encoded(bytes) => bytes,
-                Snapshot::Of(machine) => machine.snapshot(),
+                Snapshot::Of(machine) => {
+                    packer.end_payloads(machine.queue())?;
+                    machine.snapshot()
+                }
             };
             packer.machine(index, term, &snapshot)?;
             (packed.has_machine, packed.bytes) = (true, packed.bytes + snapshot.len() as u64);

@@ -24,7 +24,7 @@ fn every_five_seconds() -> ArchiveSettings {
     ArchiveSettings { interval_ms: 5_000, ..archive_settings() }
 }
 
-fn ask_for_backup(cluster: &mut Cluster, name: &str, allow_partial: bool) -> Result<ArchiveBackup, AdminError> {
+pub fn ask_for_backup(cluster: &mut Cluster, name: &str, allow_partial: bool) -> Result<ArchiveBackup, AdminError> {
     match cluster.admin(cluster.coordinator(), AdminAction::ArchiveBackup { name: name.into(), allow_partial })? {
         AdminReply::ArchiveBackup(backup) => Ok(*backup),
         other => panic!("{other:?}"),

@@ -1,13 +1,14 @@
 //! What the daily bases of a stream cost in the archive. The members' clocks jump a day at a time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_amqp_codec::FieldValue;
-use holdfast_archive::{Target, names};
+use holdfast_archive::{Piece, Reader, Target, names};
 use holdfast_engine::admin::ArchiveState;
 use holdfast_engine::{ArchiveSettings, Budgets};
-use holdfast_queue::MachineVersion;
+use holdfast_queue::{AnyMachine, Machine, MachineVersion};
 
+use crate::archive_feed::ask_for_backup;
 use crate::test_cluster::recovery::QUEUE;
 use crate::test_cluster::{Cluster, archive_settings};
 
@@ -79,6 +80,61 @@ fn a_week_of_a_stream_takes_at_most_one_and_a_half_times_its_size() {
         let ratio = stored_bytes(&cluster) / (compressed * kept as f64);
         println!("a stream that {what}: {ratio:.2} times its {kept} messages, in {} bases", cluster.head().bases.len());
         assert!(ratio <= 1.5 && cluster.head().bases.len() == 8, "{what}: {ratio}, in {:?}", large_objects(&cluster));
+    }
+}
+
+/// Makes a backup, and checks its stream against the checksums. Returns the bytes that it has read from the disks.
+fn read_for_backup(cluster: &mut Cluster, name: &str) -> u64 {
+    let before = cluster.archive.read_bytes;
+    // The request is repeated, since the balancer may move the coordinator.
+    let is_kept = (0..60).any(|_| {
+        cluster.run_s(1);
+        ask_for_backup(cluster, name, false).is_ok_and(|backup| backup.point.is_some())
+    });
+    assert!(is_kept, "{name}: {:?} {:#?}", ask_for_backup(cluster, name, false), cluster.events);
+    let (archive, mut payloads, mut machine) = (cluster.archive(), BTreeMap::new(), None);
+    let plan = archive.plan(&cluster.head(), &Target::Backup(name.into()), false).unwrap();
+    let read = Reader::only([QUEUE]).advance(&archive, &plan, |item| {
+        match item.piece {
+            Piece::Payload { index, payload } => drop(payloads.insert(index, payload)),
+            Piece::Machine { snapshot, .. } => machine = AnyMachine::restore(&snapshot).ok(),
+            Piece::Entry { .. } => {}
+        }
+        Ok::<_, holdfast_archive::Error>(())
+    });
+    read.unwrap();
+    let (_, stream) = machine.as_ref().and_then(|it| it.queue()?.streams().next()).unwrap();
+    stream.check(|index| payloads.get(&index).cloned().ok_or("it is missing".into())).unwrap();
+    cluster.archive.read_bytes - before
+}
+
+#[test]
+fn a_later_backup_reads_only_what_has_changed_on_any_member() {
+    const LARGE_BYTES: u64 = 100_000;
+    for messages in [30, 300] {
+        let cluster = &mut Cluster::archiving(3, ArchiveSettings { continuous: false, ..archive_settings() });
+        cluster.stream("s", &[("x-max-length-bytes", FieldValue::I64((messages * LARGE_BYTES) as i64))]);
+        // The restart empties the caches.
+        let append_and_restart = |cluster: &mut Cluster, count: u64| {
+            let mut client = cluster.client(0);
+            client.confirm_select(cluster);
+            for number in 1..=count {
+                client.publish_in_frames(cluster, "s", &"x".repeat(LARGE_BYTES as usize));
+                client.wait_confirmed(cluster, number);
+            }
+            cluster.restart_all();
+            cluster.run_s(10);
+        };
+        append_and_restart(cluster, messages);
+        assert!(read_for_backup(cluster, "first") > messages * LARGE_BYTES / 2);
+        for leader in 0..3 {
+            cluster.lead(QUEUE, leader);
+            assert_eq!(read_for_backup(cluster, &format!("unchanged-{leader}")), 0);
+        }
+        // As many expire.
+        append_and_restart(cluster, 11);
+        let read = read_for_backup(cluster, "changed");
+        assert!(read < 25 * LARGE_BYTES, "{read} bytes, with {messages} messages");
     }
 }
 

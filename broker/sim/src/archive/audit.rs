@@ -153,6 +153,9 @@ impl Audit {
         for (key, group) in &mut self.groups {
             group.add_to(GroupId(key.group), &mut audited).map_err(|why| Violation(format!("{key}: {why}")))?;
         }
+        if plan.base.complete == plan.point {
+            self.check_base(archive, plan)?;
+        }
         let current = self.current_queues(plan)?;
         let is_behind = |queue: &str| current.get(queue).map_or(plan.behind.contains(&GroupId::META), |is| !is);
         let moments = self.moments_of(plan.point, now_us);
@@ -160,6 +163,23 @@ impl Audit {
         audited.taken_letters = audited.letters.iter().copied().filter(is_taken).collect();
         history.check(&audited.contents, is_behind, moments)?;
         Ok(audited)
+    }
+
+    /// A reader that begins with this base must get the payloads of one that has followed all entries.
+    fn check_base(&self, archive: &Archive, plan: &Plan) -> Result<(), Violation> {
+        let mut read = BTreeMap::new();
+        Reader::all().advance(archive, plan, |Item { group, incarnation, piece }| {
+            if let Piece::Payload { index, payload } | Piece::Entry { index, payload, .. } = piece {
+                read.insert((group_key(group, incarnation), index), payload);
+            }
+            Ok::<(), Violation>(())
+        })?;
+        for (key, group) in &self.groups {
+            if let Some((index, _)) = group.payloads.iter().find(|(index, it)| read.get(&(*key, **index)) != Some(it)) {
+                return Err(Violation(format!("its base lacks payload {index} of {key}, or has another")));
+            }
+        }
+        Ok(())
     }
 
     /// Tells for each queue of the point's metadata whether it is not behind. Checks that the point has their groups.

@@ -155,6 +155,8 @@ pub enum Mutant {
     SkippedCommandsRead,
     /// A pack has empty messages in place of its last ones, and the machine does not compare it with its chunk.
     PackLacksMessage,
+    /// A base skips the payloads of unchanged shared parts, but does not list these parts.
+    SkippedPartsUnlisted,
     /// A delivery that the gateway's replica lacks is skipped, and later ones reach the consumer.
     MissOvertaken,
     /// A gateway takes a message from the wrong entry of its replica, and does not compare the checksum.
@@ -225,6 +227,8 @@ pub enum Mutant {
     SurvivorLost,
     /// Compaction drops a tombstone, and keeps the value before it.
     TombstoneIgnored,
+    /// Compaction in several rounds marks the record after the one that was replaced.
+    MarksShifted,
     /// A member of a Kafka consumer group gets a partition that its owner has not given up.
     AssignedBeforeRevoked,
     /// Each replica panics once. Unlike the other bugs, this one must cause nothing but a delay.

@@ -80,6 +80,8 @@ impl MachineVersion {
     pub const ARCHIVE: MachineVersion = MachineVersion(9);
     /// Archive format 2: the bases of a stream share its unchanged parts.
     pub const SHARED_PARTS: MachineVersion = MachineVersion(10);
+    /// Half of a shared part's fingerprint is a hash of its stream's index. An older member would upload it again.
+    pub const INDEX_HASHES: MachineVersion = MachineVersion(12);
     /// Shovels and federation: their parameters, policy keys and exchange type, and what members and queues do for them.
     pub const LINKS: MachineVersion = MachineVersion(9);
     /// An exchange that picks one target gives federation links a copy, in addition to its choice.

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use holdfast_queue::ids::{GroupId, Incarnation};
+use holdfast_queue::queue::QueueMachine;
 
 use crate::seal::seal;
 use crate::shared::{PartId, Sharer};
@@ -79,6 +80,17 @@ impl Packer {
         }
     }
 
+    /// Follows [`Packer::share`]. Refers to the earlier parts that are unchanged according to `machine`, which must be
+    /// that of the state. Returns their number.
+    pub fn skip_unchanged(&mut self, machine: &QueueMachine) -> Result<usize, Error> {
+        self.sharer.as_mut().map_or(Ok(0), |sharer| sharer.find_unchanged(machine))
+    }
+
+    /// If the payload at `index` is in an unchanged part: the index up to which no payload need be read or added.
+    pub fn unchanged_up_to(&self, index: u64) -> Option<u64> {
+        self.sharer.as_ref()?.unchanged_up_to(index)
+    }
+
     /// Adds the next entry, as the journal has it.
     pub fn entry(&mut self, index: u64, term: u64, payload: &[u8]) -> Result<(), Error> {
         self.record(index, term, payload, |range| range.kind == Kind::Entries && range.to.checked_add(1) == Some(index))
@@ -89,15 +101,19 @@ impl Packer {
         self.record(index, 0, payload, |range| range.kind != Kind::Entries && index > range.to)
     }
 
+    /// May follow the last payload of a state. With its machine, the next state can skip the parts that are unchanged.
+    pub fn end_payloads(&mut self, machine: Option<&QueueMachine>) -> Result<(), Error> {
+        let Some(mut sharer) = self.sharer.take() else { return Ok(()) };
+        let (state, rest) = sharer.finish(machine)?;
+        self.add_shared(sharer.sealed);
+        self.shipment.shared.extend((!state.parts.is_empty()).then_some((self.length, state)));
+        self.length += rest.len() as u64;
+        self.write(&rest)
+    }
+
     /// Ends a state with the snapshot of its machine at `index`. `term` is that of the entry `index`.
     pub fn machine(&mut self, index: u64, term: u64, snapshot: &[u8]) -> Result<(), Error> {
-        if let Some(mut sharer) = self.sharer.take() {
-            let (state, rest) = sharer.finish()?;
-            self.add_shared(sharer.sealed);
-            self.shipment.shared.extend((!state.parts.is_empty()).then_some((self.length, state)));
-            self.length += rest.len() as u64;
-            self.write(&rest)?;
-        }
+        self.end_payloads(None)?;
         self.record(index, term, snapshot, |range| range.kind != Kind::Entries && index >= range.to)?;
         self.shipment.ranges.extend(self.open.take());
         Ok(())

@@ -18,6 +18,8 @@ pub struct TestArchive {
     pub is_read_only: bool,
     /// The jobs of these lanes wait until [`Cluster::resume_archive`].
     pub hanging: Vec<ArchiveLane>,
+    /// What all jobs have read from the members' disks.
+    pub read_bytes: u64,
     /// Each with its member, and that member's boot.
     waiting: Vec<(usize, u64, ArchiveJob)>,
     salts: u64,
@@ -80,7 +82,9 @@ impl Cluster {
             *count += 1;
             Salt(std::array::from_fn(|at| count.to_be_bytes()[at % 8]))
         };
+        let before = self.disks[at].read_bytes();
         let news = job.perform(archive, &self.disks[at], &mut salts);
+        self.archive.read_bytes += self.disks[at].read_bytes() - before;
         self.inputs.push_back((at, Input::Archive(news)));
     }
 

@@ -25,6 +25,7 @@ struct Contents {
     read: Option<BTreeSet<u32>>,
     /// How many of the next reads fail, whatever they read.
     failing_reads: usize,
+    read_bytes: u64,
     identity: Option<Bytes>,
     groups: BTreeMap<GroupKey, RecoveredGroup>,
     /// The batches that wait, if the disk is stopped.
@@ -32,6 +33,10 @@ struct Contents {
 }
 
 impl MemoryDisk {
+    pub fn read_bytes(&self) -> u64 {
+        self.0.lock().expect("no panic holds it").read_bytes
+    }
+
     pub fn fail_reads(&self, count: usize) {
         self.0.lock().expect("no panic holds it").failing_reads = count;
     }
@@ -201,6 +206,7 @@ impl EntryReader for MemoryDisk {
         if let Some(read) = &mut contents.read {
             read.insert(location.offset);
         }
+        contents.read_bytes += u64::from(location.len);
         contents.payloads.get(location.offset as usize).cloned().ok_or(ReadError::Gone { location })
     }
 

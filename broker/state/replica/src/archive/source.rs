@@ -192,6 +192,11 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         Some(StatePiece { end: (payloads.len() == live.len()).then(|| state.clone()), payloads })
     }
 
+    /// Returns `None` if the pin is lost.
+    pub fn pinned_machine(&self, key: GroupKey, id: PinId) -> Option<&M> {
+        self.source(key)?.pins.iter().find(|pin| pin.id == id).map(|pin| &pin.state.machine)
+    }
+
     pub fn unpin(&mut self, key: GroupKey, id: PinId) {
         self.with_pins(key, |group| {
             group.pins.retain(|pin| pin.id != id);

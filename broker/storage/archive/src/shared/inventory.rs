@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_queue::ids::{GroupId, Incarnation};
 
-use super::{PartId, SharedPart};
+use super::fingerprint::Hash;
+use super::{PartId, SharedPart, ends_of};
 use crate::retention::BATCH;
-use crate::{Archive, Digest, Error, Page, names};
+use crate::{Archive, Error, Page, names};
 
 /// The shared parts of a group's latest state.
 #[derive(Debug, Default)]
@@ -14,8 +15,12 @@ pub struct Earlier {
     pub(super) page: u64,
     /// The indexes after which it was cut.
     pub(super) ends: VecDeque<u64>,
-    /// Those that the store still has, by their fingerprints.
-    pub(super) parts: BTreeMap<Digest, SharedPart>,
+    /// In the order of the state.
+    pub(super) all: Vec<SharedPart>,
+    /// Those that the store still has, by the hashes of their contents.
+    pub(super) parts: BTreeMap<Hash, SharedPart>,
+    /// The others.
+    pub(super) missing: BTreeSet<PartId>,
 }
 
 /// Remembers what the store has shown, so that the streams of one shipment need few requests.
@@ -51,10 +56,13 @@ impl Inventory {
                 shipment.ranges.iter().filter(|range| (range.group, range.incarnation) == (group, incarnation));
             own.find_map(|range| shipment.shared.get(&range.offset))
         });
-        for part in state.into_iter().flat_map(|state| &state.parts) {
-            earlier.ends.extend((part.last > 0).then_some(part.last));
+        earlier.all = state.map(|state| state.parts.clone()).unwrap_or_default();
+        earlier.ends = ends_of(&earlier.all).into();
+        for part in &earlier.all {
             if self.has(archive, part.id)? {
-                earlier.parts.insert(part.fingerprint, *part);
+                earlier.parts.insert(Hash::of_content(&part.fingerprint), *part);
+            } else {
+                earlier.missing.insert(part.id);
             }
         }
         self.page = Some(listing);

@@ -5,10 +5,12 @@
 //!
 //! | file | holds |
 //! |---|---|
+//! | `fingerprint` | recognises a part by its content, or by its stream's index |
 //! | `inventory` | finds the parts that a new state can refer to |
 //! | `sharer` | cuts a state into parts, and seals those that are new |
 //! | `sweep` | deletes the parts that no kept page lists |
 
+mod fingerprint;
 mod inventory;
 mod sharer;
 mod sweep;
@@ -39,7 +41,7 @@ pub struct SharedPart {
     pub(crate) bytes: u64,
     /// The index of the record that it ends with; 0 if it ends within one.
     pub(crate) last: u64,
-    /// The hash of the content and of the key that has sealed it.
+    /// The hashes of the content and of the index, each with the key that has sealed it: see [`fingerprint`].
     pub(crate) fingerprint: Digest,
 }
 
@@ -67,6 +69,18 @@ codec_struct! {
     Sharing { pages, latest }
 }
 
+impl SharedPart {
+    /// Parts up to such a one hold whole records.
+    fn ends_record(&self) -> bool {
+        self.last > 0
+    }
+}
+
+/// The indexes after which a state is cut.
+fn ends_of(parts: &[SharedPart]) -> Vec<u64> {
+    parts.iter().filter(|part| part.ends_record()).map(|part| part.last).collect()
+}
+
 impl PartId {
     pub fn name(self) -> String {
         format!("{}{:020}-{:016x}-{:010}", names::SHARED, self.page, self.shipment, self.number)
@@ -89,9 +103,12 @@ impl Head {
     pub(crate) fn trim_sharing(&mut self, page: &Page) {
         self.sharing.latest.retain(|key, number| *number >= self.first_page && self.tracks.contains_key(key));
         if page.keep_from > 0 || !page.released.is_empty() {
-            let is_kept =
-                |number: u64| self.backups.iter().any(|it| (it.base.first_page..=it.point.page).contains(&number));
-            self.sharing.pages.retain(|number| *number >= self.first_page || is_kept(*number));
+            let mut kept = self.sharing.pages.split_off(&self.first_page);
+            for backup in &self.backups {
+                let from_base = self.sharing.pages.range(backup.base.first_page..);
+                kept.extend(from_base.take_while(|number| **number <= backup.point.page));
+            }
+            self.sharing.pages = kept;
         }
     }
 }

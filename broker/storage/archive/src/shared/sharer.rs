@@ -2,7 +2,12 @@
 //!
 //! It cuts where the earlier state was cut, so a record that is dropped or rewritten changes only its own part.
 
-use super::{Earlier, PartId, SharedPart, SharedState};
+use std::collections::VecDeque;
+
+use holdfast_queue::queue::QueueMachine;
+
+use super::fingerprint::{Hash, index_hashes, key_prefix};
+use super::{Earlier, PartId, SharedPart, SharedState, ends_of};
 use crate::packer::append;
 use crate::seal::seal_as;
 use crate::{Digest, Error, FORMAT, Keys, Part, Salt, Sealed};
@@ -15,12 +20,21 @@ const FIRST_FRACTION: usize = 32;
 /// A rest of less than this fraction of a full part is not worth an object.
 const REST_FRACTION: usize = 256;
 
+/// Consecutive earlier parts, which hold exactly the live payloads `after + 1..=last`.
+struct Unchanged {
+    after: u64,
+    last: u64,
+    parts: Vec<SharedPart>,
+}
+
 pub(crate) struct Sharer {
     keys: Keys,
     salt: Salt,
     part_bytes: usize,
     next: PartId,
     earlier: Earlier,
+    /// What is not in `state` yet, ascending.
+    unchanged: VecDeque<Unchanged>,
     state: SharedState,
     /// The size of the state's parts so far.
     bytes: usize,
@@ -33,11 +47,50 @@ pub(crate) struct Sharer {
 
 impl Sharer {
     pub fn new(keys: Keys, salt: Salt, part_bytes: usize, next: PartId, earlier: Earlier) -> Sharer {
-        let (state, content, sealed) = Default::default();
-        Sharer { keys, salt, part_bytes, next, earlier, state, bytes: 0, content, last: 0, sealed }
+        let (unchanged, state, content, sealed) = Default::default();
+        Sharer { keys, salt, part_bytes, next, earlier, unchanged, state, bytes: 0, content, last: 0, sealed }
+    }
+
+    /// Finds the earlier parts that `machine` still has as they are, and returns their number.
+    pub fn find_unchanged(&mut self, machine: &QueueMachine) -> Result<usize, Error> {
+        let all = std::mem::take(&mut self.earlier.all);
+        let (ends, mut after) = (ends_of(&all), 0);
+        let hashes = index_hashes(machine, &ends, &key_prefix(&self.keys)?);
+        for ((parts, last), hash) in all.split_inclusive(SharedPart::ends_record).zip(ends).zip(hashes) {
+            let is_unchanged = |part: &SharedPart| {
+                Some(Hash::of_index(&part.fingerprint)) == hash && !self.earlier.missing.contains(&part.id)
+            };
+            if parts.iter().all(is_unchanged) {
+                let before = self.unchanged.pop_back_if(|before| before.last == after);
+                let mut run = before.unwrap_or(Unchanged { after, last, parts: Vec::new() });
+                run.parts.extend(parts);
+                self.unchanged.push_back(Unchanged { last, ..run });
+            }
+            after = last;
+        }
+        Ok(self.unchanged.iter().map(|run| run.parts.len()).sum())
+    }
+
+    pub fn unchanged_up_to(&self, index: u64) -> Option<u64> {
+        let run = self.unchanged.get(self.unchanged.partition_point(|run| run.last < index))?;
+        (run.after < index).then_some(run.last)
+    }
+
+    fn add_unchanged_before(&mut self, index: u64) -> Result<(), Error> {
+        while let Some(run) = self.unchanged.pop_front_if(|run| run.last < index) {
+            self.cut(self.last)?;
+            self.bytes = run.parts.iter().fold(self.bytes, |sum, part| sum.saturating_add(part.bytes as usize));
+            self.state.earlier_page = self.earlier.page;
+            self.state.parts.extend(run.parts);
+        }
+        Ok(())
     }
 
     pub fn record(&mut self, index: u64, header: &[u8], payload: &[u8]) -> Result<(), Error> {
+        if self.unchanged_up_to(index).is_some() {
+            return Ok(());
+        }
+        self.add_unchanged_before(index)?;
         let passed = self.earlier.ends.partition_point(|end| *end < index);
         self.earlier.ends.drain(..passed);
         let most = match self.earlier.ends.is_empty() {
@@ -60,10 +113,18 @@ impl Sharer {
     }
 
     /// Returns the state, and the whole records that are left for its own range.
-    pub fn finish(&mut self) -> Result<(SharedState, Vec<u8>), Error> {
+    pub fn finish(&mut self, machine: Option<&QueueMachine>) -> Result<(SharedState, Vec<u8>), Error> {
+        self.add_unchanged_before(u64::MAX)?;
         let is_within_record = self.state.parts.last().is_some_and(|part| part.last == 0);
         if is_within_record || self.content.len() >= self.part_bytes / REST_FRACTION {
             self.cut(self.last)?;
+        }
+        if let Some(machine) = machine {
+            let hashes = index_hashes(machine, &ends_of(&self.state.parts), &key_prefix(&self.keys)?);
+            for (parts, hash) in self.state.parts.split_inclusive_mut(SharedPart::ends_record).zip(hashes) {
+                let Some(hash) = hash else { continue };
+                parts.iter_mut().for_each(|part| hash.store_as_index(&mut part.fingerprint));
+            }
         }
         Ok((std::mem::take(&mut self.state), std::mem::take(&mut self.content)))
     }
@@ -73,9 +134,8 @@ impl Sharer {
             return Ok(());
         }
         let key = self.keys.active()?;
-        let (name, value) = key.unwrap_or(("", &[0; 32]));
-        let fingerprint = Digest::of(&[&[name.len() as u8], name.as_bytes(), value, &self.content]);
-        let (id, stored) = match self.earlier.parts.get(&fingerprint) {
+        let fingerprint = Digest::of(&[&key_prefix(&self.keys)?, &self.content]);
+        let (id, stored) = match self.earlier.parts.get(&Hash::of_content(&fingerprint)) {
             Some(part) => {
                 self.state.earlier_page = self.earlier.page;
                 (part.id, part.stored)

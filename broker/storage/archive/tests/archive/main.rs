@@ -8,3 +8,4 @@ mod sample;
 mod shared;
 mod succession;
 mod targets;
+mod unchanged;

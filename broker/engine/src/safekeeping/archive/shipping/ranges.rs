@@ -81,11 +81,14 @@ impl Range {
             }
         };
         let ends = machine.is_some() || self.ends_at(records.last().map(|record| record.index));
-        let shared_page = match self.source {
-            Source::State { shared_page, .. } if !self.is_begun => shared_page,
-            _ => None,
+        let (shared_page, pinned) = match self.source {
+            Source::State { shared_page: Some(page), pin, .. } if !self.is_begun => {
+                (Some(page), host.pinned_machine(key, pin).filter(|_| page > 0).cloned().map(Box::new))
+            }
+            _ => (None, None),
         };
-        Some((Piece { key, kind, shared_page, begins: (!self.is_begun).then_some(self.at), records, machine }, ends))
+        let begins = (!self.is_begun).then_some(self.at);
+        Some((Piece { key, kind, shared_page, pinned, begins, records, machine }, ends))
     }
 
     fn ends_at(&self, index: Option<u64>) -> bool {

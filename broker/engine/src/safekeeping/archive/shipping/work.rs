@@ -26,6 +26,8 @@ const RECORDS_OF_A_JOB: usize = 4096;
 /// A shipment ends after the bytes of this many jobs, unless it is within a state. So points are listed while a long
 /// backlog is shipped, and an error loses little work.
 const JOBS_OF_A_SHIPMENT: u64 = 256;
+/// It also ends once it refers to this many unchanged parts, so that its report and its page stay small.
+const MAX_UNCHANGED_PARTS: usize = 16_384;
 /// Once parts are stored, an order survives this long a time in which the store cannot be reached.
 const PATIENCE: Duration = Duration::from_secs(60);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -43,6 +45,7 @@ pub(super) struct Work {
     /// `None` while a job has it.
     packing: Option<Box<Packing>>,
     packed_bytes: u64,
+    unchanged_parts: usize,
     has_stored: bool,
     /// When the last job without an error ended, or the order began.
     progress_at: Instant,
@@ -66,6 +69,7 @@ impl Work {
             failed: Vec::new(),
             packing: Some(Packing::new(order.next_page, PART_BYTES.min(2 * job_bytes(cx)))),
             packed_bytes: 0,
+            unchanged_parts: 0,
             has_stored: false,
             progress_at: cx.now,
             retry_at: cx.now,
@@ -89,7 +93,8 @@ impl Work {
     }
 
     fn fill(&mut self, job: &mut ShipJob, hosts: &mut Hosts, cx: &Cx) {
-        let is_full = self.packed_bytes >= JOBS_OF_A_SHIPMENT * job_bytes(cx) as u64;
+        let is_full = self.packed_bytes >= JOBS_OF_A_SHIPMENT * job_bytes(cx) as u64
+            || self.unchanged_parts >= MAX_UNCHANGED_PARTS;
         if is_full {
             let open = usize::from(self.ranges.front().is_some_and(Range::is_open_state));
             self.leave_out(open, hosts);
@@ -136,6 +141,7 @@ impl Work {
         self.has_stored |= stored_bytes > 0;
         for packed in packed {
             self.packed_bytes += packed.bytes;
+            self.unchanged_parts += packed.unchanged_parts;
             if let Some(range) = self.ranges.pop_front_if(|range| range.packed(packed)) {
                 range.end(hosts);
             }

@@ -1,7 +1,7 @@
 //! Checks a stream: its state against itself, and its payloads against its checksums.
 
 use super::chunk::Chunk;
-use super::payload::{StreamMessage, crc_with};
+use super::payload::{Payload, StreamMessage, crc_with};
 use super::state::Stream;
 use crate::codec::{Codec, Writer};
 use crate::ids::QueueId;
@@ -24,6 +24,12 @@ impl Stream {
         let mut out = Writer::default();
         self.chunks.iter().for_each(|chunk| ((chunk.first, chunk.count), (chunk.bytes, chunk.crc)).encode(&mut out));
         crc32c::crc32c(out.as_slice())
+    }
+
+    /// All payloads, also trimmed ones, each with the checksum of its chunk.
+    pub fn payloads_with_checksums(&self) -> impl Iterator<Item = (Payload, Option<u32>)> {
+        let checksums = self.chunks.iter().flat_map(|chunk| std::iter::repeat_n(chunk.crc, chunk.payloads as usize));
+        self.payloads.iter().zip(checksums)
     }
 
     /// Reads all messages, and compares them with the checksums of their chunks. `read` gives the payload of the entry
