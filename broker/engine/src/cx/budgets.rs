@@ -53,6 +53,8 @@ pub struct Budgets {
     pub stored_offsets: usize,
     /// The idempotent Kafka producers in this member's replicas.
     pub producer_bytes: u64,
+    /// The keys of the one partition that is being compacted. With more keys, a pass reads it more often.
+    pub compaction_bytes: usize,
     /// The consumer groups of all virtual hosts, with their offsets. Their members may take half as much again.
     pub consumer_group_bytes: u64,
     /// The connections and bindings of the links that run on this member. Links that do not fit are down.
@@ -83,6 +85,7 @@ impl Default for Budgets {
             reader_bytes: 64 << 20,
             stored_offsets: 1_000_000,
             producer_bytes: 64 << 20,
+            compaction_bytes: 128 << 20,
             consumer_group_bytes: 256 << 20,
             link_state_bytes: u64::MAX,
             topology_bytes: u64::MAX,
@@ -112,6 +115,7 @@ impl Budgets {
             reader_bytes: most.reader_bytes.min(eighth / 2),
             stored_offsets: (eighth / STORED_OFFSET_BYTES).clamp(MOST_NAMES, most.stored_offsets),
             producer_bytes: most.producer_bytes.min(eighth as u64),
+            compaction_bytes: most.compaction_bytes.min(eighth),
             consumer_group_bytes: most.consumer_group_bytes.min(eighth.max(20 << 20) as u64),
             link_state_bytes: eighth as u64 * 3,
             topology_bytes: memory_bytes.max(64 << 20),

@@ -20,6 +20,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// A command that is not applied after this time was refused, which ends the pass.
 const APPLIED_WITHIN: Duration = Duration::from_secs(10);
 const RETRY_AFTER: Duration = Duration::from_secs(60);
+/// To see whether a pass is due, all chunks are summed up. So a stream is left alone for a second for each of these
+/// sizes, which is a small part of the time that its pass takes.
+const BYTES_PER_PAUSE_SECOND: u64 = 1 << 30;
 /// A pass ends if it asks for one chunk this often in a row.
 const MOST_READS: u32 = 10;
 
@@ -41,8 +44,8 @@ pub(crate) struct Cleaning {
     /// The streams that this look has not come to yet.
     waiting: Vec<StreamId>,
     next_look: Instant,
-    /// When streams whose pass has failed are tried again.
-    failed: BTreeMap<QueueId, Instant>,
+    /// When large streams, and those whose pass has failed, are looked at again.
+    paused: BTreeMap<QueueId, Instant>,
 }
 
 /// A stream that is led here and may be compacted now.
@@ -60,8 +63,8 @@ impl Cleaning {
             return;
         };
         self.next_look = now + LOOK_EVERY;
-        self.failed.retain(|_, until| now < *until);
-        let streams = meta.compacted_streams().filter(|queue| !self.failed.contains_key(queue));
+        self.paused.retain(|_, until| now < *until);
+        let streams = meta.compacted_streams().filter(|queue| !self.paused.contains_key(queue));
         self.waiting = streams.filter_map(|queue| Some(StreamId { group: group_of(meta, queue)?, queue })).collect();
     }
 
@@ -71,7 +74,7 @@ impl Cleaning {
         match result {
             Ok(pass) => self.work = Some(Work { pass: Some(pass), ..work }),
             Err(why) => {
-                self.failed.insert(work.of.queue, cx.now + RETRY_AFTER);
+                self.paused.insert(work.of.queue, cx.now + RETRY_AFTER);
                 let text = format!("compaction has failed, and is retried in {} s: {why}", RETRY_AFTER.as_secs());
                 cx.event_about(work.of.group, Severity::Warning, text);
             }
@@ -98,7 +101,11 @@ fn begin(of: StreamId, leaders: &mut Leaders, cluster: &mut Cluster, cx: &mut Cx
     let stream = cleanable(of, cluster, cx).filter(|_| leaders.leaderships.is_adopted(of.group))?;
     let (meta, now_ms) = (cluster.metadata()?, leaders.time_of(of.group, cluster, cx));
     let settings = meta.topic_settings(of.queue);
-    let pass = Pass::begin(of.queue, topic_of(meta, of.queue)?, stream, settings, now_ms, cx.rng.next_u128());
+    let (topic, memory_bytes) = (topic_of(meta, of.queue)?, cx.config.budgets.compaction_bytes);
+    let pass = Pass::begin(of.queue, topic, stream, settings, now_ms, memory_bytes, cx.rng.next_u128());
+    if let seconds @ 1.. = stream.bytes() / BYTES_PER_PAUSE_SECOND {
+        leaders.cleaning.paused.insert(of.queue, cx.now + Duration::from_secs(seconds));
+    }
     if must_close(stream, settings, now_ms) {
         leaders.propose_own(of.group, vec![QueueCommand::CloseChunk { queue: of.queue }], cluster, cx);
     }

@@ -6,15 +6,25 @@
 //!
 //! A pass ends below the first open transaction. It drops aborted records, and markers, which no reader needs.
 //!
+//! If the keys do not fit into memory, a pass maps them in *rounds*. Each round but the last only marks the records that
+//! its keys replace. So more keys cost more reads, and the stream is still written once.
+//!
 //! ```text
-//!  begin ─► mapping: Read each new chunk ─► rewriting: Read each chunk, Propose each run ─► End
+//!  begin ─► mapping: Read new chunks ─► rewriting: Read each chunk, Propose each run ─► End
+//!             ▲      │ the map is full
+//!             │      ▼
+//!           marking: Read each chunk up to there
 //! ```
 //!
-//! `survivors` builds what replaces a chunk.
+//! | file | holds |
+//! |---|---|
+//! | `offset_map` | the last offset of each key of a round |
+//! | `marks` | the records that earlier rounds have found replaced |
+//! | `survivors` | what replaces a chunk |
 
+mod marks;
+mod offset_map;
 mod survivors;
-
-use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_queue::codec::{DecodeError, Message};
@@ -23,15 +33,18 @@ use holdfast_queue::meta::TopicSettings;
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::{ClosedChunk, Hidden, Pack, Payload, QueueCommand, Stream, StreamMessage, stored_size};
-use siphasher::sip128::SipHasher13;
 
 use crate::records::amqp::AsRecord;
 use crate::records::{MOST_BATCH_BYTES, Unpacked};
 use crate::topics::settings::value_of;
+use marks::Marks;
+use offset_map::{BYTES_PER_KEY, OffsetMap};
 use survivors::Survivors;
 
-/// About 32 MiB. A pass that has mapped more keys ends at that chunk.
-const MOST_KEYS: usize = 800_000;
+/// Marks may take this part of a pass's memory, and the keys the rest.
+const MARKS_SHARE: usize = 4;
+/// A pass frees no space before its last round. It leaves further keys to the next pass.
+const MAX_ROUNDS: u32 = 16;
 /// Small chunks are merged up to this size, so that compaction does not leave ever more of them.
 const RUN_BYTES: usize = 1 << 20;
 /// A chunk spans at most this part of the age limit, since retention drops whole chunks.
@@ -48,14 +61,21 @@ pub enum PassError {
     Incomplete { first: u64 },
     #[error("the records from offset {first} on grow when they are compressed again")]
     Growing { first: u64 },
+    #[error("the records from offset {first} on have changed during the pass")]
+    Changed { first: u64 },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// Learns the last offset of each key in the chunks that no pass has covered.
     Mapping,
-    /// Drops the records that those replace.
+    /// Marks the records that those replace, so that the map can take further keys.
+    Marking,
+    /// Drops the records that are replaced.
     Rewriting,
+    /// The only phase of a pass that is due for its tombstones alone. It reads from the first of them to the first
+    /// that stays.
+    DroppingTombstones,
 }
 
 /// Consecutive chunks, and what survives of them.
@@ -73,14 +93,17 @@ struct Run {
 pub struct Pass {
     queue: QueueId,
     topic: String,
-    /// Has another key in each pass.
-    hasher: SipHasher13,
-    /// By the hash of the key, so that long keys take no more memory than short ones.
-    last_offsets: BTreeMap<u128, u64>,
+    last_offsets: OffsetMap,
+    marks: Marks,
+    max_mark_bytes: usize,
+    /// Counts from 1.
+    round: u32,
     phase: Phase,
     /// The next offset to read, and the one at which the pass ends.
     next: u64,
     end: u64,
+    /// The keys below this offset are mapped, or were in an earlier round or pass. It may be within a chunk.
+    mapped: u64,
     /// Tombstones below this offset go.
     horizon: u64,
     /// The oldest tombstone that stays. It makes a later pass due, even without new records.
@@ -122,14 +145,27 @@ fn unpack(message: &Message) -> Result<Unpacked, PassError> {
     Unpacked::of(&message.body).map_err(PassError::Decompression)
 }
 
+/// Passes the key and the offset of each record that has a key to `visit`.
+fn visit_keys(messages: &[StreamMessage], topic: &str, mut visit: impl FnMut(&[u8], u64)) -> Result<(), PassError> {
+    let mut note = |key: Option<&[u8]>, offset: u64| key.into_iter().for_each(|key| visit(key, offset));
+    for StreamMessage { offset, message, .. } in messages {
+        match message.batch() {
+            Some(_) => unpack(message)?.records().for_each(|it| note(it.key, offset + u64::from(it.offset_delta))),
+            None => note(AsRecord::of(message, topic).key.as_deref(), *offset),
+        }
+    }
+    Ok(())
+}
+
 impl Pass {
-    /// Begins a pass if one is due. `salt` must be random.
+    /// Begins a pass if one is due. Its keys and marks take up to `memory_bytes`. `salt` must be random.
     pub fn begin(
         queue: QueueId,
         topic: &str,
         stream: &Stream,
         settings: &TopicSettings,
         now_ms: u64,
+        memory_bytes: usize,
         salt: u128,
     ) -> Option<Pass> {
         let before = |name: &str| now_ms.saturating_sub(value_of(settings, name));
@@ -146,16 +182,26 @@ impl Pass {
             oldest.arrived_ms < before("max.compaction.lag.ms")
                 || dirty >= value_of::<f64>(settings, "min.cleanable.dirty.ratio") * (clean + dirty)
         };
-        let is_due = stream.cleaned().first_tombstone.is_some_and(|offset| offset < horizon)
-            || dirty().flat_map(|chunk| stream.payloads_in(chunk)).next().is_some_and(is_worth_it);
-        is_due.then(|| Pass {
+        let (phase, next, end) = match dirty().flat_map(|chunk| stream.payloads_in(chunk)).next() {
+            Some(oldest) if is_worth_it(oldest) => (Phase::Mapping, clean_end, dirty().last()?.end),
+            _ => {
+                let expired = stream.cleaned().first_tombstone.filter(|offset| *offset < horizon)?;
+                (Phase::DroppingTombstones, expired, clean_end)
+            }
+        };
+        let max_mark_bytes = memory_bytes / MARKS_SHARE;
+        let new_records = dirty().map(|chunk| (chunk.end - chunk.first) as usize).sum::<usize>();
+        Some(Pass {
             queue,
             topic: topic.to_owned(),
-            hasher: SipHasher13::new_with_key(&salt.to_le_bytes()),
-            last_offsets: BTreeMap::new(),
-            phase: Phase::Mapping,
-            next: clean_end,
-            end: dirty().last().map_or(clean_end, |chunk| chunk.end),
+            last_offsets: OffsetMap::new(new_records.min((memory_bytes - max_mark_bytes) / BYTES_PER_KEY), salt),
+            marks: Marks::default(),
+            max_mark_bytes,
+            round: 1,
+            phase,
+            next,
+            end,
+            mapped: clean_end,
             horizon,
             first_tombstone: None,
             most_run_ms: stream.rules().max_age_ms.map_or(u64::MAX, |age_ms| age_ms / CHUNKS_PER_LIMIT),
@@ -170,17 +216,42 @@ impl Pass {
         if let Some(proposal) = self.ready.take() {
             return Step::Propose(proposal);
         }
-        if let Some(chunk) = stream.closed_chunks(self.next).next().filter(|chunk| chunk.first < self.end) {
+        if let Some(chunk) = stream.closed_chunks(self.next).next().filter(|chunk| self.reads(*chunk)) {
             self.aborted = stream.aborted_in(chunk.first..chunk.end);
             return Step::Read(chunk);
         }
-        if self.phase == Phase::Mapping {
-            self.phase = Phase::Rewriting;
-            self.next = 0;
-            return self.step(stream);
+        match self.phase {
+            Phase::Mapping => self.rewrite_up_to(self.end),
+            Phase::Marking => {
+                self.last_offsets.clear();
+                (self.phase, self.next, self.round) = (Phase::Mapping, self.mapped, self.round + 1);
+            }
+            Phase::Rewriting | Phase::DroppingTombstones => {
+                let Pass { queue, end, first_tombstone, .. } = *self;
+                let end = Step::End(QueueCommand::EndPass { queue, end, first_tombstone });
+                return self.end_run().map_or(end, Step::Propose);
+            }
         }
-        let Pass { queue, end, first_tombstone, .. } = *self;
-        self.end_run().map_or(Step::End(QueueCommand::EndPass { queue, end, first_tombstone }), Step::Propose)
+        self.step(stream)
+    }
+
+    /// What its keys and marks take now.
+    pub fn memory_bytes(&self) -> usize {
+        self.last_offsets.memory_bytes() + self.marks.memory_bytes()
+    }
+
+    /// Whether the present phase goes on with this chunk.
+    fn reads(&self, chunk: ClosedChunk) -> bool {
+        match self.phase {
+            Phase::Mapping | Phase::Rewriting => chunk.first < self.end,
+            Phase::Marking => chunk.first < self.mapped,
+            Phase::DroppingTombstones => chunk.first < self.end && self.first_tombstone.is_none(),
+        }
+    }
+
+    /// Ends the last round. All keys below `end` must have been mapped.
+    fn rewrite_up_to(&mut self, end: u64) {
+        (self.phase, self.next, self.end) = (Phase::Rewriting, 0, end);
     }
 
     /// Takes the chunk of [`Step::Read`]: each of its payloads, with the bytes of its entry.
@@ -198,16 +269,12 @@ impl Pass {
             return Err(PassError::Incomplete { first: chunk.first });
         }
         self.next = chunk.end;
-        if self.phase == Phase::Rewriting {
+        if matches!(self.phase, Phase::Rewriting | Phase::DroppingTombstones) {
             messages.iter_mut().for_each(crate::records::append_time::fill_in);
             return self.rewrite(chunk, messages);
         }
         messages.retain(|one| !self.is_void(one));
-        messages.iter().try_for_each(|message| self.map(message))?;
-        if self.last_offsets.len() >= MOST_KEYS {
-            self.end = chunk.end;
-        }
-        Ok(())
+        if self.phase == Phase::Mapping { self.map(&messages) } else { self.mark(chunk, &messages) }
     }
 
     /// Whether a batch neither survives nor replaces anything.
@@ -219,19 +286,52 @@ impl Pass {
         one.message.is_marker() || self.aborted.has(one)
     }
 
-    fn map(&mut self, StreamMessage { offset, message, .. }: &StreamMessage) -> Result<(), PassError> {
-        let mut note = |key: Option<&[u8]>, offset: u64| {
-            self.last_offsets.extend(key.map(|key| (self.hasher.hash(key).as_u128(), offset)));
-        };
-        match message.batch() {
-            Some(_) => unpack(message)?.records().for_each(|it| note(it.key, offset + u64::from(it.offset_delta))),
-            None => note(AsRecord::of(message, &self.topic).key.as_deref(), *offset),
+    /// Maps the keys of a chunk, and ends the round at the first that does not fit.
+    fn map(&mut self, messages: &[StreamMessage]) -> Result<(), PassError> {
+        let mut is_full = false;
+        visit_keys(messages, &self.topic, |key, offset| {
+            if !is_full && offset >= self.mapped {
+                is_full = !self.last_offsets.insert(key, offset);
+                self.mapped = if is_full { offset } else { offset + 1 };
+            }
+        })?;
+        if is_full && self.round == MAX_ROUNDS {
+            self.rewrite_up_to(self.mapped);
+        } else if is_full {
+            (self.phase, self.next) = (Phase::Marking, 0);
         }
         Ok(())
     }
 
-    /// Decides about one record, and notes the first tombstone that stays. Nothing replaces a record without a key.
-    fn survives(&mut self, key: Option<&[u8]>, is_tombstone: bool, offset: u64) -> bool {
+    /// Marks the records of a chunk that this round's keys replace. Without memory for more, this round is the last.
+    fn mark(&mut self, chunk: ClosedChunk, messages: &[StreamMessage]) -> Result<(), PassError> {
+        let (mut replaced, mut number) = (self.marks.take(chunk)?, 0);
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::MarksShifted) {
+            number += 1;
+        }
+        visit_keys(messages, &self.topic, |key, offset| {
+            if self.last_offsets.replaces(key, offset) {
+                replaced.set(number);
+            }
+            number += 1;
+        })?;
+        self.marks.put(chunk, replaced);
+        if self.marks.memory_bytes() > self.max_mark_bytes {
+            self.rewrite_up_to(self.mapped);
+        }
+        Ok(())
+    }
+
+    /// Decides about one record, and notes the first tombstone that stays. Nothing replaces a record without a key. Each
+    /// other one takes the next of `marks`.
+    fn survives(
+        &mut self,
+        key: Option<&[u8]>,
+        is_tombstone: bool,
+        offset: u64,
+        marks: &mut impl Iterator<Item = bool>,
+    ) -> bool {
         let Some(key) = key else { return true };
         #[cfg(feature = "mutants")]
         if is_planted(Mutant::SurvivorLost) && offset.is_multiple_of(7) {
@@ -239,7 +339,7 @@ impl Pass {
         } else if is_planted(Mutant::TombstoneIgnored) {
             return !is_tombstone;
         }
-        let is_replaced = self.last_offsets.get(&self.hasher.hash(key).as_u128()).is_some_and(|last| *last > offset);
+        let is_replaced = marks.next() == Some(true) || self.last_offsets.replaces(key, offset);
         if is_replaced || (is_tombstone && offset < self.horizon) {
             return false;
         }
@@ -250,6 +350,8 @@ impl Pass {
     /// Adds what survives of a chunk to the current run, or begins the next run with it.
     fn rewrite(&mut self, chunk: ClosedChunk, messages: Vec<StreamMessage>) -> Result<(), PassError> {
         let (mut survivors, mut has_changed) = (Survivors::from(chunk.first), false);
+        let replaced = self.marks.take(chunk)?;
+        let marks = &mut replaced.iter();
         for one in messages {
             if self.is_void(&one) {
                 has_changed = true;
@@ -257,13 +359,14 @@ impl Pass {
             } else if one.message.batch().is_some() {
                 let batch = unpack(&one.message)?;
                 let offset = |delta: u32| one.offset + u64::from(delta);
-                let kept = batch.records().map(|it| self.survives(it.key, it.value.is_none(), offset(it.offset_delta)));
+                let kept =
+                    batch.records().map(|it| self.survives(it.key, it.value.is_none(), offset(it.offset_delta), marks));
                 let kept: Vec<bool> = kept.collect();
                 has_changed |= kept.contains(&false);
                 survivors.add_batch(one, &batch, &kept);
             } else {
                 let AsRecord { key, value, .. } = AsRecord::of(&one.message, &self.topic);
-                let survives = self.survives(key.as_deref(), value.is_none(), one.offset);
+                let survives = self.survives(key.as_deref(), value.is_none(), one.offset, marks);
                 has_changed |= !survives;
                 survivors.add_message(one, survives);
             }

@@ -1,6 +1,7 @@
 //! Kafka's protocol without a cluster. The simulator's profile `kafka` and tests/clients cover the rest.
 
 mod batches;
+mod cleaner;
 mod coordinator;
 mod groups;
 mod requests;
