@@ -33,12 +33,19 @@ const SORT_STEP_BYTES: u64 = 256 << 10;
 const RECOVERS_AFTER: Duration = Duration::from_secs(4);
 
 /// The memory budgets of a process. Half of the processes have very small ones. Such a member often stops reading from
-/// publishers, and reads messages from its journal only once consumers have read earlier ones.
+/// publishers, and reads messages from its journal only once consumers have read earlier ones. It compacts a topic
+/// in several rounds.
 fn budgets_for(seed: u64) -> Budgets {
     if seed.is_multiple_of(2) {
         return Budgets::default();
     }
-    Budgets { unconfirmed_bytes: 4_000, client_backlog_bytes: 500, backlog_bytes: 2_000, ..Budgets::default() }
+    Budgets {
+        unconfirmed_bytes: 4_000,
+        client_backlog_bytes: 500,
+        backlog_bytes: 2_000,
+        compaction_bytes: 1_200,
+        ..Budgets::default()
+    }
 }
 
 /// In every fourth process, some reads must wait for the disk.
@@ -281,7 +288,7 @@ impl Process {
             handed: 0,
             written: 0,
             holds: VecDeque::new(),
-            known_sums: KnownSums::default(),
+            known_sums: KnownSums::load(&self.disk),
             has_warned_of_stream: false,
             archive_jobs: BTreeMap::new(),
             writing: Vec::new(),

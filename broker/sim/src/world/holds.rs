@@ -94,6 +94,8 @@ impl World {
         let part = holds::describe(name, hold, files, places, &mut running.known_sums)
             .map(|part| part.to_bytes())
             .map_err(|error| error.to_string());
+        // It is only a cache.
+        let _ = running.known_sums.save(&process.disk);
         if let Err(why) = &part
             && !self.troubled.contains(&member)
             && self.damaged != Some(member)

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -155,7 +155,8 @@ impl<F: HoldingFileSystem> HoldKeeper<F> {
 }
 
 fn keep<F: HoldingFileSystem>(files: &F, inbox: &Lane, todo: &Receiver<Job<F>>) {
-    let mut keeper = HoldThread { files: files.clone(), reading: BTreeMap::new(), known: Arc::default() };
+    let known = Arc::new(Mutex::new(KnownSums::load(files)));
+    let mut keeper = HoldThread { files: files.clone(), reading: BTreeMap::new(), known };
     let mut next_look = Instant::now() + LOOK_EVERY;
     loop {
         match todo.recv_timeout(next_look.saturating_duration_since(Instant::now())) {
@@ -250,6 +251,8 @@ impl<F: HoldingFileSystem> HoldThread<F> {
         self.reading.remove(&hold);
         if part.is_err() {
             self.remove_or_warn(&hold, "it cannot be read");
+        } else if let Err(error) = self.known.lock().unwrap_or_else(PoisonError::into_inner).save(&self.files) {
+            tracing::warn!(%error, "the checksums of segments cannot be saved: after a restart, a backup reads all");
         }
         HoldNews::Described { barrier, part }
     }

@@ -146,7 +146,7 @@ pub fn describe<F: FileSystem>(
     let part = read_hold(name, hold, (files, known), places, Streams::Listed)?;
     // Without streams, nearly all that the files hold is read anyway.
     let has_streams = part.whole.iter().flat_map(|(_, state)| &state.queues).any(|queue| queue.stream.is_some());
-    known.keep(if has_streams { &part.entry.files } else { &[] });
+    known.keep(hold, if has_streams { &part.entry.files } else { &[] });
     Ok(part)
 }
 
@@ -168,7 +168,7 @@ fn read_hold<F: FileSystem>(
 ) -> Result<MemberPart, HoldError> {
     let mut part = MemberPart { entry: MemberEntry { name: name.into(), ..MemberEntry::default() }, whole: Vec::new() };
     for file in files {
-        let known = known.of(file).map(|sum| Ok((file.length, sum)));
+        let known = known.of(hold, file).map(|sum| Ok((file.length, sum)));
         let sha256 = match known.unwrap_or_else(|| sum_of(hold, &file.name, file.length)) {
             Ok((read, sum)) if read == file.length => sum,
             Ok((read, _)) => {
