@@ -54,6 +54,19 @@ def bytes_from_disk(pids: list[int]) -> int:
     return sum(int(Path(f"/proc/{pid}/io").read_text().split("read_bytes:")[1].split()[0]) for pid in pids)
 
 
+def bytes_read(pid: int, threads: str) -> int:
+    """By the threads whose names begin like this, also from the page cache."""
+    counts = []
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        try:
+            if (task / "comm").read_text().startswith(threads):
+                counts.append(int((task / "io").read_text().split("rchar:")[1].split()[0]))
+        except (FileNotFoundError, ProcessLookupError):  # The thread has ended meanwhile.
+            continue
+    assert counts, f"the member has no thread {threads}"
+    return sum(counts)
+
+
 def fetch(url: str, tls: ssl.SSLContext | None = None) -> bytes:
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=tls))
     with opener.open(url, timeout=30) as answer:

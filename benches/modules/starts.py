@@ -97,7 +97,7 @@ def memory(given: Given, folder: Path) -> None:
 
 def find_kafka_client() -> None:
     if not any(Path(it, "confluent_kafka").exists() for it in LIBRARIES):
-        raise OSError("age.replay and age.memory need a Kafka client: run make install-clients")
+        raise OSError("age.replay, age.memory and age.compaction need a Kafka client: run make install-clients")
     sys.path += [it for it in LIBRARIES if it not in sys.path]
 
 
