@@ -215,7 +215,10 @@ impl Member {
                 self.cx.config.budgets.memory_seen(memory, self.cluster.metadata());
                 self.cluster.alarms.memory_seen(memory, &mut self.cluster.network, &mut self.cx);
             }
-            Input::Usage(usage) => self.cluster.usage_seen(usage, &mut self.cx),
+            Input::Usage(usage) => {
+                self.cluster.volumes.reclaimable_bytes = usage.reclaimable_bytes;
+                self.cluster.usage_seen(usage, &mut self.cx)
+            }
             Input::WriteFailed { error } => {
                 self.cx
                     .outputs
@@ -438,7 +441,7 @@ impl Member {
             self.tend_deferred_replicas();
             self.tend_damaged();
             self.placement.tick_shedding(&mut self.cluster, &self.cx);
-            self.placement.tick_mover(&mut self.cluster, &self.cx);
+            self.placement.tick_mover(&mut self.cluster, &mut self.cx);
             self.placement.tick_synchronising(&mut self.cluster, &self.cx);
             self.leaders.tick_versions(&mut self.cluster, &mut self.cx);
             self.safekeeping.backup.drive_barrier(&mut self.cluster, &mut self.cx);

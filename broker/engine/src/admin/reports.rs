@@ -278,6 +278,8 @@ impl Member {
             last_failover: self.admin.last_failover,
             failovers: self.admin.failovers,
             members: members_health(self.cluster.roster(), &self.cluster.readiness),
+            data: self.cluster.data_by_member(),
+            bytes_to_move: self.cluster.bytes_to_move(),
             slow_members: self.cluster.slow_members_by_name(),
             alarms: alarms_by_name(self.cluster.roster(), &self.cluster.alarms, &self.cx),
             blocked_connections: self.clients.connections.blocked_connections() as u64,

@@ -431,6 +431,7 @@ impl Member {
             }
             AdminAction::RemoveMember { name } => {
                 let member = member_to_remove(&name, self.cluster.roster())?;
+                self.placement.check_removal(member, &self.cluster, &self.cx)?;
                 self.cluster.ask_for_admin(request, Some(request), MetaCommand::RetireMember { member }, &self.cx)?;
                 Ok(None)
             }

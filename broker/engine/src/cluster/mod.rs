@@ -13,6 +13,7 @@
 //! | `network` | peer connections, heartbeats, suspicion, relays; the peer protocol |
 //! | `time` | the time that the members agree on |
 //! | `slowness` | which members are much slower than their peers |
+//! | `volumes` | the members' free space, and the sizes of their replicas |
 //! | `alarms`, `causes` | memory and disk alarms of this and other members |
 //! | `effect_barrier` | holds back the effects of the groups led here for a backup, or for a point of the archive |
 //! | `service` | whether clients are served: not once the archive is handed over or claimed |
@@ -33,6 +34,7 @@ pub(crate) mod sequence;
 pub(crate) mod service;
 mod slowness;
 pub(crate) mod time;
+mod volumes;
 
 use holdfast_journal::AnyReader;
 use holdfast_queue::ids::{BootId, MemberId};
@@ -59,6 +61,7 @@ use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cluster::service::Service;
 use crate::cluster::slowness::Slowness;
 use crate::cluster::time::Timekeeping;
+use crate::cluster::volumes::Volumes;
 use crate::cx::Cx;
 use crate::waiting::Waiter;
 
@@ -79,6 +82,7 @@ pub(crate) struct Cluster {
     pub(crate) second: SecondProcesses,
     pub(crate) time: Timekeeping,
     pub(crate) slowness: Slowness,
+    pub(crate) volumes: Volumes,
     pub(crate) alarms: AlarmState,
     pub(crate) effect_barrier: EffectBarrier,
     pub(crate) service: Service,
@@ -105,6 +109,7 @@ impl Cluster {
             second: SecondProcesses::new(sequence, now),
             time: Timekeeping::default(),
             slowness: Slowness::default(),
+            volumes: Volumes::default(),
             alarms: AlarmState::default(),
             effect_barrier: EffectBarrier::default(),
             service: Service::default(),

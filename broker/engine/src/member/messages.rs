@@ -93,6 +93,7 @@ impl Member {
             }
             PeerMessage::Heartbeat(heartbeat) => self.cluster.heartbeat(from, &heartbeat, &mut self.cx),
             PeerMessage::Vitals(report) => self.cluster.slowness.heard(from, *report, &self.cx),
+            PeerMessage::Volume(report) => self.cluster.volumes.heard(from, &report, self.cx.now),
             PeerMessage::AskClock(question) => {
                 self.cluster.time.clock_asked(from, question, &mut self.cluster.network, &mut self.cx)
             }

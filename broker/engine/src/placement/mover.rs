@@ -265,12 +265,12 @@ impl Mover {
 
 impl Placer {
     /// Called when group 0's leader permits this member to move a group that it leads.
-    pub(crate) fn permitted(&mut self, group: GroupId, cluster: &mut Cluster, cx: &Cx) -> MoveNote {
+    pub(crate) fn permitted(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) -> MoveNote {
         self.mover.permits.insert(group, cx.now + PERMIT_FOR);
         self.advance(group, cluster, cx)
     }
 
-    pub(crate) fn tick_mover(&mut self, cluster: &mut Cluster, cx: &Cx) {
+    pub(crate) fn tick_mover(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
         self.mover.permits.retain(|_, until| now < *until);
         let groups: Vec<GroupId> = self.mover.permits.keys().copied().collect();
@@ -284,7 +284,7 @@ impl Placer {
     }
 
     /// Takes the next step of a group's move, if this member leads the group and its metadata are fresh.
-    fn advance(&mut self, group: GroupId, cluster: &mut Cluster, cx: &Cx) -> MoveNote {
+    fn advance(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) -> MoveNote {
         let held = |text: &str| MoveNote { held: true, text: text.to_owned() };
         let Some(status) = cluster.replicas.hosts().and_then(|host| host.status(group)) else {
             return held("the member that was asked has no replica of the group");
@@ -311,9 +311,17 @@ impl Placer {
             let is_full = |(other, alarms): (MemberId, Alarms)| other == member && alarms.disk;
             group == GroupId::META || !cluster.alarms.of_members(cluster.me(), &cluster.network.peers).any(is_full)
         };
-        let step = next_step(me, &info, &status, gives_way, &live, &has_room);
+        let new = info.target.whole().filter(|new| !info.replicas().any(|there| there == *new) && live(new.member));
+        let objection = |new: ReplicaId| Some((new.member, self.copy_guard.objection(group, new.member, cluster, cx)?));
+        let objections: BTreeMap<MemberId, String> = new.filter_map(objection).collect();
+        let fits = |member: MemberId| has_room(member) && !objections.contains_key(&member);
+        let step = match (next_step(me, &info, &status, gives_way, &live, &fits), objections.values().next()) {
+            (Step::Held(_), Some(why)) => Step::Held(why.clone()),
+            (step, _) => step,
+        };
         if step == Step::Settled {
             self.mover.progress.remove(&group);
+            self.copy_guard.forget(group);
             return self.take_step(group, &status, step, cluster, cx);
         }
         let note = self.take_step(group, &status, step, cluster, cx);
@@ -396,6 +404,7 @@ impl Placer {
     pub(crate) fn stop_moving(&mut self, group: GroupId) {
         self.mover.permits.remove(&group);
         self.mover.progress.remove(&group);
+        self.copy_guard.forget(group);
         self.mover.recorded.remove(&group);
     }
 }

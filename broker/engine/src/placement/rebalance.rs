@@ -188,6 +188,7 @@ impl Placer {
     /// Runs a round of coordination on the leader of group 0.
     pub(crate) fn coordinate(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         self.finish_moves(cluster);
+        self.watch_capacity(cluster, cx);
         self.permit_moves(cluster, cx);
         self.remove_empty_members(cluster, cx);
         self.move_a_leader(cluster, cx);
@@ -422,6 +423,7 @@ impl Placer {
             leaving: leaving.map(|(_, info)| info.name.clone()).collect(),
             replicas,
             leaders: self.rebalance.leaders.clone(),
+            shortages: self.space_shortages(cx),
         })
     }
 }

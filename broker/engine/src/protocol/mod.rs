@@ -12,6 +12,7 @@
 //! | `references` | deliveries and packs whose bytes the receiver has in its own replica |
 //! | `quotas` | what each member wants and uses of the quotas |
 //! | `vitals` | how fast each member is, and whether it has found itself slow |
+//! | `volumes` | each member's free space, and the sizes of its replicas |
 //! | `points` | the attempts at the points of an archive, and what members note for them |
 //! | `archive` | what the coordinator of an archive tells all members, and their answers |
 //! | `shipping` | the orders to ship logs to the archive, their reports, and what is archived |
@@ -31,3 +32,4 @@ pub(crate) mod report;
 pub(crate) mod shipping;
 pub(crate) mod streams;
 pub(crate) mod vitals;
+pub(crate) mod volumes;

@@ -1,4 +1,4 @@
-//! What only the driver knows about the speed of a member's machine.
+//! What only the driver knows about the speed and the disk of a member's machine.
 
 /// What the process has used since the last report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -12,4 +12,6 @@ pub struct Usage {
     pub write_us: u64,
     /// Read from the disk and written to it.
     pub disk_bytes_per_second: u64,
+    /// The garbage that the journal has now.
+    pub reclaimable_bytes: u64,
 }

@@ -42,7 +42,8 @@ fn each_member_leads_its_canary_queue_at_the_oldest_machine_version() {
     for queue in ["a", "b", "c"] {
         client.declare(&mut cluster, queue);
     }
-    let next = meta(&cluster).next_lead(&|_, _| true).expect("all are up").expect("m0 leads too many");
+    let next =
+        meta(&cluster).next_lead(&|_, _| true, &Default::default()).expect("all are up").expect("m0 leads too many");
     assert_ne!(Some(next.group), group(&cluster, 0), "rebalancing moves another leader");
 
     cluster.lead(group(&cluster, 1).expect("a queue"), 0);

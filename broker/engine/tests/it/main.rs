@@ -12,6 +12,7 @@ mod archive_succession;
 mod away;
 mod backup;
 mod canary;
+mod capacity;
 mod clocks;
 mod closed_queues;
 mod closing;

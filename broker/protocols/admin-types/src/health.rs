@@ -64,6 +64,12 @@ pub struct Health {
     pub stuck: BTreeMap<String, NamedQueues>,
     pub disk_bytes_used: u64,
     pub disk_bytes_free: u64,
+    /// The members with a fresh report. Empty while the cluster has members of a release that does not report.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub data: Vec<crate::MemberData>,
+    /// An estimate of what the cluster still has to copy between its members. None if it is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_to_move: Option<u64>,
     pub last_failover: Option<Failover>,
     pub failovers: u64,
     pub members: Vec<KnownMember>,

@@ -10,6 +10,7 @@
 mod archive;
 mod backup;
 mod canary;
+mod capacity;
 mod groups;
 mod health;
 mod membership;
@@ -29,6 +30,7 @@ pub use archive::{
 };
 pub use backup::{Barrier, BarrierRequest, BarrierTotals, Hold, HoldRenewal, Holds, MissingGroup};
 pub use canary::{CANARY_FEATURE, Canary, CanaryState};
+pub use capacity::{MemberData, SpaceShortage};
 pub use groups::{Drain, Drained, Group, Groups, Replica, Transfer, Without};
 pub use health::{Alarm, Failover, GroupCounts, Health, KnownMember, MemberState, ProviderHealth, ZoneFault};
 pub use membership::{

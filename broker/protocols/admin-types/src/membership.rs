@@ -73,6 +73,9 @@ pub struct Rebalance {
     pub replicas: String,
     /// The same for leaders.
     pub leaders: String,
+    /// What a removal lacks that this member has rejected in the last ten minutes, or else what the moves lack.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub shortages: Vec<crate::SpaceShortage>,
 }
 
 /// A group that changes its replicas.

@@ -57,7 +57,7 @@ impl Play<'_> {
                 return Err(Violation(format!(
                     "members hold between {fewest} and {most} queues {} s after another one came: {:?}",
                     SHARED_WITHIN_US / SECOND_US,
-                    self.metadata().map(|meta| meta.relocations(4))
+                    self.metadata().map(|meta| meta.next_relocation(&Default::default()))
                 )));
             }
         }

@@ -149,6 +149,9 @@ impl MachineVersion {
     pub const SECOND_PROCESSES: MachineVersion = MachineVersion(11);
     /// Members tell each other how fast they are, and a slow one gives up its leaderships.
     pub const SLOW_MEMBERS: MachineVersion = MachineVersion(11);
+    /// Members report their volumes and the sizes of their replicas, and a new topic's partitions avoid each other. Adds
+    /// [`crate::meta::MetaCommand::SetFullMembers`] and [`crate::meta::MetaCommand::Redirect`].
+    pub const PLACEMENT_BY_BYTES: MachineVersion = MachineVersion(12);
     /// Checkpoints and Raft messages describe how the last terms of a log began.
     pub const TERM_HISTORIES: MachineVersion = MachineVersion(11);
     /// A restored or promoted cluster remembers the clusters that it continues.

@@ -1,8 +1,9 @@
-"""The rows of docs/memory-accounting.md at ten times their limits, on a member with little memory."""
+"""The rows of docs/memory-accounting.md at ten times their limits, on a member with little memory; and members with small volumes."""
 
 MODULES = [
     "mqtt",
     "quotas",
     "sessions",
     "kafka",
+    "volumes",
 ]

@@ -199,7 +199,7 @@ impl Cluster {
             let draining = self.replicas.hosts().is_some_and(|host| host.is_draining());
             let members: Vec<MemberId> = self.network.peers.iter().map(|(member, _)| member).collect();
             let hears: Vec<MemberId> = self.network.peers.linked_and_heard(cx.now).collect();
-            let vitals = self.slowness.take_report();
+            let reports = [self.slowness.take_report(), self.next_volume_report(cx)];
             for member in members {
                 let heartbeat = Heartbeat {
                     boot: self.local.boot(),
@@ -217,8 +217,8 @@ impl Cluster {
                 }
                 self.network.send(member, heartbeat, cx);
                 self.second.tell_disk_progress(member, &self.local, &mut self.network, cx);
-                if let Some(vitals) = &vitals {
-                    self.network.send(member, vitals.clone(), cx);
+                for report in reports.iter().flatten() {
+                    self.network.send(member, report.clone(), cx);
                 }
             }
             for member in self.network.peers.due_for_retelling(cx.now) {

@@ -28,6 +28,7 @@ use crate::protocol::report::{Question, ReportPart};
 use crate::protocol::shipping::ShipMessage;
 use crate::protocol::streams::ReaderMessage;
 use crate::protocol::vitals::VitalsReport;
+use crate::protocol::volumes::VolumeReport;
 
 /// Each member sends a heartbeat to each peer every 150 ms (docs/decisions.md, "One Raft group for each queue").
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,6 +79,8 @@ pub(crate) enum PeerMessage {
     Heartbeat(Heartbeat),
     /// Follows a heartbeat once a second. Needs [`holdfast_queue::MachineVersion::SLOW_MEMBERS`].
     Vitals(Box<VitalsReport>),
+    /// Follows a heartbeat once a second. Needs [`holdfast_queue::MachineVersion::PLACEMENT_BY_BYTES`].
+    Volume(Box<VolumeReport>),
     /// Follows each heartbeat. This message and the next need [`holdfast_queue::MachineVersion::SECOND_PROCESSES`].
     DiskProgress(DiskProgress),
     /// The receiver is a second process with a member's identity, and must say so in its hellos.
@@ -302,6 +305,7 @@ impl PeerMessage {
         match self {
             Self::Heartbeat(_)
             | Self::Vitals(_)
+            | Self::Volume(_)
             | Self::DiskProgress(_)
             | Self::AlarmCauses(_)
             | Self::AskClock(_)
@@ -389,6 +393,7 @@ impl Codec for PeerMessage {
             Self::Refused { reason } => tagged(out, 2, |out| reason.encode(out)),
             Self::Heartbeat(heartbeat) => tagged(out, 3, |out| heartbeat.encode(out)),
             Self::Vitals(report) => tagged(out, 29, |out| report.encode(out)),
+            Self::Volume(report) => tagged(out, 28, |out| report.encode(out)),
             Self::DiskProgress(disk) => tagged(out, 24, |out| {
                 disk.boot.encode(out);
                 disk.sequence.encode(out);
@@ -572,6 +577,7 @@ impl Codec for PeerMessage {
             2 => Self::Refused { reason: Codec::decode(input)? },
             3 => Self::Heartbeat(Codec::decode(input)?),
             29 => Self::Vitals(Codec::decode(input)?),
+            28 => Self::Volume(Codec::decode(input)?),
             24 => Self::DiskProgress(DiskProgress { boot: Codec::decode(input)?, sequence: Codec::decode(input)? }),
             25 => Self::Denounced,
             22 => Self::AskClock(Codec::decode(input)?),

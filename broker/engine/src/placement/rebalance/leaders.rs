@@ -3,7 +3,7 @@
 //! lead.
 
 use holdfast_queue::ids::{GroupId, MemberId};
-use holdfast_queue::meta::{MetaCommand, Relocation};
+use holdfast_queue::meta::{DiskUsage, MetaCommand, Relocation};
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::Duration;
@@ -36,9 +36,10 @@ impl Placer {
         // A member that gave up a group, or did not take it over, gets no additional groups.
         let can_take_more =
             |group, member| self.can_take(group, member, cluster, cx) && !self.rebalance.refusals.names(member);
+        let usage = if cluster.volumes.has_large_replicas() { cluster.disk_usage() } else { DiskUsage::default() };
         cluster
             .metadata()
-            .map_or(Ok(None), |meta| meta.next_lead(&can_take_more))
+            .map_or(Ok(None), |meta| meta.next_lead(&can_take_more, &usage))
             .map_err(|blocked| blocked.to_string())
     }
 

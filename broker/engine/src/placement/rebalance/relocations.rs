@@ -1,6 +1,6 @@
 //! Moves replicas of existing queues to better places, for example to zones that were added later. The metadata
-//! determine the better places ([`holdfast_queue::meta::MetaMachine::relocations`]). This file decides when a replica
-//! moves.
+//! determine the better places ([`holdfast_queue::meta::MetaMachine::next_relocation`]). This file decides when a replica
+//! moves. They move one at a time, since each move copies a queue.
 
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{GroupInfo, MetaCommand, Relocation};
@@ -16,8 +16,6 @@ use crate::waiting::Waiter;
 /// All members must have been up for this long before replicas move. When one member restarts or joins, others often
 /// follow.
 pub(super) const CALM_FOR: Duration = Duration::from_secs(30);
-/// The number of replicas that move at a time. These moves are never urgent, and each copies a queue.
-const AT_ONCE: usize = 1;
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// As [`LOOK_EVERY`], while there is nothing to move.
 const REST_FOR: Duration = Duration::from_secs(10);
@@ -31,7 +29,7 @@ pub(super) struct Relocations {
     /// The last group that was moved, and when the metadata were asked to move it.
     last: Option<(GroupId, Instant)>,
     /// The metadata index at which all replicas were spread evenly. The check looks at all groups, so it is not
-    /// repeated before the metadata change.
+    /// repeated before the metadata change, unless sizes matter.
     even_at: Option<u64>,
 }
 
@@ -58,16 +56,16 @@ impl Placer {
         if leaders_to_move || cx.now < self.rebalance.relocations.next_look {
             return;
         }
-        let applied = Some(cluster.freshness.applied());
-        if self.rebalance.relocations.even_at == applied {
+        let applied = (!cluster.volumes.has_large_replicas()).then(|| cluster.freshness.applied());
+        if applied.is_some() && self.rebalance.relocations.even_at == applied {
             return;
         }
-        let next = self.next_relocations(cluster, cx);
-        self.rebalance.relocations.even_at = applied.filter(|_| next.as_ref().is_ok_and(Vec::is_empty));
+        let next = self.next_relocation(cluster, cx);
+        self.rebalance.relocations.even_at = applied.filter(|_| next.as_ref().is_ok_and(Option::is_none));
         let next = next.unwrap_or_default();
-        let pause = if next.is_empty() { REST_FOR } else { LOOK_EVERY };
+        let pause = if next.is_none() { REST_FOR } else { LOOK_EVERY };
         self.rebalance.relocations.next_look = cx.now + pause;
-        for Relocation { group, from, to, .. } in next {
+        if let Some(Relocation { group, from, to, .. }) = next {
             self.rebalance.relocations.last = Some((group, cx.now));
             cluster.ask_metadata(MetaCommand::Relocate { group, from, to }, Waiter::Nobody);
         }
@@ -84,25 +82,30 @@ impl Placer {
         (!held && is_recent && (begins || !settled)).then_some(group)
     }
 
-    /// Returns the next replicas to move, or the reason why none may move.
-    fn next_relocations(&self, cluster: &Cluster, cx: &Cx) -> Result<Vec<Relocation>, String> {
+    /// Returns the next replica to move, or the reason why none may move.
+    fn next_relocation(&self, cluster: &Cluster, cx: &Cx) -> Result<Option<Relocation>, String> {
         if let Some(why) = self.why_nothing_moves(CALM_FOR, cluster, cx) {
             return Err(why);
         }
-        if let Some((member, _)) = cluster.alarms.alarmed_members(cluster.me(), &cluster.network.peers).first() {
-            let name = cluster.roster().name_or_number(*member);
-            return Err(format!("member '{name}' is low on memory or disk"));
+        let Some(meta) = cluster.metadata() else { return Ok(None) };
+        let usage = cluster.disk_usage();
+        let alarmed = cluster.alarms.alarmed_members(cluster.me(), &cluster.network.peers);
+        let Some((member, _)) = alarmed.first() else {
+            return meta.next_relocation(&usage).map_err(|blocked| blocked.to_string());
+        };
+        // Only a move that can end a disk alarm is worth the load of a copy.
+        match meta.next_off_full_member(&usage) {
+            Ok(Some(next)) if alarmed.iter().all(|(_, alarms)| !alarms.memory) => Ok(Some(next)),
+            _ => Err(format!("member '{}' is low on memory or disk", cluster.roster().name_or_number(*member))),
         }
-        let Some(meta) = cluster.metadata() else { return Ok(Vec::new()) };
-        meta.relocations(AT_ONCE).map_err(|blocked| blocked.to_string())
     }
 
     /// Returns the next moves with their reasons, and a description of the present state.
     pub(super) fn relocation_report(&self, cluster: &Cluster, cx: &Cx) -> (Vec<MoveReport>, String) {
-        match self.next_relocations(cluster, cx) {
+        match self.next_relocation(cluster, cx) {
             Ok(next) => {
                 let how =
-                    if next.is_empty() { "replicas are spread evenly" } else { "the next replicas are about to move" };
+                    if next.is_none() { "replicas are spread evenly" } else { "the next replicas are about to move" };
                 (next.iter().map(|one| planned_move(one, cluster.roster())).collect(), how.into())
             }
             Err(why) => (Vec::new(), format!("no replica is moved to spread them more evenly: {why}")),

@@ -2,7 +2,7 @@
 
 use std::fs::read_to_string;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use holdfast_engine::{Input, Usage};
@@ -40,10 +40,10 @@ impl Totals {
         let (seconds, writes) = ((self.at - before.at).as_secs_f64(), self.writes - before.writes);
         Usage {
             cpu_millicores: (self.cpu.saturating_sub(before.cpu).as_millis() as f64 / seconds) as u64,
-            cpu_limit_millicores: None,
             writes,
             write_us: (self.write_us - before.write_us) / writes.max(1),
             disk_bytes_per_second: (self.disk_bytes.saturating_sub(before.disk_bytes) as f64 / seconds) as u64,
+            ..Usage::default()
         }
     }
 }
@@ -57,7 +57,9 @@ pub(crate) async fn watch(metrics: Arc<NodeMetrics>, inbox: Inbox) {
         for _ in 0..REPORTS_FOR_A_LIMIT {
             tokio::time::sleep(EVERY).await;
             let totals = Totals::now(&metrics);
-            let usage = Usage { cpu_limit_millicores, ..totals.since(&before) };
+            let journal = *metrics.journal_usage.lock().unwrap_or_else(PoisonError::into_inner);
+            let reclaimable_bytes = journal.map_or(0, |journal| journal.reclaimable_bytes);
+            let usage = Usage { cpu_limit_millicores, reclaimable_bytes, ..totals.since(&before) };
             before = totals;
             if inbox.control.send(Arrival::Input(Input::Usage(usage)), 0).await.is_err() {
                 return;

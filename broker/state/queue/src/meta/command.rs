@@ -17,6 +17,7 @@ use crate::codec::{codec_enum, codec_struct};
 use crate::ids::{BootId, GroupId, MemberId, QueueId, ReplicaId, SessionId};
 use crate::version::MachineVersion;
 use bytes::Bytes;
+use std::collections::BTreeSet;
 
 /// A command to the metadata machine. Commands in a numbered batch are answered with a [`super::MetaReply`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,6 +134,11 @@ pub enum MetaCommand {
         from: MemberId,
         to: MemberId,
     },
+    /// Gives a target voter that does not vote yet to another member. If that is the voter that it was to replace, the
+    /// move is cancelled. This command and the next need [`MachineVersion::PLACEMENT_BY_BYTES`].
+    Redirect { group: GroupId, from: MemberId, to: MemberId },
+    /// Sets the members that get a new replica only if zones or policies leave no other.
+    SetFullMembers { members: BTreeSet<MemberId> },
     /// Raises the machine version of group 0. The other groups then follow. Proposed once every member supports the
     /// version. A lower version than the present one has no effect.
     RaiseVersion {
@@ -400,6 +406,8 @@ codec_enum!(MetaCommand, "metadata command" {
     46 => Relocate { group, from, to },
     47 => RaiseVersion { version },
     48 => Synchronised { group, replica },
+    51 => Redirect { group, from, to },
+    52 => SetFullMembers { members },
     60 => SetDefaultMinInSync { min_in_sync_replicas },
     61 => PutPolicy { kind, vhost, name, policy },
     62 => DeletePolicy { kind, vhost, name },

@@ -58,6 +58,8 @@ const SNAPSHOT_WITH_ANCESTORS: u8 = 13;
 const SNAPSHOT_WITH_ACCOUNTS: u8 = 14;
 /// The snapshot format that adds [`StreamRestore`]. It is only written if there are any.
 const SNAPSHOT_WITH_STREAM_RESTORES: u8 = 15;
+/// The snapshot format that adds [`MetaMachine::full_members`]. It is only written if there are any.
+const SNAPSHOT_WITH_FULL_MEMBERS: u8 = 16;
 
 /// The result of a command.
 pub(super) type Outcome = Result<MetaReply, Refusal>;
@@ -70,6 +72,7 @@ pub struct MetaMachine {
     pub(super) outgrown: BTreeMap<MachineVersion, u64>,
     pub(super) cluster: Option<ClusterInfo>,
     pub(super) members: BTreeMap<MemberId, MemberInfo>,
+    pub(super) full_members: BTreeSet<MemberId>,
     pub(super) users: BTreeMap<String, UserInfo>,
     pub(super) vhosts: BTreeMap<String, Vhost>,
     pub(super) queues: BTreeMap<QueueId, QueueInfo>,
@@ -226,6 +229,11 @@ impl MetaMachine {
             MetaCommand::Synchronised { group, replica } => self.synchronised(group, replica, changes),
             MetaCommand::CancelSynchronise { group } => self.cancel_synchronise(group, changes),
             MetaCommand::Relocate { group, from, to } => self.relocate(group, from, to, changes),
+            MetaCommand::Redirect { group, from, to } => self.redirect(group, from, to, changes),
+            MetaCommand::SetFullMembers { members } => {
+                self.full_members = members;
+                Ok(MetaReply::Done)
+            }
             MetaCommand::RaiseVersion { version } => self.raise_version(version, changes),
             MetaCommand::PutVhost { name } => self.put_vhost(&name, changes),
             MetaCommand::DeleteVhost { name } => self.delete_vhost(&name, changes),
@@ -254,13 +262,13 @@ impl MetaMachine {
                 let placement = Placement::Transient { owner: Owner { member: MemberId(0), boot: session.boot } };
                 let exclusive = exclusive.then_some(session);
                 let asked = QueueInfo { vhost, name, durable, exclusive, auto_delete, arguments, placement };
-                self.declare_queue(meta, asked, Declarer { session, silent: &[] }, changes)
+                self.declare_queue(meta, asked, Declarer { session, ..Declarer::default() }, changes)
             }
             MetaCommand::DeclareQueueElsewhere { silent, vhost, name, auto_delete, arguments, session } => {
                 let placement = Placement::Transient { owner: Owner { member: MemberId(0), boot: session.boot } };
                 let (durable, exclusive) = (true, None);
                 let asked = QueueInfo { vhost, name, durable, exclusive, auto_delete, arguments, placement };
-                self.declare_queue(meta, asked, Declarer { session, silent: &silent }, changes)
+                self.declare_queue(meta, asked, Declarer { session, silent: &silent, siblings: None }, changes)
             }
             MetaCommand::Charged { charged } => self.run_charged(meta, *charged, changes),
             MetaCommand::Free { kind, vhost, user } => self.free(kind, &vhost, user.as_deref(), changes),
@@ -359,6 +367,7 @@ impl Machine for MetaMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version >= MachineVersion::MANAGEMENT {
+            true if !self.full_members.is_empty() => SNAPSHOT_WITH_FULL_MEMBERS,
             true if !self.stream_restores.is_empty() => SNAPSHOT_WITH_STREAM_RESTORES,
             true if self.accounts.has_holders() => SNAPSHOT_WITH_ACCOUNTS,
             true if !self.ancestors.is_empty() => SNAPSHOT_WITH_ANCESTORS,
@@ -414,11 +423,14 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_STREAM_RESTORES {
                 self.stream_restores.encode(out);
             }
+            if format >= SNAPSHOT_WITH_FULL_MEMBERS {
+                self.full_members.encode(out);
+            }
         })
     }
 
     fn restore(bytes: &Bytes) -> Result<MetaMachine, DecodeError> {
-        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_STREAM_RESTORES, bytes, |format, input| {
+        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_FULL_MEMBERS, bytes, |format, input| {
             let (version, outgrown) = (Codec::decode(input)?, Codec::decode(input)?);
             let mut machine = MetaMachine { outgrown, ..MetaMachine::decode_state(version, input)? };
             machine.undeclared = Codec::decode(input)?;
@@ -459,6 +471,9 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_STREAM_RESTORES {
                 machine.stream_restores = Codec::decode(input)?;
                 machine.derive_routes();
+            }
+            if format >= SNAPSHOT_WITH_FULL_MEMBERS {
+                machine.full_members = Codec::decode(input)?;
             }
             Ok(machine)
         })

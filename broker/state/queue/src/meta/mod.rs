@@ -39,6 +39,8 @@ pub use cluster::global_parameters::CLUSTER_NAME;
 pub use command::{Binding, Destination, ExpectedMember, MetaCommand, NewMember, NewUser};
 pub use effect::{Change, MetaEffect, MetaReply, Refusal};
 pub use groups::balance::{RebalanceBlocked, Relocation};
+pub use groups::capacity::{CopyPlan, Fit};
+pub use groups::disk_usage::{DiskUsage, SMALL_REPLICA_BYTES, Volume};
 pub use groups::placement::{Chosen, Load, Wish, place};
 pub use groups::replication::MAX_REPLICAS;
 pub use links::federation::Upstreams;

@@ -4,7 +4,7 @@ use crate::support::*;
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::{BootId, GroupId, MemberId, ReplicaId, SessionId};
 use holdfast_queue::meta::{
-    ApplyTo, GroupInfo, MetaCommand, MetaMachine, NewMember, NewPolicy, PolicyKind, Relocation,
+    ApplyTo, DiskUsage, GroupInfo, MetaCommand, MetaMachine, NewMember, NewPolicy, PolicyKind, Relocation,
 };
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -16,17 +16,17 @@ fn member(n: u64, zone: char) -> NewMember {
 }
 
 /// A cluster with members 1, 2, … in these zones.
-fn cluster(zones: &str) -> Group<MetaMachine> {
+pub fn cluster(zones: &str) -> Group<MetaMachine> {
     let zone = |n: u64| zones.chars().nth(n as usize - 1).expect("a zone");
     founded(zones.len() as u64, 3, |n| member(n, zone(n)))
 }
 
-fn join(group: &mut Group<MetaMachine>, n: u64, zone: char) {
+pub fn join(group: &mut Group<MetaMachine>, n: u64, zone: char) {
     group.lead(MetaCommand::AddMember { member: member(n, zone) });
     settle(group);
 }
 
-fn declare(group: &mut Group<MetaMachine>, name: &str, near: u64, replicas: i64) {
+pub fn declare(group: &mut Group<MetaMachine>, name: &str, near: u64, replicas: i64) {
     group.send(
         BootId(near * 100),
         vec![MetaCommand::DeclareQueue {
@@ -49,12 +49,12 @@ fn lead_in_zones(group: &mut Group<MetaMachine>, zones: &str) {
     group.lead(MetaCommand::PutPolicy { kind: PolicyKind::User, vhost: "/".into(), name: "p".into(), policy });
 }
 
-fn queue_groups(group: &Group<MetaMachine>) -> Vec<(GroupId, GroupInfo)> {
+pub fn queue_groups(group: &Group<MetaMachine>) -> Vec<(GroupId, GroupInfo)> {
     group.machine.groups().filter(|(id, _)| *id != GroupId::META).map(|(id, info)| (id, info.clone())).collect()
 }
 
 /// Records that every group has the replicas that it should have.
-fn settle(group: &mut Group<MetaMachine>) {
+pub fn settle(group: &mut Group<MetaMachine>) {
     for id in group.machine.unsettled().collect::<Vec<_>>() {
         let info = group.machine.group(id).expect("it is not settled");
         let (voters, learners) = (info.target.voters.clone(), info.target.learners.clone());
@@ -63,22 +63,23 @@ fn settle(group: &mut Group<MetaMachine>) {
     }
 }
 
-fn relocate(group: &mut Group<MetaMachine>, Relocation { group: id, from, to, .. }: &Relocation) {
+pub fn relocate(group: &mut Group<MetaMachine>, Relocation { group: id, from, to, .. }: &Relocation) {
     group.lead(MetaCommand::Relocate { group: *id, from: *from, to: *to });
 }
 
-/// Moves a few replicas at a time until none is left to move, and returns all moves.
+/// Moves one replica at a time until none is left to move, and returns all moves.
 fn rest(group: &mut Group<MetaMachine>) -> Vec<Relocation> {
     let mut all = Vec::new();
     loop {
-        let next = group.machine.relocations(4).expect("every member is there and every group settled");
-        if next.is_empty() {
-            return all;
-        }
-        next.iter().for_each(|one| relocate(group, one));
-        assert_eq!(group.machine.unsettled().count(), next.len(), "none was refused: {next:?}");
+        let next = group
+            .machine
+            .next_relocation(&DiskUsage::default())
+            .expect("every member is there and every group settled");
+        let Some(next) = next else { return all };
+        relocate(group, &next);
+        assert_eq!(group.machine.unsettled().count(), 1, "it was not refused: {next:?}");
         settle(group);
-        all.extend(next);
+        all.push(next);
         assert!(all.len() < 10_000, "it comes to rest");
     }
 }
@@ -87,7 +88,9 @@ fn rest(group: &mut Group<MetaMachine>) -> Vec<Relocation> {
 fn even_leaders_out(group: &mut Group<MetaMachine>, may_lead: &dyn Fn(GroupId, MemberId) -> bool) -> Vec<Relocation> {
     let squares = |group: &Group<MetaMachine>| leaders(group).values().map(|led| led * led).sum::<usize>();
     let mut all = Vec::new();
-    while let Some(next) = group.machine.next_lead(may_lead).expect("every member is there and every group settled") {
+    while let Some(next) =
+        group.machine.next_lead(may_lead, &DiskUsage::default()).expect("every member is there and every group settled")
+    {
         let before = squares(group);
         relocate(group, &next);
         assert!(squares(group) < before, "each brings members closer together, so it ends: {next:?}");
@@ -111,7 +114,7 @@ fn counts(group: &Group<MetaMachine>, of: impl Fn(&GroupInfo) -> Vec<MemberId>) 
     counts
 }
 
-fn voters(info: &GroupInfo) -> Vec<MemberId> {
+pub fn voters(info: &GroupInfo) -> Vec<MemberId> {
     info.voters.iter().map(|voter: &ReplicaId| voter.member).collect()
 }
 
@@ -161,16 +164,16 @@ fn rebalancing_respects_policies_and_waits_for_missing_members() {
     assert_eq!(rest(&mut group), []);
     group.lead(MetaCommand::DeletePolicy { kind, vhost, name });
     group.lead(MetaCommand::BootEnded { boot: BootId(200) });
-    let why = group.machine.relocations(4).expect_err("a member is missing").to_string();
+    let why = group.machine.next_relocation(&DiskUsage::default()).expect_err("a member is missing").to_string();
     assert!(why.contains("'m2'"), "{why}");
     group.lead(MetaCommand::BootStarted { member: MemberId(2), boot: BootId(201) });
-    let next = group.machine.relocations(1).expect("all are there");
-    relocate(&mut group, &next[0]);
-    let why = group.machine.relocations(4).expect_err("one is on its way").to_string();
+    let next = group.machine.next_relocation(&DiskUsage::default()).expect("all are there").expect("a move");
+    relocate(&mut group, &next);
+    let why = group.machine.next_relocation(&DiskUsage::default()).expect_err("one is on its way").to_string();
     assert!(why.contains("on their way"), "{why}");
-    let before = group.machine.group(next[0].group).cloned();
-    relocate(&mut group, &next[0]);
-    assert_eq!(group.machine.group(next[0].group).cloned(), before, "a repeat is refused");
+    let before = group.machine.group(next.group).cloned();
+    relocate(&mut group, &next);
+    assert_eq!(group.machine.group(next.group).cloned(), before, "a repeat is refused");
 }
 
 #[test]
@@ -209,7 +212,7 @@ fn leaders_are_balanced_over_all_members_that_can_lead() {
     assert_eq!(even_leaders_out(&mut group, &anybody).len(), 10);
     assert_eq!(leaders(&group), [(1, 10), (2, 10), (3, 10)].into());
     group.lead(MetaCommand::BootEnded { boot: BootId(200) });
-    let why = group.machine.next_lead(&anybody).expect_err("a member is missing").to_string();
+    let why = group.machine.next_lead(&anybody, &DiskUsage::default()).expect_err("a member is missing").to_string();
     assert!(why.contains("'m2'"), "{why}");
 }
 
@@ -248,11 +251,15 @@ fn leaders_return_to_their_preferred_zone_with_its_member() {
     assert_eq!(leaders(&group), [(1, 3), (2, 0), (3, 0)].into());
     let give_all = |group: &mut Group<MetaMachine>, may_lead: &dyn Fn(GroupId, MemberId) -> bool| {
         for _ in 0..3 {
-            let next = group.machine.next_lead(may_lead).expect("every member is there").expect("one is misplaced");
+            let next = group
+                .machine
+                .next_lead(may_lead, &DiskUsage::default())
+                .expect("every member is there")
+                .expect("one is misplaced");
             assert!(next.why.contains("zone"), "{next:?}");
             relocate(group, &next);
         }
-        assert_eq!(group.machine.next_lead(may_lead), Ok(None));
+        assert_eq!(group.machine.next_lead(may_lead, &DiskUsage::default()), Ok(None));
     };
     give_all(&mut group, &|_, member| member != MemberId(3));
     assert_eq!(leaders(&group), [(1, 0), (2, 3), (3, 0)].into(), "the second zone, while the first cannot lead");
@@ -335,7 +342,8 @@ fn a_queue_moves_to_its_leaders_preferred_zone_when_it_has_members() {
     settle(&mut group);
     let moved = rest(&mut group);
     assert!(moved[0].why.contains("a policy wants its leader"), "{moved:?}");
-    while let Some(next) = group.machine.next_lead(&|_, _| true).expect("every member is there") {
+    while let Some(next) = group.machine.next_lead(&|_, _| true, &DiskUsage::default()).expect("every member is there")
+    {
         relocate(&mut group, &next);
     }
     assert_eq!(leaders(&group), [(1, 0), (2, 0), (3, 0), (4, 3)].into());

@@ -6,6 +6,7 @@ mod access_cases;
 mod alternate_cases;
 mod archive_cases;
 mod balance_cases;
+mod capacity_cases;
 mod codec_bytes;
 mod declare_cases;
 mod delay_cases;

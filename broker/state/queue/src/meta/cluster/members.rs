@@ -44,6 +44,10 @@ impl MetaMachine {
         self.groups.iter().map(|(id, group)| (*id, group))
     }
 
+    pub fn groups_after(&self, id: GroupId) -> impl Iterator<Item = GroupId> {
+        self.groups.range(GroupId(id.0.saturating_add(1))..).map(|(id, _)| *id)
+    }
+
     pub fn group(&self, id: GroupId) -> Option<&GroupInfo> {
         self.groups.get(&id)
     }

@@ -1,18 +1,23 @@
 //! Decides which replicas of existing queues should move to another member.
 //!
 //! A new queue is placed on the members that exist at that moment. Without later moves, new members and zones would
-//! stay empty. The leader of group 0 therefore looks for useful moves regularly ([`MetaMachine::relocations`]). It
+//! stay empty. The leader of group 0 therefore looks for useful moves regularly ([`MetaMachine::next_relocation`]). It
 //! requests each with [`crate::meta::MetaCommand::Relocate`], which changes the target of the group.
 //!
-//! A move has one of three purposes, in this order of priority:
+//! A move has one of these purposes, in this order of priority:
 //! - a voter in a zone where a policy wants the leader;
 //! - a more even distribution of a group over zones;
+//! - free space on a nearly full member;
+//! - a smaller difference between the bytes of two members;
+//! - a more even distribution of a topic's partitions;
 //! - a smaller difference between the replica counts of two members.
 //!
 //! No move undoes one of higher priority, so the moves always come to an end.
 
 use crate::ids::{GroupId, MemberId};
 use crate::meta::effect::{Change, MetaReply, Refusal};
+use crate::meta::groups::byte_balance::ByteBalance;
+use crate::meta::groups::disk_usage::DiskUsage;
 use crate::meta::groups::placement::{Chosen, Wish, zone_rank};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::state::{GroupInfo, Standing};
@@ -51,6 +56,8 @@ pub enum RebalanceBlocked {
     Restoring { vhost: String },
     #[error("groups are on their way already")]
     GroupsMoving,
+    #[error("member '{name}' has not reported its disk usage")]
+    Unreported { name: String },
 }
 
 /// A member that can hold replicas.
@@ -76,27 +83,21 @@ struct Worth {
 }
 
 impl MetaMachine {
-    /// The next replicas to move: at most `at_most`, and at most one of each group. Empty if no move is useful. An even
-    /// distribution over zones has priority over equal numbers of replicas.
+    /// The next replica to move, or `None` if no move is useful.
     ///
     /// # Errors
-    /// Says why nothing should move now: a member is down or leaving, a restore is running, or groups are already being
-    /// moved.
-    pub fn relocations(&self, at_most: usize) -> Result<Vec<Relocation>, RebalanceBlocked> {
+    /// Says why nothing should move now: a member is down, leaving or has not reported, a restore is running, or groups
+    /// are already being moved.
+    pub fn next_relocation(&self, usage: &DiskUsage) -> Result<Option<Relocation>, RebalanceBlocked> {
         self.check_calm()?;
-        let mut seats = self.seats();
-        let mut found: Vec<Relocation> = Vec::new();
-        while found.len() < at_most {
-            let is_taken = |group: GroupId| found.iter().any(|it| it.group == group);
-            let Some(next) = self.next_relocation(&seats, &is_taken) else { break };
-            for (member, change) in [(next.from, -1), (next.to, 1)] {
-                if let Some(seat) = seats.get_mut(&member) {
-                    seat.replicas = seat.replicas.saturating_add_signed(change);
-                }
-            }
-            found.push(next);
-        }
-        Ok(found)
+        let (seats, bytes) = (self.seats(), ByteBalance::of(self, usage));
+        bytes.check_reports()?;
+        Ok(self
+            .for_zones(&seats, usage)
+            .or_else(|| bytes.off_full_member())
+            .or_else(|| bytes.for_even_bytes())
+            .or_else(|| bytes.for_topic())
+            .or_else(|| self.for_even_counts(&seats, &bytes)))
     }
 
     /// Fails, with the reason, if nothing should be moved now.
@@ -119,24 +120,30 @@ impl MetaMachine {
         present.map(|(id, it)| (*id, Seat { name: &it.name, zone: &it.zone, replicas: seat(id) })).collect()
     }
 
-    fn next_relocation(&self, seats: &Seats<'_>, is_taken: &dyn Fn(GroupId) -> bool) -> Option<Relocation> {
-        let groups = || self.groups.iter().filter(|(id, _)| **id != GroupId::META && !is_taken(**id));
+    fn for_zones(&self, seats: &Seats<'_>, usage: &DiskUsage) -> Option<Relocation> {
+        let groups = || self.groups.iter().filter(|(id, _)| **id != GroupId::META);
         // A group can only be distributed more evenly if two of its voters are in the same zone. That excludes most
         // groups quickly.
         let crowded = |group: &GroupInfo| {
             let zones: BTreeSet<&str> = zones_of(seats, group).collect();
             zones.len() < group.target.voters.len()
         };
-        if let Some(next) = groups().find_map(|(id, group)| self.to_leader_zone(seats, *id, group)) {
+        if let Some(next) = groups().find_map(|(id, group)| self.to_leader_zone(seats, *id, group, usage)) {
             return Some(next);
         }
         let has_zones = seats.values().any(|seat| seats.values().next().is_some_and(|first| first.zone != seat.zone));
         for (id, group) in groups().filter(|(_, group)| has_zones && crowded(group)) {
-            if let Some((_, from, to)) = self.best_move(seats, group, &|worth, _| worth.spread > 0) {
+            if let Some((_, from, to)) =
+                self.best_move(seats, group, &|worth, _, to| worth.spread > 0 && usage.fits(*id, to))
+            {
                 let why = format!("spreads the group over zones: '{}' has fewer of its voters", seats.get(&to)?.zone);
                 return Some(Relocation { group: *id, from, to, why });
             }
         }
+        None
+    }
+
+    fn for_even_counts(&self, seats: &Seats<'_>, bytes: &ByteBalance<'_>) -> Option<Relocation> {
         let counts = || seats.values().map(|seat| seat.replicas);
         let tolerated = tolerated(counts());
         let widest = counts().max()?.saturating_sub(counts().min()?);
@@ -145,8 +152,10 @@ impl MetaMachine {
         }
         let (tolerated, widest) = (i64::try_from(tolerated).ok()?, i64::try_from(widest).ok()?);
         let mut best: Option<(Worth, GroupId, MemberId, MemberId)> = None;
-        for (id, group) in groups() {
-            let found = self.best_move(seats, group, &|worth, _| worth.spread == 0 && worth.gap >= tolerated);
+        for (id, group) in self.groups.iter().filter(|(id, _)| **id != GroupId::META) {
+            let found = self.best_move(seats, group, &|worth, from, to| {
+                worth.spread == 0 && worth.gap >= tolerated && bytes.allows(*id, from, to)
+            });
             let Some((worth, from, to)) = found else { continue };
             if best.is_none_or(|(other, ..)| worth > other) {
                 best = Some((worth, *id, from, to));
@@ -166,14 +175,20 @@ impl MetaMachine {
 
     /// Returns the move of a voter to a zone where a policy wants the group's leader, if no present voter is in an
     /// equally preferred zone. This is useful if the zone had no running members when the queue was declared.
-    fn to_leader_zone(&self, seats: &Seats<'_>, id: GroupId, group: &GroupInfo) -> Option<Relocation> {
+    fn to_leader_zone(
+        &self,
+        seats: &Seats<'_>,
+        id: GroupId,
+        group: &GroupInfo,
+        usage: &DiskUsage,
+    ) -> Option<Relocation> {
         let zones = self.leader_zones(group);
         if zones.is_empty() {
             return None;
         }
         let rank = |member: MemberId| zone_rank(zones, &self.members, member);
         let best = group.target.voters.iter().map(|voter| rank(voter.member)).min()?;
-        let (_, from, to) = self.best_move(seats, group, &|_, to| rank(to) < best)?;
+        let (_, from, to) = self.best_move(seats, group, &|_, _, to| rank(to) < best && usage.fits(id, to))?;
         let why = format!("brings the group to zone '{}', where a policy wants its leader", seats.get(&to)?.zone);
         Some(Relocation { group: id, from, to, why })
     }
@@ -183,7 +198,7 @@ impl MetaMachine {
         &self,
         seats: &Seats<'_>,
         group: &GroupInfo,
-        is_enough: &dyn Fn(Worth, MemberId) -> bool,
+        is_enough: &dyn Fn(Worth, MemberId, MemberId) -> bool,
     ) -> Option<(Worth, MemberId, MemberId)> {
         let in_zone = |zone: &str| zones_of(seats, group).filter(|other| *other == zone).count() as i64;
         let mut moves = Vec::new();
@@ -193,7 +208,7 @@ impl MetaMachine {
                 let spread = if from.zone == seat.zone { 0 } else { in_zone(from.zone) - 1 - in_zone(seat.zone) };
                 let gap = from.replicas as i64 - seat.replicas as i64;
                 let worth = Worth { spread, gap, follows: group.target.preferred_leader != voter.member };
-                if is_enough(worth, *to) {
+                if is_enough(worth, voter.member, *to) {
                     moves.push((worth, voter.member, *to));
                 }
             }
@@ -211,7 +226,7 @@ impl MetaMachine {
     }
 
     /// True if the group can still be led from an equally preferred zone after a voter has moved.
-    fn keeps_leader_zone(&self, wish: &Wish, group: &GroupInfo, from: MemberId, to: MemberId) -> bool {
+    pub(super) fn keeps_leader_zone(&self, wish: &Wish, group: &GroupInfo, from: MemberId, to: MemberId) -> bool {
         let rank = |member: MemberId| wish.zone_rank(&self.members, member);
         let stay = group.target.voters.iter().map(|voter| voter.member).filter(|member| *member != from);
         stay.map(rank).chain([rank(to)]).min() <= group.target.voters.iter().map(|voter| rank(voter.member)).min()

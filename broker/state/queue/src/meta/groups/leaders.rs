@@ -5,14 +5,17 @@
 //! Leaders are moved later to correct this, whatever the queue's leader locator says. RabbitMQ does the same only when
 //! an administrator runs `rabbitmq-queues rebalance all`.
 //!
-//! The zones in `queue-leader-zones` have priority: no leader moves to a less preferred zone. Every other move takes a
-//! leader from a member that leads at least two groups more than the new one. The numbers of leaders thus become more
-//! even with each move, and the moves come to an end.
+//! The zones in `queue-leader-zones` have priority: no leader moves to a less preferred zone. Next come the leaders
+//! of each topic, and then those of all groups. Such a move takes a leader from a member that leads at least two more of
+//! them than the new one, and undoes no move of higher priority. So the moves come to an end.
 
 use crate::ids::{GroupId, MemberId};
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::groups::balance::{RebalanceBlocked, Relocation, tolerated};
+use crate::meta::groups::byte_balance::ByteBalance;
+use crate::meta::groups::disk_usage::DiskUsage;
 use crate::meta::groups::placement::{Chosen, Wish, zone_rank};
+use crate::meta::groups::topic_spread::{Spread, TopicSpread};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::state::GroupInfo;
 
@@ -22,14 +25,19 @@ impl MetaMachine {
     /// [`crate::meta::MetaCommand::Relocate`].
     ///
     /// # Errors
-    /// As for [`MetaMachine::relocations`].
+    /// As for [`MetaMachine::next_relocation`].
     pub fn next_lead(
         &self,
         may_lead: &dyn Fn(GroupId, MemberId) -> bool,
+        usage: &DiskUsage,
     ) -> Result<Option<Relocation>, RebalanceBlocked> {
         self.check_calm()?;
         if let Some(misplaced) = self.next_in_wrong_zone(may_lead) {
             return Ok(Some(misplaced));
+        }
+        let topics = ByteBalance::of(self, usage).topics;
+        if let Some(crowded) = self.next_lead_of_topic(&topics, may_lead) {
+            return Ok(Some(crowded));
         }
         let leads = |member: MemberId| self.leads(member);
         let counts = || self.members.keys().map(|member| leads(*member));
@@ -49,14 +57,16 @@ impl MetaMachine {
                 continue;
             }
             let Ok(wish) = self.movable(group) else { continue };
-            better.retain(|to| self.pleases_as_much(&wish, from, *to));
+            better.retain(|to| {
+                self.pleases_as_much(&wish, from, *to) && topics.of_leaders(*id, from, *to) != Spread::Worse
+            });
             let Some(to) = better.into_iter().min_by_key(|to| (leads(*to), *to)) else { continue };
             best = Some((gap(to), *id, from, to));
             if gap(to) == widest {
                 break; // No move can be better.
             }
         }
-        let name = |member: MemberId| self.members.get(&member).map_or("", |info| &info.name);
+        let name = |member: MemberId| self.member_name(member);
         Ok(best.map(|(_, group, from, to)| {
             let (full, empty) = (leads(from), leads(to));
             let why = format!("evens leaders out: '{}' leads {full} groups, '{}' {empty}", name(from), name(to));
@@ -86,6 +96,24 @@ impl MetaMachine {
             self.movable(group).ok()?;
             let why = "is in a zone that a policy wants its leader in".to_owned();
             Some(Relocation { group: *id, from, to, why })
+        })
+    }
+
+    /// The first partition with a voter that leads clearly fewer partitions of the topic than its leader does.
+    fn next_lead_of_topic(
+        &self,
+        topics: &TopicSpread,
+        may_lead: &dyn Fn(GroupId, MemberId) -> bool,
+    ) -> Option<Relocation> {
+        topics.partitions().find_map(|id| {
+            let group = self.groups.get(&id)?;
+            let (from, rank) = (group.target.preferred_leader, |member| self.leader_zone_rank(group, member));
+            let voters = group.target.voters.iter().map(|voter| voter.member);
+            let better = voters.filter(|to| topics.of_leaders(id, from, *to) == Spread::Better);
+            let to =
+                better.filter(|to| rank(*to) <= rank(from) && may_lead(id, *to)).min_by_key(|to| self.leads(*to))?;
+            self.movable(group).ok()?;
+            Some(Relocation { group: id, from, to, why: "leads fewer partitions of the topic".to_owned() })
         })
     }
 

@@ -32,6 +32,10 @@ pub struct Wish {
     pub leader_zones: Vec<String>,
     /// Members that count as down although the metadata show them as running.
     pub silent: BTreeSet<MemberId>,
+    /// Members that get a new replica only if no other spreads the group as well over zones.
+    pub full: BTreeSet<MemberId>,
+    /// For a new partition: what the members hold of its topic.
+    pub siblings: BTreeMap<MemberId, Load>,
 }
 
 impl Wish {
@@ -108,6 +112,8 @@ pub(in crate::meta) fn discount(loads: &mut BTreeMap<MemberId, Load>, group: &Gr
 /// - running, or already holding a replica;
 /// - in the zone with the fewest members chosen so far;
 /// - already holding a replica;
+/// - not full;
+/// - fewest partitions of the same topic;
 /// - fewest replicas;
 /// - lowest id.
 ///
@@ -125,11 +131,17 @@ pub fn place(
     let runs = |id: &MemberId| members.get(id).is_some_and(|member| member.boot.is_some()) && !wish.silent.contains(id);
     let up = |id: &MemberId| kept(id) || runs(id);
     let load = |id: &MemberId| loads.get(id).copied().unwrap_or_default();
-    let leads_least = |id: &MemberId| (Reverse(up(id)), load(id).leaders, load(id).replicas, *id);
+    let full = |id: &MemberId| wish.full.contains(id) && !kept(id);
+    let siblings = |id: &MemberId| wish.siblings.get(id).copied().unwrap_or_default();
+    let leads_least = |id: &MemberId| {
+        let (of_topic, all) = (siblings(id), load(id));
+        (Reverse(up(id)), full(id), of_topic.leaders, of_topic.replicas, all.leaders, all.replicas, *id)
+    };
 
     let rank = |id: &MemberId| wish.zone_rank(members, *id);
     let best = free.iter().filter(|id| up(id)).map(rank).min();
-    let mut first = wish.leader.filter(|leader| free.contains(leader) && up(leader) && Some(rank(leader)) == best);
+    let wished = wish.leader.filter(|leader| free.contains(leader) && up(leader) && Some(rank(leader)) == best);
+    let mut first = wished.filter(|leader| !full(leader));
     if first.is_none() && (!free.iter().any(kept) || !wish.leader_zones.is_empty()) {
         let key = |id: &MemberId| (Reverse(up(id)), rank(id), Reverse(kept(id)), leads_least(id));
         first = Some(free.iter().copied().min_by_key(key)?);
@@ -139,12 +151,15 @@ pub fn place(
         let zone = |id: &MemberId| members.get(id).map(|member| member.zone.as_str());
         let crowd = |id: &MemberId| picks.iter().filter(|pick| zone(pick) == zone(id)).count();
         let candidates = free.iter().copied().filter(|id| !picks.contains(id));
-        let rank = |id: &MemberId| (Reverse(up(id)), crowd(id), Reverse(kept(id)), load(id).replicas, *id);
+        let rank = |id: &MemberId| {
+            (Reverse(up(id)), crowd(id), Reverse(kept(id)), full(id), siblings(id).replicas, load(id).replicas, *id)
+        };
         let Some(next) = candidates.min_by_key(rank) else { break };
         picks.push(next);
     }
     let mut learners = picks.split_off(wish.voters.max(1).min(picks.len()));
-    let leader = first.or_else(|| picks.iter().copied().min_by_key(leads_least))?;
+    let leader = wished.filter(|leader| picks.contains(leader)).or(first);
+    let leader = leader.or_else(|| picks.iter().copied().min_by_key(leads_least))?;
     picks.sort_unstable();
     learners.sort_unstable();
     Some(Chosen { voters: picks, learners, leader })

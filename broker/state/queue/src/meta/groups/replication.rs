@@ -3,6 +3,7 @@
 
 use crate::arguments::Value;
 use crate::ids::{GroupId, MemberId, QueueId};
+use crate::meta::cluster::canary::CANARY_VHOST;
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::groups::placement::{self, Chosen, Wish};
 use crate::meta::groups::replicas::META_VOTERS;
@@ -168,7 +169,9 @@ impl MetaMachine {
         let locator = argument.and_then(LeaderLocator::of).or(policy.leader_locator);
         let leader = near.filter(|_| locator != Some(LeaderLocator::Balanced));
         let wish = wish(&self.members, policy.mode.as_ref(), self.declared_replicas(queue), leader);
-        Wish { leader_zones: policy.leader_zones, ..wish }
+        // A canary's queue has to be led by its own member.
+        let full = if queue.vhost == CANARY_VHOST { BTreeSet::new() } else { self.full_members.clone() };
+        Wish { leader_zones: policy.leader_zones, full, ..wish }
     }
 
     /// Where the replicas of an existing group should be if the cluster had these members.
@@ -183,7 +186,7 @@ impl MetaMachine {
         let keep = group.target.replicas().map(|replica| replica.member).chain(waiting).collect();
         let leader_zones = self.leader_zones(group).to_vec();
         let learners = Chosen::of(&group.target).learners.len();
-        Wish { keep, learners, leader_zones, ..wish }
+        Wish { keep, learners, leader_zones, full: self.full_members.clone(), ..wish }
     }
 
     /// The zones where a policy wants the leader of a group, the preferred one first.

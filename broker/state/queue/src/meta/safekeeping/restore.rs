@@ -151,6 +151,7 @@ impl MetaMachine {
         self.last_member += 1;
         let id = MemberId(self.last_member);
         self.members.clear();
+        self.full_members.clear();
         self.loads.clear();
         let member = self.members.entry(id).or_default();
         member.uuid.clone_from(&founder.uuid);

@@ -17,6 +17,7 @@ use crate::queue::{Grouping, QueueSettings};
 use crate::snapshot;
 use crate::version::MachineVersion;
 use crate::{impossible, invariant};
+use std::collections::BTreeMap;
 
 /// Arguments that must be equal when an existing queue is declared again. Differences in other arguments are ignored,
 /// as in RabbitMQ.
@@ -63,6 +64,8 @@ pub(in crate::meta) struct Declarer<'a> {
     pub session: SessionId,
     /// Members that the gateway cannot reach. A new queue is placed on others if there are enough.
     pub silent: &'a [MemberId],
+    /// See [`Wish::siblings`].
+    pub siblings: Option<&'a BTreeMap<MemberId, placement::Load>>,
 }
 
 impl MetaMachine {
@@ -211,7 +214,7 @@ impl MetaMachine {
         meta: &ApplyMeta,
         queue: QueueId,
         asked: &QueueInfo,
-        Declarer { session, silent }: Declarer<'_>,
+        Declarer { session, silent, siblings }: Declarer<'_>,
         changes: &mut Vec<Change>,
     ) -> Result<Placement, Refusal> {
         let near = self.member_of_boot(session.boot);
@@ -222,7 +225,8 @@ impl MetaMachine {
             };
             return Ok(Placement::Transient { owner: Owner { member, boot: session.boot } });
         }
-        let wish = Wish { silent: silent.iter().copied().collect(), ..self.wish_for_new(asked, near) };
+        let (silent, siblings) = (silent.iter().copied().collect(), siblings.cloned().unwrap_or_default());
+        let wish = Wish { silent, siblings, ..self.wish_for_new(asked, near) };
         let Some(chosen) = self.place(&wish) else {
             return Err(Refusal { code: 541, text: "the cluster has no members".to_owned() });
         };

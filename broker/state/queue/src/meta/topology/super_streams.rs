@@ -14,7 +14,7 @@ use crate::meta::state::{ExchangeInfo, ExchangeKind, Owner, Placement, QueueInfo
 use crate::meta::topology::queue_types::QueueType;
 use crate::meta::topology::queues::{Declarer, check_arguments};
 use crate::version::MachineVersion;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The argument that marks the direct exchange of a super stream.
 const SUPER_STREAM: &str = "x-super-stream";
@@ -211,8 +211,16 @@ impl MetaMachine {
         silent: &[MemberId],
         changes: &mut Vec<Change>,
     ) -> Result<(), Refusal> {
+        let mut loads = BTreeMap::new();
+        self.partitions_of(&new.vhost, &new.name).into_iter().for_each(|queue| self.count_partition(queue, &mut loads));
         for (_, name) in new.streams().skip(from) {
-            self.declare_queue(meta, new.partition(name), Declarer { silent, ..Declarer::default() }, changes)?;
+            let siblings = (self.version >= MachineVersion::PLACEMENT_BY_BYTES).then_some(&loads);
+            let by = Declarer { silent, siblings, ..Declarer::default() };
+            if let MetaReply::QueueDeclared { queue, .. } =
+                self.declare_queue(meta, new.partition(name), by, changes)?
+            {
+                self.count_partition(queue, &mut loads);
+            }
         }
         Ok(())
     }

@@ -1,0 +1,188 @@
+//! The members' reports on their volumes and replicas. Every member keeps all of them, since it may lead a group that
+//! moves, or be asked to remove a member. `placement` acts on them.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use holdfast_admin_types::MemberData;
+use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_queue::meta::{DiskUsage, SMALL_REPLICA_BYTES, Volume};
+use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::{AnyMachine, Machine, MachineVersion};
+
+use crate::cluster::Cluster;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cx::Cx;
+use crate::protocol::volumes::VolumeReport;
+
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+const PAGE_GROUPS: usize = 1000;
+/// After this time without a report, all that a member has reported is stale.
+const FRESH_FOR: Duration = Duration::from_secs(5);
+/// A backlog lasts once it was there for a whole period of this length, and ever since.
+const BACKLOG_PERIOD: Duration = Duration::from_secs(300);
+
+/// The reports of one member together.
+#[derive(Default)]
+struct Reported {
+    at: Instant,
+    volume: Option<Volume>,
+    sizes: BTreeMap<GroupId, u64>,
+    /// The sum of `sizes`.
+    bytes: u64,
+    /// The pages up to this group have arrived without a gap.
+    known_through: GroupId,
+    is_complete: bool,
+    bytes_to_move: u64,
+}
+
+/// A large group's smallest size in the present period, and in the one before.
+struct LowMark {
+    since: Instant,
+    present: u64,
+    previous: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct Volumes {
+    members: BTreeMap<MemberId, Reported>,
+    low_marks: BTreeMap<GroupId, LowMark>,
+    next_report: Instant,
+    next_page_after: GroupId,
+    /// Of this member's journal.
+    pub(crate) reclaimable_bytes: u64,
+    /// What this member estimates while it is the coordinator.
+    pub(crate) bytes_to_move: u64,
+}
+
+/// The groups in `map` that the report's page covers.
+fn in_page<T>(map: &BTreeMap<GroupId, T>, report: &VolumeReport) -> Vec<GroupId> {
+    let later = map.range((Bound::Excluded(report.after), Bound::Unbounded)).map(|(group, _)| *group);
+    later.take_while(|group| report.through.is_none_or(|last| *group <= last)).collect()
+}
+
+impl Volumes {
+    pub(crate) fn heard(&mut self, from: MemberId, report: &VolumeReport, now: Instant) {
+        let known = self.members.entry(from).or_default();
+        (known.at, known.volume, known.bytes_to_move) = (now, report.volume, report.bytes_to_move);
+        for group in in_page(&known.sizes, report) {
+            known.bytes -= known.sizes.remove(&group).unwrap_or(0);
+        }
+        for (group, bytes) in &report.sizes {
+            known.bytes = known.bytes + bytes - known.sizes.insert(*group, *bytes).unwrap_or(0);
+        }
+        if report.after <= known.known_through {
+            known.known_through = report.through.unwrap_or_default().max(known.known_through);
+            known.is_complete |= report.through.is_none();
+        }
+    }
+
+    /// `page` has the groups of this member's own report.
+    fn mark_lows(&mut self, page: &[GroupId], report: &VolumeReport, now: Instant) {
+        let marked = in_page(&self.low_marks, report).into_iter();
+        let mut before: BTreeMap<_, _> = marked.filter_map(|group| self.low_marks.remove_entry(&group)).collect();
+        for group in page {
+            let size = self.members.values().filter_map(|known| known.sizes.get(group)).max();
+            let Some(&size) = size.filter(|size| **size > SMALL_REPLICA_BYTES) else { continue };
+            let mark = match before.remove(group) {
+                Some(mark) if now.since(mark.since) < BACKLOG_PERIOD => {
+                    LowMark { present: mark.present.min(size), ..mark }
+                }
+                ended => LowMark { since: now, present: size, previous: ended.map_or(0, |mark| mark.present) },
+            };
+            self.low_marks.insert(*group, mark);
+        }
+    }
+
+    pub(crate) fn by_member(&self) -> BTreeMap<MemberId, Volume> {
+        self.members.iter().filter_map(|(member, known)| Some((*member, known.volume?))).collect()
+    }
+
+    pub(crate) fn has_large_replicas(&self) -> bool {
+        !self.low_marks.is_empty()
+    }
+}
+
+impl Cluster {
+    pub(crate) fn reports_volumes(&self) -> bool {
+        self.metadata().is_some_and(|meta| meta.version() >= MachineVersion::PLACEMENT_BY_BYTES)
+    }
+
+    /// The size of the messages in this member's replica of a group.
+    pub(crate) fn own_replica_bytes(&self, group: GroupId) -> u64 {
+        let machine = self.replicas.hosts().and_then(|hosts| hosts.machine(group)).and_then(AnyMachine::queue);
+        machine.map_or(0, |machine| machine.queues().filter_map(|(queue, _)| machine.stored_bytes(queue)).sum())
+    }
+
+    /// This member's next report, if it is due. It leaves with the heartbeats, so that it wakes no idle peer.
+    pub(super) fn next_volume_report(&mut self, cx: &Cx) -> Option<PeerMessage> {
+        if cx.now < self.volumes.next_report || !self.reports_volumes() {
+            return None;
+        }
+        let after = self.volumes.next_page_after;
+        let page: Vec<GroupId> = self.metadata()?.groups_after(after).take(PAGE_GROUPS).collect();
+        let volume = self.alarms.space().filter(|space| space.total_bytes > 0).map(|space| Volume {
+            total_bytes: space.total_bytes,
+            free_bytes: space.free_bytes,
+            // Even on a full disk, the journal keeps about as much garbage as its reserve.
+            reclaimable_bytes: self.volumes.reclaimable_bytes.saturating_sub(space.reserve_bytes),
+            limit_bytes: space.limit_bytes,
+            has_alarm: space.low,
+        });
+        let sizes = page.iter().map(|group| (*group, self.own_replica_bytes(*group)));
+        let report = VolumeReport {
+            volume,
+            after,
+            through: page.get(PAGE_GROUPS - 1).copied(),
+            sizes: sizes.filter(|(_, bytes)| *bytes > 0).collect(),
+            bytes_to_move: if self.leaders.leads(GroupId::META) { self.volumes.bytes_to_move } else { 0 },
+        };
+        let (me, volumes) = (self.me(), &mut self.volumes);
+        (volumes.next_report, volumes.next_page_after) = (cx.now + REPORT_EVERY, report.through.unwrap_or_default());
+        volumes.members.retain(|_, known| cx.now.since(known.at) < FRESH_FOR);
+        volumes.heard(me, &report, cx.now);
+        volumes.mark_lows(&page, &report, cx.now);
+        Some(PeerMessage::Volume(Box::new(report)))
+    }
+
+    /// Visits every replica that has messages, so it is not for each tick.
+    pub(crate) fn disk_usage(&self) -> DiskUsage {
+        let Some(meta) = self.metadata().filter(|_| self.reports_volumes()) else { return DiskUsage::default() };
+        let Volumes { members, low_marks, .. } = &self.volumes;
+        let mut usage = DiskUsage {
+            volumes: self.volumes.by_member(),
+            lasting: low_marks.iter().map(|(group, mark)| (*group, mark.present.min(mark.previous))).collect(),
+            reported: members.iter().filter(|(_, known)| known.is_complete).map(|(member, _)| *member).collect(),
+            ..DiskUsage::default()
+        };
+        usage.awaited = &self.roster().live_members() - &usage.reported;
+        for (group, bytes) in members.values().flat_map(|known| &known.sizes) {
+            let size = usage.sizes.entry(*group).or_default();
+            *size = (*size).max(*bytes);
+        }
+        let mut arriving = BTreeMap::new();
+        for (id, group) in usage.large_groups().filter_map(|id| Some((id, meta.group(id)?))) {
+            for voter in group.voters.iter().filter(|voter| group.target.voters.contains(voter)) {
+                let own = members.get(&voter.member).and_then(|known| known.sizes.get(&id)).copied().unwrap_or(0);
+                // Smaller differences come from reports of different moments.
+                if own < usage.size(id) / 2 {
+                    *arriving.entry(voter.member).or_default() += usage.size(id) - own;
+                }
+            }
+        }
+        DiskUsage { arriving, ..usage }
+    }
+
+    pub(crate) fn data_by_member(&self) -> Vec<MemberData> {
+        let complete = self.volumes.members.iter().filter(|(_, known)| known.is_complete);
+        let named = complete.filter_map(|(member, known)| {
+            Some(MemberData { member: self.roster().name_of(*member)?, replica_bytes: known.bytes })
+        });
+        named.collect()
+    }
+
+    /// As the coordinator has last reported it.
+    pub(crate) fn bytes_to_move(&self) -> Option<u64> {
+        Some(self.volumes.members.get(&self.leaders.leader_of(GroupId::META)?)?.bytes_to_move)
+    }
+}
