@@ -17,7 +17,7 @@ pub use holdfast_admin::{
     GroupCounts, HandOver, HandOverStage, Health, KnownMember, MemberState, MissingGroup, Move, MoveState, NamedQueues,
     PersonNeeded, PlannedCluster, PlannedGroup, PlannedPosition, PlannedQueue, Promotion, Queue, Rebalance,
     RecoveryPlan, Replica, RestoreProgress, RestoreState, SourceOrder, SourceProgress, SourceStage, SourceTrouble,
-    Superseded, Survey, Until, Without, ZoneFault, begun_under,
+    SpaceShortage, Superseded, Survey, Until, Without, ZoneFault, begun_under,
 };
 use holdfast_admin::{
     AdminClient, Answer, CallError, Drain, Encoded, ExpectedMembers, Freeze, HandOverRequest, HoldRenewal, Password,

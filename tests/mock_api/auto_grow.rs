@@ -1,5 +1,6 @@
 //! `storage.autoGrow`.
 
+use holdfast::broker_admin::{AdminError, SpaceShortage};
 use http::Method;
 
 use super::{
@@ -106,4 +107,36 @@ async fn a_file_system_that_does_not_follow_its_volume_is_reported() {
     world.api.change(&claim, |it| it["status"]["conditions"] = json!([]));
     report(&world, 1, 9, 6).await;
     assert_eq!(world.condition(ConditionType::Degraded).0, "False");
+}
+
+#[tokio::test]
+async fn a_removal_that_does_not_fit_is_stalled_unless_the_volume_can_grow() {
+    let table = [(None, "10Gi"), (Some("16Gi"), "10Gi"), (Some("1Ti"), "19Gi")];
+    for ((limit, size), has_begun) in table.into_iter().flat_map(|row| [(row, false), (row, true)]) {
+        let auto_grow = limit.map(|limit| json!({ "limit": limit }));
+        let storage = json!({ "size": "10Gi", "storageClassName": "local", "autoGrow": auto_grow });
+        let world = World::new(json!({ "members": 4, "storage": storage }));
+        allow_expansion(&world, true);
+        world.settle().await;
+        let shortages =
+            vec![SpaceShortage { member: "demo-0-0".into(), missing_bytes: 7 << 30, volume_bytes: 10 << 30 }];
+        if !has_begun {
+            let error = SpaceShortage::describe(&shortages).expect("a shortage");
+            let refusal = AdminError::Refused { member: "demo-0-0".into(), status: 409, error, hint: String::new() };
+            world.brokers.refuse("remove demo-3-0", refusal);
+        }
+        world.brokers.set_shortages(shortages);
+        world.set_spec("members", json!(3));
+        // The second time, the brokers have not noticed that the volume has grown.
+        for _ in 0..2 {
+            for _ in 0..4 {
+                world.pass().await.expect("a pass");
+            }
+            assert_eq!(requests(&world), [size, "10Gi", "10Gi"], "{limit:?} {has_begun}");
+            assert_eq!(world.status().is(ConditionType::Stalled), size == "10Gi", "{limit:?} {has_begun}");
+            let said = world.message(ConditionType::Ready);
+            assert!(said.contains("'demo-0-0' lacks 7168 MiB"), "{limit:?} {has_begun}: {said}");
+            deliver(&world, 0, size);
+        }
+    }
 }

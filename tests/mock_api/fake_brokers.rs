@@ -11,7 +11,8 @@ use futures::{FutureExt, TryFutureExt};
 use holdfast::broker_admin::{
     AdminError, ApplySourceRequest, ArchiveBackup, ArchiveBackupRequest, Barrier, BarrierRequest, Bootstrap,
     BrokerAdmin, Call, Credentials, Endpoint, ExpectedMember, Group, Health, KnownMember, Managing, MemberState, Queue,
-    QuorumLoss, Rebalance, RecoveryPart, RecoveryPlan, RecoveryStep, Replica, RestoreProgress, SourceOrder, Survey,
+    QuorumLoss, Rebalance, RecoveryPart, RecoveryPlan, RecoveryStep, Replica, RestoreProgress, SourceOrder,
+    SpaceShortage, Survey,
 };
 use serde_json::Value;
 use tokio::time::Instant;
@@ -49,6 +50,7 @@ struct FakeState {
     recovered: BTreeMap<String, (String, u64)>,
     /// Members that were asked to leave and still hold replicas.
     leaving: BTreeSet<String>,
+    shortages: Vec<SpaceShortage>,
     /// The highest member id so far. An id is never given to a second member.
     last_id: u64,
     things: management::Things,
@@ -149,6 +151,10 @@ impl FakeBrokers {
             new.groups.leading = 0;
         }
         true
+    }
+
+    pub fn set_shortages(&self, shortages: Vec<SpaceShortage>) {
+        self.lock().shortages = shortages;
     }
 
     /// Was the member asked to leave, and does it still hold replicas?
@@ -330,7 +336,11 @@ impl BrokerAdmin for FakeBrokers {
         let state = self.lock();
         let leads = state.members.get(&endpoint.member).is_some_and(|h| h.metadata_leader.as_ref() == Some(&h.name));
         let answer = match leads {
-            true => Ok(Rebalance { leaving: state.leaving.iter().cloned().collect(), ..Rebalance::default() }),
+            true => Ok(Rebalance {
+                leaving: state.leaving.iter().cloned().collect(),
+                shortages: state.shortages.clone(),
+                ..Rebalance::default()
+            }),
             false => Err(silence(endpoint)),
         };
         futures::future::ready(answer).boxed()

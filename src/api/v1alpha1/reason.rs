@@ -122,7 +122,7 @@ pub enum Reason {
     /// Names that the cluster needs are taken by objects of something else.
     NameTaken,
     /// `spec.members` is lower than the number of members, but queues need the replicas on the members that would
-    /// leave.
+    /// leave, or these replicas do not fit on the other volumes.
     MembersNotRemovable,
     /// `spec.storage.size` is below the capacity of a volume.
     StorageNotShrinkable,

@@ -1,5 +1,5 @@
-//! `storage.autoGrow`. Each volume grows when its own broker reports it nearly full. The claims hold the only state, so
-//! `storage.size` stays what Git says.
+//! `storage.autoGrow`. Each volume grows when its own broker reports it nearly full, or when a leaving member's replicas
+//! do not fit on it. The claims hold the only state, so `storage.size` stays what Git says.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +17,10 @@ use super::{
     sizes::{GIB, Growth, present},
     validate::invalid,
 };
-use crate::api::v1alpha1::{AutoGrowSpec, MessageQueueCluster, Reason};
+use crate::{
+    api::v1alpha1::{AutoGrowSpec, MessageQueueCluster, Reason},
+    broker_admin::SpaceShortage,
+};
 
 /// A file system offers at least this share of its volume. A broker that reports less has not seen the last expansion.
 const USABLE_SHARE: f64 = 0.9;
@@ -30,6 +33,8 @@ pub struct AutoGrowth {
     pub sizes: BTreeMap<u32, String>,
     /// Why a volume that needs to grow does not.
     pub problem: Option<Blocker>,
+    /// By pod, the bytes to which its volume can grow.
+    limits: BTreeMap<String, f64>,
 }
 
 /// The storage classes of the cluster's volumes that are known to forbid expansion.
@@ -81,7 +86,23 @@ fn class(member: &MemberFacts) -> Option<&String> {
     member.volume.as_ref()?.class.as_ref()
 }
 
+/// The size of a volume that ends the shortage. It does not depend on the claim, so an old report adds no second step.
+fn needed_bytes(shortage: &SpaceShortage) -> f64 {
+    (shortage.volume_bytes as f64 + shortage.missing_bytes as f64) / USABLE_SHARE
+}
+
 impl AutoGrowth {
+    fn can_end(&self, shortage: &SpaceShortage) -> bool {
+        self.limits.get(&shortage.member).is_some_and(|limit| needed_bytes(shortage) <= *limit)
+    }
+
+    /// Says that a leaving member waits for volumes to grow, if that ends all shortages.
+    pub fn providing(&self, leaving: &str, shortages: &[SpaceShortage]) -> Option<Blocker> {
+        let lacks = SpaceShortage::describe(shortages).filter(|_| shortages.iter().all(|it| self.can_end(it)))?;
+        let message = format!("{leaving} leaves once storage.autoGrow has made space for its replicas: {lacks}");
+        Some(Blocker { reason: Reason::Scaling, message })
+    }
+
     /// `replaced` are the members that are moving to another storage class.
     pub fn of(
         mqc: &MessageQueueCluster,
@@ -107,7 +128,13 @@ impl AutoGrowth {
                 fixed = Some(class);
                 continue;
             }
-            match next_size(spec, disk_free_limit(&mqc.spec), &mqc.names().volume(*number), member) {
+            let pod = mqc.names().pod(*number);
+            if member.volume.as_ref().is_some_and(|volume| !matches!(volume.growth, Some(Growth::Failed(_)))) {
+                growth.limits.extend(quantity_bytes(limit).map(|bytes| (pod.clone(), bytes)));
+            }
+            let mut shortages = observed.leaving.moves.iter().flat_map(|moves| &moves.shortages);
+            let needed = shortages.find(|it| it.member == pod && growth.can_end(it)).map_or(0.0, needed_bytes);
+            match next_size(spec, disk_free_limit(&mqc.spec), needed, &mqc.names().volume(*number), member) {
                 Some(Ok(size)) => drop(growth.sizes.insert(*number, size)),
                 Some(Err(problem)) => growth.problem = growth.problem.or(Some(problem)),
                 None => {
@@ -128,13 +155,19 @@ impl AutoGrowth {
     }
 }
 
-/// None if the volume has room, is growing, or its usage is unknown.
-fn next_size(spec: &AutoGrowSpec, alarm: u64, claim: &str, member: &MemberFacts) -> Option<Result<String, Blocker>> {
+/// None if the volume has room, is growing, or its usage is unknown. `needed` is the size that moves ask for.
+fn next_size(
+    spec: &AutoGrowSpec,
+    alarm: u64,
+    needed: f64,
+    claim: &str,
+    member: &MemberFacts,
+) -> Option<Result<String, Blocker>> {
     let (volume, health) = (member.volume.as_ref()?, member.health()?);
     let (capacity, limit) = (quantity_bytes(volume.capacity.as_ref()?)?, quantity_bytes(&spec.limit)?);
     let used = health.disk_bytes_used as f64;
     let total = (used + health.disk_bytes_free as f64).max(capacity * USABLE_SHARE);
-    if used * 100.0 <= (total - alarm as f64).max(0.0) * f64::from(spec.threshold_percent) {
+    if needed <= capacity && used * 100.0 <= (total - alarm as f64).max(0.0) * f64::from(spec.threshold_percent) {
         return None;
     }
     let problem =
@@ -153,6 +186,6 @@ fn next_size(spec: &AutoGrowSpec, alarm: u64, claim: &str, member: &MemberFacts)
         Some(percent) => capacity * percent.parse::<f64>().ok()? / 100.0,
         None => quantity_bytes(&spec.step)?,
     };
-    let gib = ((capacity + step) / GIB).ceil();
+    let gib = ((capacity + step).max(needed) / GIB).ceil();
     Some(Ok(if gib * GIB < limit { format!("{gib}Gi") } else { spec.limit.clone() }))
 }

@@ -77,6 +77,11 @@ async fn ask(
         // withdraws the invitation.
         Err(AdminError::Refused { status: 404, .. }) => ctx.brokers.put_members(endpoint, others).await?,
         Err(AdminError::Refused { status: 409, error, hint, .. }) => {
+            let shortages = ctx.brokers.rebalance(endpoint).await.map(|moves| moves.shortages).unwrap_or_default();
+            if let Some(growing) = cluster.auto_growth.providing(name, &shortages) {
+                outcome.hold(growing.reason, growing.message);
+                return Ok(());
+            }
             let hint = if hint.is_empty() { hint } else { format!("; {hint}") };
             let all = cluster.members.len();
             let message = format!("{name} cannot be removed: {error}{hint}. Or set members to {all} to keep it");

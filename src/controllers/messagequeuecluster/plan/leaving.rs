@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{DeletionPolicy, MessageQueueClusterStatus, Reason},
-    broker_admin::{ExpectedMember, MoveState, Rebalance},
+    broker_admin::{ExpectedMember, MoveState, Rebalance, SpaceShortage},
     controllers::blocker::Blocker,
 };
 
@@ -146,7 +146,10 @@ fn next_step(
     }
     match (observed.standing(&name), recorded) {
         (Standing::Gone, _) => (step(&name, LeaveStep::NoteLeft), said(format!("{name} has left the cluster"))),
-        (Standing::Leaving, _) => (step(&name, LeaveStep::Watch), said(moving(&name, observed))),
+        (Standing::Leaving, _) => (
+            step(&name, LeaveStep::Watch),
+            lacks_space(&name, cluster, observed).or_else(|| said(moving(&name, observed))),
+        ),
         (Standing::Member, Some(_)) if cluster.surplus == 0 => (step(&name, LeaveStep::Forget), None),
         // The storage class has changed again. The successor leaves, and then the replacement begins anew.
         (Standing::Member, Some(_)) if status.successor().is_some_and(is_abandoned) => {
@@ -265,6 +268,16 @@ fn may_hold_data(cluster: &ValidatedCluster, member: &MemberFacts) -> bool {
 fn keeps_volume(cluster: &ValidatedCluster, remains: &MemberFacts) -> bool {
     let is_empty = remains.volume.as_ref().is_some_and(|volume| volume.waits_since.is_some());
     cluster.deletion_policy == DeletionPolicy::Retain && !is_empty
+}
+
+/// The removal has begun, and some replicas fit nowhere: the member is down, or the data has grown since.
+fn lacks_space(name: &str, cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<Blocker> {
+    let shortages = &observed.leaving.moves.as_ref()?.shortages;
+    let message = format!(
+        "{name} is leaving the cluster, but its replicas do not fit on the others: {}. Enlarge the volumes (storage.size), or consume or delete messages; the replicas then move automatically",
+        SpaceShortage::describe(shortages)?
+    );
+    cluster.auto_growth.providing(name, shortages).or(Some(Blocker { reason: Reason::MembersNotRemovable, message }))
 }
 
 /// How many replicas have moved, and what delays the others.
