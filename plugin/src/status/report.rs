@@ -29,6 +29,8 @@ pub struct Report {
     pub well: bool,
     /// The member whose replicas are moving to others, if that goes as planned.
     pub moving: Option<String>,
+    /// An estimate of what is still to be copied between members. None if no member knows it.
+    pub bytes_to_move: Option<u64>,
     pub operator: Operator,
     pub conditions: Vec<Condition>,
     /// By zone.
@@ -56,6 +58,8 @@ pub struct Member {
     pub status: MemberStatus,
     /// Has it answered this command? None if it was not asked.
     pub answers: Option<bool>,
+    /// The size of the messages in its replicas, if it reports that.
+    pub replica_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub canary: Option<Canary>,
 }
@@ -96,6 +100,7 @@ pub(super) fn of(facts: &Facts) -> Report {
         namespace: facts.cluster.namespace_or_default(),
         well: problems.is_empty() && queues_at_risk.is_empty(),
         moving: healthy_move(&status, &members).map(|leaving| leaving.name.clone()),
+        bytes_to_move: answers.and_then(|all| all.members.values().flatten().find_map(|it| it.health.bytes_to_move)),
         operator: facts.operator,
         members,
         queues,
@@ -141,7 +146,14 @@ fn members(facts: &Facts, status: &MessageQueueClusterStatus) -> Vec<Member> {
             take_from(&answer.health, &mut member);
         }
         let canary = answer.and_then(|answer| answer.as_ref().ok()?.health.canary.clone());
-        Member { status: member, answers: answer.map(Result::is_ok), canary }
+        let data =
+            answer.and_then(|answer| answer.as_ref().ok()?.health.data.iter().find(|it| it.member == member.name));
+        Member {
+            status: member,
+            answers: answer.map(Result::is_ok),
+            replica_bytes: data.map(|it| it.replica_bytes),
+            canary,
+        }
     };
     let mut members: Vec<Member> = names.into_iter().map(member).collect();
     members.sort_by_key(|member| (member.status.zone.is_none(), member.status.zone.clone()));

@@ -29,6 +29,7 @@ pub fn of(report: &Report, now: Timestamp) -> String {
         ("Clients", Some(clients(report))),
         ("Canary", canary(report)),
         ("Queues", queues(report)),
+        ("Moves", report.bytes_to_move.filter(|bytes| *bytes > 0).map(|bytes| format!("about {} left", size(bytes)))),
         ("Zones", zones(report)),
         ("Standby", standby(report, now)),
         ("Archive", Some(archive(report, now))),
@@ -36,7 +37,7 @@ pub fn of(report: &Report, now: Timestamp) -> String {
         ("Operator", Some(operator(report).into())),
     ];
     let summary = summary.into_iter().filter_map(|(title, text)| Some(vec![title.to_owned(), text?]));
-    let header = ["ZONE", "MEMBER", "STATE", "LEADS", "REPLICAS", "DISK", "VERSION", "NODE"];
+    let header = ["ZONE", "MEMBER", "STATE", "LEADS", "REPLICAS", "DATA", "DISK", "VERSION", "NODE"];
     let at_risk = report
         .queues_at_risk
         .iter()
@@ -61,7 +62,7 @@ fn list(title: &str, lines: impl ExactSizeIterator<Item = String>) -> Option<Str
     (count > 0).then(|| format!("{title}:\n  {}", lines.join("\n  ")))
 }
 
-fn member(Member { status, answers, .. }: &Member) -> Vec<String> {
+fn member(Member { status, answers, replica_bytes, .. }: &Member) -> Vec<String> {
     let known = |text: Option<String>| text.unwrap_or("-".into());
     // The figures of a member that is away are those of an earlier time.
     let figure = |text: Option<String>| known(text.filter(|_| answers.unwrap_or(status.ready)));
@@ -71,6 +72,7 @@ fn member(Member { status, answers, .. }: &Member) -> Vec<String> {
         known(status.state.clone()),
         figure(Some(status.leaders.to_string())),
         figure(Some(status.replicas.to_string())),
+        figure(replica_bytes.map(size)),
         figure(status.disk_used_percent.map(|percent| format!("{percent}%"))),
         known(status.version.clone()),
         known(status.node.clone()),
@@ -166,6 +168,13 @@ fn operator(report: &Report) -> &'static str {
         Operator::Running => "runs",
         Operator::Absent => "DOES NOT RUN, so conditions, archive and backups are as it last saw them",
         Operator::Unknown => "unknown, because the Leases of all namespaces cannot be listed",
+    }
+}
+
+fn size(bytes: u64) -> String {
+    match bytes.div_ceil(1 << 20) {
+        mib @ ..10_240 => format!("{mib}Mi"),
+        mib => format!("{}Gi", mib >> 10),
     }
 }
 

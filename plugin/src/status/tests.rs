@@ -116,6 +116,16 @@ fn a_failed_move_is_shown_but_not_the_pod_that_it_has_left_behind() {
 }
 
 #[test]
+fn the_bytes_of_members_and_of_moves_are_shown() {
+    let mut facts = well();
+    let health = &mut leader(&mut facts).health;
+    health.data = vec![holdfast_admin::MemberData { member: PODS[0].into(), replica_bytes: 600 << 20 }];
+    health.bytes_to_move = Some(40 << 30);
+    let shown = shown(&facts);
+    assert!(shown.contains("Moves      about 40Gi left") && shown.contains("2          600Mi   25%"), "{shown}");
+}
+
+#[test]
 fn a_cluster_that_is_well_takes_a_few_lines() {
     let expected = "\
 orders in shop is well
@@ -127,10 +137,10 @@ Archive    Healthy, first point 7d ago, last point 12s ago
 Backups    last 7h ago (today, not verified); none scheduled
 Operator   runs
 
-ZONE   MEMBER       STATE   LEADS   REPLICAS   DISK   VERSION   NODE
-a      orders-1-0   ready   0       2          25%    1.0       node
-b      orders-0-0   ready   2       2          25%    1.0       node
-c      orders-2-0   ready   0       2          25%    1.0       node";
+ZONE   MEMBER       STATE   LEADS   REPLICAS   DATA   DISK   VERSION   NODE
+a      orders-1-0   ready   0       2          -      25%    1.0       node
+b      orders-0-0   ready   2       2          -      25%    1.0       node
+c      orders-2-0   ready   0       2          -      25%    1.0       node";
     assert_eq!(shown(&well()), expected);
 }
 

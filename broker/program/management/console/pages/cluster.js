@@ -4,7 +4,7 @@ import { get } from "../api.js";
 import { concerns } from "../attention.js";
 import { RateChart, ratesOf } from "../chart.js";
 import { fill, h, link, loading } from "../dom.js";
-import { at, count, counted, duration, names, perSecond } from "../format.js";
+import { at, count, counted, duration, names, perSecond, size } from "../format.js";
 import { lostByCluster, stateOf } from "../majority.js";
 import { archiveOfCluster, verdictOf } from "./archive.js";
 import { clientName } from "./connections.js";
@@ -292,7 +292,8 @@ function repairs(cluster, short, stopped) {
     return h("li", {}, `${what} ${state}${since}: ${repair.why}`);
   });
   const more = cluster.repairs.length - moves.length;
-  if (silent.length + moves.length === 0)
+  const left = cluster.bytes_to_move > 0 && h("li", {}, `About ${size(cluster.bytes_to_move)} left to move.`);
+  if (silent.length + moves.length === 0 && !left)
     return h("p", { class: "none" }, "None. Lost replicas are rebuilt automatically.");
-  return h("ul", {}, silent, moves, more > 0 && h("li", {}, `and ${count(more)} more`));
+  return h("ul", {}, silent, moves, more > 0 && h("li", {}, `and ${count(more)} more`), left);
 }

@@ -156,6 +156,7 @@ function memberCard(member, leads) {
           ? figure("leads", `${count(member.leaders)} of ${count(member.copies)}`)
           : figure("replicas", count(member.copies)),
         figure("clients", count(member.connections)),
+        typeof member.replica_bytes === "number" && figure("data", size(member.replica_bytes)),
         figure("disk", `${size(member.disk_free_bytes)} free`, diskUse(member)),
         figure("memory", size(member.memory_bytes), memoryUse(member)),
         figure("slowest write", milliseconds(member.slowest_write_ms)),

@@ -84,6 +84,7 @@ async fn cluster(State(management): Shared, caller: Caller) -> Answer {
             "dead_letters_waiting": figures.map(|it| it.dead_letters),
             "memory_bytes": figures.map(|it| it.memory_bytes),
             "memory_limit_bytes": figures.map(|it| it.memory_limit_bytes),
+            "replica_bytes": health.data.iter().find(|it| it.member == member.name).map(|it| it.replica_bytes),
             "disk_free_bytes": figures.map(|it| it.disk_free_bytes),
             "disk_total_bytes": figures.map(|it| it.disk_total_bytes),
             "disk_limit_bytes": figures.map(|it| it.disk_limit_bytes),
@@ -107,6 +108,7 @@ async fn cluster(State(management): Shared, caller: Caller) -> Answer {
         "members": members,
         "zones": zones,
         "silent": report.silent,
+        "bytes_to_move": health.bytes_to_move,
         "repairs": report.repairs.iter().map(repair_json).collect::<Vec<_>>(),
     }))
 }
