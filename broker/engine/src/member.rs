@@ -217,6 +217,7 @@ impl Member {
             }
             Input::Usage(usage) => {
                 self.cluster.volumes.reclaimable_bytes = usage.reclaimable_bytes;
+                self.cluster.volumes.live_bytes = usage.live_bytes;
                 self.cluster.usage_seen(usage, &mut self.cx)
             }
             Input::WriteFailed { error } => {

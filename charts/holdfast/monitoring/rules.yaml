@@ -308,7 +308,7 @@ groups:
     annotations:
       summary: "Cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} has a stream without a limit"
       description: >-
-        It grows until the disk is full and all publishers wait. `rabbitmq-streams list_streams name unlimited` shows which one. Set `max-age` or
+        It grows until the disk is full and publishers wait. `rabbitmq-streams list_streams name unlimited` shows which one. Set `max-age` or
         `max-length-bytes` by a policy. See "Retention" in docs/streams.md.
 
   # Either the limits are too high for the volume, or streams without a limit of size would use up its free space within
@@ -325,7 +325,7 @@ groups:
     annotations:
       summary: "Streams may fill the disk of {{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }}"
       description: >-
-        All publishers would then wait. Their limits and sizes add up to 70 % of the volume, or they grow so fast that it is full within 6 hours.
+        Publishers would then wait. Their limits and sizes add up to 70 % of the volume, or they grow so fast that it is full within 6 hours.
         `rabbitmq-streams list_streams name message_bytes max_length_bytes` shows them. Lower `max-length-bytes` by a policy, or see "Grow volumes"
         in docs/operate.md.
 

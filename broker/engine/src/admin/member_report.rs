@@ -347,7 +347,7 @@ fn client_report(conn: u64, client: &Client, only: Option<QueueId>, member: &Mem
     let HandshakeView { mechanism, heartbeat_s, frame_max, channel_max } = client.session.view_handshake();
     let (mechanism, socket) = (mechanism.to_owned(), client.endpoint.socket.as_deref().cloned());
     ClientReport {
-        blocked: client.blocked,
+        blocked: client.blocked.is_some(),
 
         properties: properties.map(arguments_of).unwrap_or_default(),
         channels: channels.collect(),

@@ -19,6 +19,7 @@ use crate::cluster::alarms::AlarmState;
 use crate::cluster::membership::readiness::Readiness;
 use crate::cluster::membership::roster::Roster;
 use crate::cluster::replicas::Replicas;
+use crate::cluster::volumes::{bytes_to_move, data_by_member};
 use crate::cx::Cx;
 use crate::member::Member;
 
@@ -278,8 +279,8 @@ impl Member {
             last_failover: self.admin.last_failover,
             failovers: self.admin.failovers,
             members: members_health(self.cluster.roster(), &self.cluster.readiness),
-            data: self.cluster.data_by_member(),
-            bytes_to_move: self.cluster.bytes_to_move(),
+            data: data_by_member(&self.cluster),
+            bytes_to_move: bytes_to_move(&self.cluster),
             slow_members: self.cluster.slow_members_by_name(),
             alarms: alarms_by_name(self.cluster.roster(), &self.cluster.alarms, &self.cx),
             blocked_connections: self.clients.connections.blocked_connections() as u64,

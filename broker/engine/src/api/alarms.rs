@@ -11,7 +11,7 @@ pub struct Alarms {
 }
 
 impl Alarms {
-    /// Tells whether all publishers must wait.
+    /// Tells whether there is a memory or disk alarm.
     pub fn any(self) -> bool {
         self.memory || self.disk
     }

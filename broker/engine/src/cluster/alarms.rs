@@ -3,7 +3,7 @@
 //!
 //! As in RabbitMQ, a connection is blocked at its first publish after the alarm began. Clients can therefore still log
 //! in, acknowledge, purge and delete. If some virtual hosts have caused a memory alarm, only their connections are
-//! blocked ([`super::causes`]).
+//! blocked ([`super::causes`]). A disk alarm blocks only those that publish to that disk ([`super::full_disks`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,6 +31,8 @@ const MEMORY_HYSTERESIS_PART: u64 = 20;
 const FIND_CAUSES_EVERY: Duration = Duration::from_millis(500);
 /// Without news of its causes, an alarm blocks everybody after this time.
 const CAUSES_LAST: Duration = Duration::from_secs(3);
+/// A queue may leave a full disk, or be deleted, while the alarm lasts.
+const RECHECK_BLOCKED_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 struct Told {
@@ -55,8 +57,11 @@ pub(crate) struct AlarmState {
     /// Who has caused this member's present memory alarm.
     causing: BTreeSet<String>,
     find_causes_at: Instant,
-    /// By the alarms in `cluster`.
+    /// By the memory alarms in `cluster`.
     blocked: Blocked,
+    /// The members with a disk alarm.
+    full_disks: Vec<MemberId>,
+    recheck_blocked_at: Instant,
 }
 
 impl AlarmState {
@@ -100,9 +105,13 @@ impl AlarmState {
         })
     }
 
-    /// Why the publishers of this virtual host must wait.
-    pub(crate) fn reason_for(&self, vhost: &str) -> Option<&'static str> {
-        self.cluster.reason().filter(|_| self.blocked.includes(vhost))
+    /// Whether a memory alarm blocks the publishers of this virtual host.
+    pub(crate) fn waits_for_memory(&self, vhost: &str) -> bool {
+        self.cluster.memory && self.blocked.includes(vhost)
+    }
+
+    pub(super) fn full_disks(&self) -> impl Iterator<Item = MemberId> {
+        self.full_disks.iter().copied()
     }
 
     /// Whether this virtual host must wait while the member's transient queues are full.
@@ -146,12 +155,12 @@ impl AlarmState {
         peers.chain([(me, self.own)])
     }
 
-    /// The members with an alarm that makes all publishers wait.
+    /// The members with a memory or disk alarm.
     pub(crate) fn alarmed_members(&self, me: MemberId, peers: &Peers) -> Vec<(MemberId, Alarms)> {
         self.of_members(me, peers).filter(|(_, alarms)| alarms.any()).collect()
     }
 
-    /// Combines the alarms of all members. Publishers are unblocked when the last alarm ends.
+    /// Combines the alarms of all members. A publisher is unblocked when the last alarm that concerns it ends.
     pub(crate) fn combine(&mut self, network: &mut Network, cx: &mut Cx) {
         self.own.disk = self.space.is_some_and(|space| space.low);
         let full = self.transient_full;
@@ -166,15 +175,20 @@ impl AlarmState {
             cx.event(severity, format!("the transient queues of this member {text}"));
         }
         self.causes.retain(|_, told| cx.now.since(told.at) < CAUSES_LAST);
-        let (mut all, mut blocked) = (Alarms::default(), Blocked::NOBODY);
+        let (mut all, mut blocked, mut full_disks) = (Alarms::default(), Blocked::NOBODY, Vec::new());
         for (member, alarms) in self.alarmed_members(network.me(), &network.peers) {
-            let told = self.causes.get(&member).filter(|_| !alarms.disk);
-            (all, blocked) = (all.and(alarms), blocked.and(told.map_or(&Blocked::All, |told| &told.causes.memory)));
+            all = all.and(alarms);
+            full_disks.extend(alarms.disk.then_some(member));
+            if alarms.memory {
+                blocked = blocked.and(self.causes.get(&member).map_or(&Blocked::All, |told| &told.causes.memory));
+            }
         }
-        if self.cluster.any() && self.blocked != blocked {
+        let is_due = all.disk && cx.now >= self.recheck_blocked_at;
+        if self.cluster.any() && (self.blocked != blocked || self.full_disks != full_disks || is_due) {
+            self.recheck_blocked_at = cx.now + RECHECK_BLOCKED_EVERY;
             network.tell_self(ToSelf::AlarmsOver);
         }
-        (self.cluster, self.blocked) = (all, blocked);
+        (self.cluster, self.blocked, self.full_disks) = (all, blocked, full_disks);
     }
 }
 

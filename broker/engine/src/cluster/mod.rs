@@ -15,6 +15,7 @@
 //! | `slowness` | which members are much slower than their peers |
 //! | `volumes` | the members' free space, and the sizes of their replicas |
 //! | `alarms`, `causes` | memory and disk alarms of this and other members |
+//! | `full_disks` | which messages wait for a disk alarm |
 //! | `effect_barrier` | holds back the effects of the groups led here for a backup, or for a point of the archive |
 //! | `service` | whether clients are served: not once the archive is handed over or claimed |
 //! | `admin_requests` | the admin requests that wait for an answer |
@@ -25,6 +26,7 @@ pub(crate) mod admin_requests;
 pub(crate) mod alarms;
 mod causes;
 pub(crate) mod effect_barrier;
+pub(crate) mod full_disks;
 pub(crate) mod gateway;
 pub(crate) mod membership;
 pub(crate) mod metadata;
@@ -34,7 +36,7 @@ pub(crate) mod sequence;
 pub(crate) mod service;
 mod slowness;
 pub(crate) mod time;
-mod volumes;
+pub(crate) mod volumes;
 
 use holdfast_journal::AnyReader;
 use holdfast_queue::ids::{BootId, MemberId};

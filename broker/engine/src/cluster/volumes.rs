@@ -21,6 +21,9 @@ const PAGE_GROUPS: usize = 1000;
 const FRESH_FOR: Duration = Duration::from_secs(5);
 /// A backlog lasts once it was there for a whole period of this length, and ever since.
 const BACKLOG_PERIOD: Duration = Duration::from_secs(300);
+/// A journal also holds the logs of empty queues, and an archive's backlog. So at most this many times a replica's
+/// messages count as its overhead.
+const MAX_OVERHEAD_TIMES: u64 = 3;
 
 /// The reports of one member together.
 #[derive(Default)]
@@ -30,10 +33,20 @@ struct Reported {
     sizes: BTreeMap<GroupId, u64>,
     /// The sum of `sizes`.
     bytes: u64,
+    live_bytes: u64,
     /// The pages up to this group have arrived without a gap.
     known_through: GroupId,
     is_complete: bool,
     bytes_to_move: u64,
+}
+
+impl Reported {
+    /// A replica's part of what the journal keeps besides messages: headers, properties and logs.
+    fn overhead_of(&self, group: GroupId) -> Option<u64> {
+        let size = *self.sizes.get(&group)?;
+        let all = self.live_bytes.saturating_sub(self.bytes).min(self.bytes.saturating_mul(MAX_OVERHEAD_TIMES));
+        u64::try_from(u128::from(all) * u128::from(size) / u128::from(self.bytes.max(1))).ok()
+    }
 }
 
 /// A large group's smallest size in the present period, and in the one before.
@@ -51,6 +64,7 @@ pub(crate) struct Volumes {
     next_page_after: GroupId,
     /// Of this member's journal.
     pub(crate) reclaimable_bytes: u64,
+    pub(crate) live_bytes: u64,
     /// What this member estimates while it is the coordinator.
     pub(crate) bytes_to_move: u64,
 }
@@ -65,6 +79,7 @@ impl Volumes {
     pub(crate) fn heard(&mut self, from: MemberId, report: &VolumeReport, now: Instant) {
         let known = self.members.entry(from).or_default();
         (known.at, known.volume, known.bytes_to_move) = (now, report.volume, report.bytes_to_move);
+        known.live_bytes = report.live_bytes;
         for group in in_page(&known.sizes, report) {
             known.bytes -= known.sizes.remove(&group).unwrap_or(0);
         }
@@ -107,82 +122,85 @@ impl Cluster {
     pub(crate) fn reports_volumes(&self) -> bool {
         self.metadata().is_some_and(|meta| meta.version() >= MachineVersion::PLACEMENT_BY_BYTES)
     }
+}
 
-    /// The size of the messages in this member's replica of a group.
-    pub(crate) fn own_replica_bytes(&self, group: GroupId) -> u64 {
-        let machine = self.replicas.hosts().and_then(|hosts| hosts.machine(group)).and_then(AnyMachine::queue);
-        machine.map_or(0, |machine| machine.queues().filter_map(|(queue, _)| machine.stored_bytes(queue)).sum())
+/// The size of the messages in this member's replica of a group.
+pub(crate) fn own_replica_bytes(group: GroupId, cluster: &Cluster) -> u64 {
+    let machine = cluster.replicas.hosts().and_then(|hosts| hosts.machine(group)).and_then(AnyMachine::queue);
+    machine.map_or(0, |machine| machine.queues().filter_map(|(queue, _)| machine.stored_bytes(queue)).sum())
+}
+
+/// This member's next report, if it is due. It leaves with the heartbeats, so that it wakes no idle peer.
+pub(super) fn next_volume_report(cluster: &mut Cluster, cx: &Cx) -> Option<PeerMessage> {
+    if cx.now < cluster.volumes.next_report || !cluster.reports_volumes() {
+        return None;
     }
+    let after = cluster.volumes.next_page_after;
+    let page: Vec<GroupId> = cluster.metadata()?.groups_after(after).take(PAGE_GROUPS).collect();
+    let volume = cluster.alarms.space().filter(|space| space.total_bytes > 0).map(|space| Volume {
+        total_bytes: space.total_bytes,
+        free_bytes: space.free_bytes,
+        // Even on a full disk, the journal keeps about as much garbage as its reserve.
+        reclaimable_bytes: cluster.volumes.reclaimable_bytes.saturating_sub(space.reserve_bytes),
+        limit_bytes: space.limit_bytes,
+        has_alarm: space.low,
+    });
+    let sizes = page.iter().map(|group| (*group, own_replica_bytes(*group, cluster)));
+    let report = VolumeReport {
+        volume,
+        live_bytes: cluster.volumes.live_bytes,
+        after,
+        through: page.get(PAGE_GROUPS - 1).copied(),
+        sizes: sizes.filter(|(_, bytes)| *bytes > 0).collect(),
+        bytes_to_move: if cluster.leaders.leads(GroupId::META) { cluster.volumes.bytes_to_move } else { 0 },
+    };
+    let (me, volumes) = (cluster.me(), &mut cluster.volumes);
+    (volumes.next_report, volumes.next_page_after) = (cx.now + REPORT_EVERY, report.through.unwrap_or_default());
+    volumes.members.retain(|_, known| cx.now.since(known.at) < FRESH_FOR);
+    volumes.heard(me, &report, cx.now);
+    volumes.mark_lows(&page, &report, cx.now);
+    Some(PeerMessage::Volume(Box::new(report)))
+}
 
-    /// This member's next report, if it is due. It leaves with the heartbeats, so that it wakes no idle peer.
-    pub(super) fn next_volume_report(&mut self, cx: &Cx) -> Option<PeerMessage> {
-        if cx.now < self.volumes.next_report || !self.reports_volumes() {
-            return None;
-        }
-        let after = self.volumes.next_page_after;
-        let page: Vec<GroupId> = self.metadata()?.groups_after(after).take(PAGE_GROUPS).collect();
-        let volume = self.alarms.space().filter(|space| space.total_bytes > 0).map(|space| Volume {
-            total_bytes: space.total_bytes,
-            free_bytes: space.free_bytes,
-            // Even on a full disk, the journal keeps about as much garbage as its reserve.
-            reclaimable_bytes: self.volumes.reclaimable_bytes.saturating_sub(space.reserve_bytes),
-            limit_bytes: space.limit_bytes,
-            has_alarm: space.low,
-        });
-        let sizes = page.iter().map(|group| (*group, self.own_replica_bytes(*group)));
-        let report = VolumeReport {
-            volume,
-            after,
-            through: page.get(PAGE_GROUPS - 1).copied(),
-            sizes: sizes.filter(|(_, bytes)| *bytes > 0).collect(),
-            bytes_to_move: if self.leaders.leads(GroupId::META) { self.volumes.bytes_to_move } else { 0 },
-        };
-        let (me, volumes) = (self.me(), &mut self.volumes);
-        (volumes.next_report, volumes.next_page_after) = (cx.now + REPORT_EVERY, report.through.unwrap_or_default());
-        volumes.members.retain(|_, known| cx.now.since(known.at) < FRESH_FOR);
-        volumes.heard(me, &report, cx.now);
-        volumes.mark_lows(&page, &report, cx.now);
-        Some(PeerMessage::Volume(Box::new(report)))
+/// Visits every replica that has messages, so it is not for each tick.
+pub(crate) fn disk_usage(cluster: &Cluster) -> DiskUsage {
+    let Some(meta) = cluster.metadata().filter(|_| cluster.reports_volumes()) else { return DiskUsage::default() };
+    let Volumes { members, low_marks, .. } = &cluster.volumes;
+    let mut usage = DiskUsage {
+        volumes: cluster.volumes.by_member(),
+        lasting: low_marks.iter().map(|(group, mark)| (*group, mark.present.min(mark.previous))).collect(),
+        reported: members.iter().filter(|(_, known)| known.is_complete).map(|(member, _)| *member).collect(),
+        ..DiskUsage::default()
+    };
+    usage.awaited = &cluster.roster().live_members() - &usage.reported;
+    for (group, bytes) in members.values().flat_map(|known| &known.sizes) {
+        let size = usage.sizes.entry(*group).or_default();
+        *size = (*size).max(*bytes);
     }
-
-    /// Visits every replica that has messages, so it is not for each tick.
-    pub(crate) fn disk_usage(&self) -> DiskUsage {
-        let Some(meta) = self.metadata().filter(|_| self.reports_volumes()) else { return DiskUsage::default() };
-        let Volumes { members, low_marks, .. } = &self.volumes;
-        let mut usage = DiskUsage {
-            volumes: self.volumes.by_member(),
-            lasting: low_marks.iter().map(|(group, mark)| (*group, mark.present.min(mark.previous))).collect(),
-            reported: members.iter().filter(|(_, known)| known.is_complete).map(|(member, _)| *member).collect(),
-            ..DiskUsage::default()
-        };
-        usage.awaited = &self.roster().live_members() - &usage.reported;
-        for (group, bytes) in members.values().flat_map(|known| &known.sizes) {
-            let size = usage.sizes.entry(*group).or_default();
-            *size = (*size).max(*bytes);
-        }
-        let mut arriving = BTreeMap::new();
-        for (id, group) in usage.large_groups().filter_map(|id| Some((id, meta.group(id)?))) {
-            for voter in group.voters.iter().filter(|voter| group.target.voters.contains(voter)) {
-                let own = members.get(&voter.member).and_then(|known| known.sizes.get(&id)).copied().unwrap_or(0);
-                // Smaller differences come from reports of different moments.
-                if own < usage.size(id) / 2 {
-                    *arriving.entry(voter.member).or_default() += usage.size(id) - own;
-                }
+    let mut arriving = BTreeMap::new();
+    for (id, group) in usage.large_groups().filter_map(|id| Some((id, meta.group(id)?))) {
+        for voter in group.voters.iter().filter(|voter| group.target.voters.contains(voter)) {
+            let own = members.get(&voter.member).and_then(|known| known.sizes.get(&id)).copied().unwrap_or(0);
+            // Smaller differences come from reports of different moments.
+            if own < usage.size(id) / 2 {
+                *arriving.entry(voter.member).or_default() += usage.size(id) - own;
             }
         }
-        DiskUsage { arriving, ..usage }
     }
+    let overhead = |id| Some((id, members.values().filter_map(|known| known.overhead_of(id)).min()?));
+    let overheads = usage.large_groups().filter_map(overhead).collect();
+    DiskUsage { overheads, arriving, ..usage }
+}
 
-    pub(crate) fn data_by_member(&self) -> Vec<MemberData> {
-        let complete = self.volumes.members.iter().filter(|(_, known)| known.is_complete);
-        let named = complete.filter_map(|(member, known)| {
-            Some(MemberData { member: self.roster().name_of(*member)?, replica_bytes: known.bytes })
-        });
-        named.collect()
-    }
+pub(crate) fn data_by_member(cluster: &Cluster) -> Vec<MemberData> {
+    let complete = cluster.volumes.members.iter().filter(|(_, known)| known.is_complete);
+    let named = complete.filter_map(|(member, known)| {
+        Some(MemberData { member: cluster.roster().name_of(*member)?, replica_bytes: known.bytes })
+    });
+    named.collect()
+}
 
-    /// As the coordinator has last reported it.
-    pub(crate) fn bytes_to_move(&self) -> Option<u64> {
-        Some(self.volumes.members.get(&self.leaders.leader_of(GroupId::META)?)?.bytes_to_move)
-    }
+/// As the coordinator has last reported it.
+pub(crate) fn bytes_to_move(cluster: &Cluster) -> Option<u64> {
+    Some(cluster.volumes.members.get(&cluster.leaders.leader_of(GroupId::META)?)?.bytes_to_move)
 }

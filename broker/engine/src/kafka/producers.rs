@@ -120,7 +120,7 @@ impl Watch {
         cx: &Cx,
     ) -> Option<QueueCommand> {
         let yesterday = UseTime::at_ms(cluster.time.best_time_ms(cx).saturating_sub(KEPT_MS));
-        let has_memory_alarm = cluster.alarms.cluster.memory && cluster.alarms.reason_for(of.vhost).is_some();
+        let has_memory_alarm = cluster.alarms.waits_for_memory(of.vhost);
         let oldest = of.producers.oldest_uses();
         let due = |(user, bytes): (&str, u64)| {
             let owner = Owner { vhost: of.vhost, user };

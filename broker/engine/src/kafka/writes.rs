@@ -21,6 +21,7 @@ use super::serving::Serving;
 use super::verifying::transaction_of;
 use super::warnings::Warning;
 use crate::clients::commands::copies::Target;
+use crate::cluster::full_disks::{Destination, alarm_for};
 use crate::protocol::streams::StreamId;
 
 /// Clients that ask for no acknowledgement of replicas may send a timeout of 0.
@@ -96,7 +97,7 @@ pub(super) fn produce(
     if has_append_time(settings) {
         append_time::mark(&mut message);
     }
-    if let Some(alarm) = serving.cluster.alarms.reason_for(&serving.user.vhost) {
+    if let Some(alarm) = alarm_for(&serving.user.vhost, Destination::Queue(stream.queue), serving.cluster) {
         return Err(Code::NOT_ENOUGH_REPLICAS.because(format!("the cluster has an alarm: {alarm}")));
     }
     if let Some(why) = serving.clients.publishers.quotas.rejection(&serving.user.vhost, serving.cx) {

@@ -273,7 +273,7 @@ impl Member {
                     self.leaders.recheck_copies();
                     self.placement.not_quiet(&self.cx);
                 }
-                ToSelf::AlarmsOver => self.clients.connections.unblock_publishers(&self.cluster.alarms),
+                ToSelf::AlarmsOver => self.clients.connections.unblock_publishers(&self.cluster),
                 ToSelf::MemberDrains => self.placement.excuse_leaders(&self.cx),
             }
         }

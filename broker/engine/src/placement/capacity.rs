@@ -8,6 +8,7 @@ use holdfast_queue::time::{Duration, Instant};
 
 use crate::api::{AdminError, AdminErrorKind, refused};
 use crate::cluster::Cluster;
+use crate::cluster::volumes::disk_usage;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::seam::Severity;
@@ -53,7 +54,7 @@ impl Placer {
         }
         let is_due = cluster.volumes.has_large_replicas() && cx.now >= capacity.resting_until;
         if is_due || meta.unsettled().next().is_some() || cluster.volumes.bytes_to_move > 0 {
-            let usage = cluster.disk_usage();
+            let usage = disk_usage(cluster);
             let plan = meta.plan_copies(&usage);
             (capacity.of_moves, capacity.resting_until) = (shortages(&plan, &usage, cluster), cx.now + REST_FOR);
             for Relocation { group, from, to, why } in plan.redirects.into_iter().take(REDIRECTS_AT_ONCE) {
@@ -77,7 +78,7 @@ impl Placer {
         if after.try_out(MetaCommand::RetireMember { member }).is_err() {
             return Ok(()); // The metadata rejects it, and gives the reason.
         }
-        let usage = cluster.disk_usage();
+        let usage = disk_usage(cluster);
         let mut plan = after.plan_copies(&usage);
         // What other moves lack is no reason to keep this member.
         plan.fits.retain(|(group, to), _| meta.group(*group).is_some_and(|it| it.target.replica_on(*to).is_none()));

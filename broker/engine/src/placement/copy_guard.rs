@@ -8,6 +8,7 @@ use holdfast_queue::meta::{CopyPlan, Fit, SMALL_REPLICA_BYTES};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::cluster::volumes::{disk_usage, own_replica_bytes};
 use crate::cx::Cx;
 use crate::seam::Severity;
 
@@ -30,11 +31,11 @@ pub(super) struct CopyGuard {
 impl CopyGuard {
     /// Why a group that is led here may not be copied to this member now.
     pub(super) fn objection(&mut self, group: GroupId, to: MemberId, cluster: &Cluster, cx: &mut Cx) -> Option<String> {
-        if !cluster.reports_volumes() || cluster.own_replica_bytes(group) <= SMALL_REPLICA_BYTES {
+        if !cluster.reports_volumes() || own_replica_bytes(group, cluster) <= SMALL_REPLICA_BYTES {
             return None;
         }
         if cx.now.since(self.planned) >= PLAN_FOR || !self.plan.fits.contains_key(&(group, to)) {
-            (self.plan, self.planned) = (cluster.metadata()?.plan_copies(&cluster.disk_usage()), cx.now);
+            (self.plan, self.planned) = (cluster.metadata()?.plan_copies(&disk_usage(cluster)), cx.now);
         }
         let waits = self.unreported.entry(group).or_default();
         let before = waits.remove(&to);

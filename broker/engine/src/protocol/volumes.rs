@@ -11,6 +11,8 @@ use holdfast_queue::meta::Volume;
 pub(crate) struct VolumeReport {
     /// `None` until the journal has measured it.
     pub(crate) volume: Option<Volume>,
+    /// What all replicas take in the journal.
+    pub(crate) live_bytes: u64,
     /// The page begins after this group.
     pub(crate) after: GroupId,
     /// The page's last group; `None` on the last page.
@@ -22,5 +24,5 @@ pub(crate) struct VolumeReport {
 }
 
 codec_struct! {
-    VolumeReport { volume, after, through, sizes, bytes_to_move }
+    VolumeReport { volume, live_bytes, after, through, sizes, bytes_to_move }
 }

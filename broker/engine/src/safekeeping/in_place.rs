@@ -18,6 +18,7 @@ use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
 use crate::cluster::admin_requests::{check_quotas, link_command, need_metadata};
+use crate::cluster::full_disks::Destination;
 use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
@@ -215,8 +216,8 @@ impl InPlace<'_> {
     }
 
     /// A restore stops during an alarm, as every publisher does.
-    fn need_no_alarm(&self) -> Result<(), AdminError> {
-        if self.cluster.alarms.alarmed_members(self.cluster.me(), &self.cluster.network.peers).is_empty() {
+    fn need_no_alarm(&self, queue: QueueId) -> Result<(), AdminError> {
+        if !self.cluster.alarms.cluster.memory && !self.cluster.full_disks().block(Destination::Queue(queue)) {
             return Ok(());
         }
         let hint = "GET /v1/health names it; go on when it is over";
@@ -245,7 +246,7 @@ impl InPlace<'_> {
             return later(&format!("another restore is still creating queue '{name}' in vhost '{vhost}'"));
         }
         if !messages.is_empty() {
-            self.need_no_alarm()?;
+            self.need_no_alarm(queue)?;
         }
         for (record, message) in messages {
             let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
@@ -268,7 +269,7 @@ impl InPlace<'_> {
     ) -> Stepped {
         let Some((group, queue)) = target_of(target, self.cluster.metadata())? else { return Ok(Some(COMPLETE)) };
         if !messages.is_empty() {
-            self.need_no_alarm()?;
+            self.need_no_alarm(queue)?;
         }
         for (position, RestoredMessage { returns, message }) in (first..).zip(messages) {
             let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
@@ -287,7 +288,7 @@ impl InPlace<'_> {
         let Some((group, queue)) = target_of(target, Some(streams::metadata(self.cluster)?))? else {
             return Ok(Some(COMPLETE));
         };
-        self.need_no_alarm()?;
+        self.need_no_alarm(queue)?;
         for chunk in chunks {
             let size = chunk.pack.contents.len() + OVERHEAD_BYTES;
             self.gateway.tell_sized(

@@ -14,4 +14,6 @@ pub struct Usage {
     pub disk_bytes_per_second: u64,
     /// The garbage that the journal has now.
     pub reclaimable_bytes: u64,
+    /// The rest of the journal.
+    pub live_bytes: u64,
 }

@@ -1,8 +1,8 @@
 //! Placement by the sizes of replicas and volumes. Members 0 and 3 share a zone.
 
 use crate::test_cluster::Cluster;
-use holdfast_engine::Input;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminErrorKind, AdminReply, ExpectedMember, RebalanceReport};
+use holdfast_engine::{Input, Usage};
 use holdfast_journal::{Space, Upkeep};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::{GroupId, MemberId};
@@ -129,6 +129,15 @@ fn a_removal_that_does_not_fit_is_rejected_with_the_missing_bytes() {
     assert_eq!(remove_first(&mut cluster), Ok(AdminReply::Done));
     wait_until_removed(&mut cluster);
     assert_eq!((held(&cluster, 3), report(&mut cluster).shortages), (Some(4), vec![]));
+}
+
+#[test]
+fn what_replicas_take_besides_their_messages_must_fit_too() {
+    let mut cluster = grown(Data::Streams, &[Some(6)]);
+    (0..3).for_each(|at| cluster.input(at, Input::Usage(Usage { live_bytes: 8 << 20, ..Usage::default() })));
+    run(&mut cluster, 2);
+    let error = remove_first(&mut cluster).expect_err("no space");
+    assert!(error.error.contains("'m3' lacks 4 MiB"), "{error:?}");
 }
 
 #[test]

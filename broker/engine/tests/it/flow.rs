@@ -10,7 +10,7 @@ use holdfast_queue::time::Duration;
 
 const MIB: usize = 1 << 20;
 
-fn disk(cluster: &mut Cluster, at: usize, low: bool) {
+pub fn disk(cluster: &mut Cluster, at: usize, low: bool) {
     let free_bytes = if low { 1 << 20 } else { 1 << 29 };
     let space = Space { total_bytes: 1 << 30, free_bytes, low, ..Space::default() };
     cluster.input(at, Input::Upkeep(Upkeep { space: Some(space), ..Upkeep::default() }));
@@ -22,7 +22,7 @@ fn memory(cluster: &mut Cluster, at: usize, used_bytes: u64) {
     cluster.run(Duration::from_millis(500));
 }
 
-fn is_paused(cluster: &Cluster, client: &Client) -> bool {
+pub fn is_paused(cluster: &Cluster, client: &Client) -> bool {
     cluster.paused.contains(&(client.at, client.conn))
 }
 
@@ -546,12 +546,12 @@ fn gets_of_a_client_that_does_not_read_are_answered_later() {
 }
 
 #[test]
-fn an_alarm_blocks_publishers_of_unroutable_messages_too() {
+fn a_memory_alarm_blocks_publishers_of_unroutable_messages_too() {
     let mut cluster = Cluster::ready(1);
     let mut publisher = cluster.client(0);
-    disk(&mut cluster, 0, true);
+    memory(&mut cluster, 0, 1001);
     publisher.send_bytes(&mut cluster, publish_frames("", "nowhere", false, "m"));
-    assert_eq!(publisher.method(&mut cluster).1, blocked("low on disk"));
+    assert_eq!(publisher.method(&mut cluster).1, blocked("low on memory"));
 }
 
 /// Regression: the broker stopped reading from the client, which could then never begin to consume. Its full queue also

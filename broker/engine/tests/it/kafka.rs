@@ -58,6 +58,19 @@ fn no_batch_overtakes_one_that_an_alarm_has_rejected() {
 }
 
 #[test]
+fn only_a_full_disk_of_its_partition_rejects_a_batch() {
+    let cluster = &mut Cluster::ready(3);
+    cluster.stream("s", &[("x-initial-cluster-size", holdfast_amqp_codec::FieldValue::I64(1))]);
+    let client = KafkaClient::connect(cluster, 1);
+    for (at, is_full, sequence, expected) in
+        [(1, true, 0, Ok(0)), (0, true, 1, Err(Code::NOT_ENOUGH_REPLICAS)), (0, false, 1, Ok(1))]
+    {
+        crate::flow::disk(cluster, at, is_full);
+        assert_eq!(produce(cluster, &client, sequence), Some(expected));
+    }
+}
+
+#[test]
 fn a_member_that_stops_or_is_cut_off_disconnects_its_clients_and_a_retry_is_no_duplicate() {
     for stops in [true, false] {
         let (mut cluster, client) = with_client(Cluster::ready(3));

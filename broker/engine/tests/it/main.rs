@@ -32,6 +32,7 @@ mod firehose;
 mod flow;
 mod forwarding;
 mod from_archive;
+mod full_disks;
 mod global_parameters;
 mod growing;
 mod hang_ups;

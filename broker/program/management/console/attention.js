@@ -204,7 +204,7 @@ function concernsOfStream(queue) {
     found.push({ queue, level: "warn", weight: 200, what, todo });
   }
   if (queue.unlimited) {
-    const what = "keeps everything, until the disk is full and all publishers wait";
+    const what = "keeps everything, until the disk is full and publishers wait";
     found.push({ queue, level: "warn", weight: 120, what, todo: "Set max-age or max-length-bytes by a policy." });
   }
   return found;

@@ -259,7 +259,7 @@ impl Channel {
         if let Some(transaction) = &mut self.transaction {
             content.detach();
             transaction.hold(content.size_bytes(), shared);
-            shared.has_kept_publish = true;
+            shared.kept_publishes += 1;
         }
         self.published += 1;
         if let Some(confirms) = &mut self.confirms {

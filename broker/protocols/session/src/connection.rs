@@ -84,7 +84,7 @@ impl Connection {
                 client: Client::default(),
                 held_bytes: 0,
                 waiting_bytes: 0,
-                has_kept_publish: false,
+                kept_publishes: 0,
                 has_hung_up: false,
                 held_delivery_bytes: 0,
                 ends_by_us: None,
@@ -264,9 +264,15 @@ impl Connection {
         self.shared.held_bytes - self.shared.waiting_bytes + self.driver.as_deref().map_or(0, Driver::assembling_bytes)
     }
 
-    /// Whether a transaction has kept a publish since the last call. No request tells of it before the commit.
-    pub fn take_kept_publish(&mut self) -> bool {
-        std::mem::take(&mut self.shared.has_kept_publish)
+    /// How many publishes transactions have kept since the last call. No request tells of them before the commit.
+    pub fn take_kept_count(&mut self) -> usize {
+        std::mem::take(&mut self.shared.kept_publishes)
+    }
+
+    /// The last `count` publishes of each open transaction.
+    pub fn last_kept(&self, count: usize) -> impl Iterator<Item = &crate::Publish> {
+        let open = self.channels.values().filter_map(|channel| channel.transaction.as_ref());
+        open.flat_map(move |transaction| transaction.publishes.iter().rev().take(count))
     }
 
     /// Bytes of methods and publishes that wait until an earlier call is answered.

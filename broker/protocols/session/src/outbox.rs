@@ -26,8 +26,8 @@ pub(crate) struct Shared {
     pub held_bytes: usize,
     /// The part of `held_bytes` that waits for the answer to an earlier call.
     pub waiting_bytes: usize,
-    /// See [`crate::Connection::take_kept_publish`].
-    pub has_kept_publish: bool,
+    /// See [`crate::Connection::take_kept_count`].
+    pub kept_publishes: usize,
     /// See [`crate::Connection::hang_up`].
     pub has_hung_up: bool,
     /// Bytes of deliveries held back by channel-wide prefetch limits.

@@ -189,6 +189,10 @@ pub enum Mutant {
     BusyTakenForSlow,
     /// Slowness that follows a queue from leader to leader moves it again and again.
     LoadNeverBlamed,
+    /// A replica is taken to fit on any volume without a disk alarm.
+    ReplicaSizeIgnored,
+    /// A full disk blocks only the publishers of the queues that prefer its member as their leader.
+    FullFollowerIgnored,
     /// A stream does not remember the batches of idempotent Kafka producers.
     ProducerForgotten,
     /// A member that was removed from its Kafka consumer group can still commit.

@@ -18,6 +18,7 @@ use crate::clients::connections::flow::is_full_transient;
 use crate::clients::publishers::COPIED_BYTES;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
+use crate::cluster::full_disks::Destination;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
@@ -70,7 +71,7 @@ impl Commands {
         cx: &Cx,
     ) {
         // A copy must not cause further copies. During an alarm, copies would use up the room that consumers make.
-        if message.exchange == TRACE_EXCHANGE.as_bytes() || cluster.alarms.cluster.any() {
+        if message.exchange == TRACE_EXCHANGE.as_bytes() || cluster.alarms.cluster.memory {
             return;
         }
         let (Some(client), Some(meta)) = (connections.connected.get(&conn), cluster.metadata()) else { return };
@@ -134,7 +135,8 @@ impl Commands {
         let (may_refuse, Some(group)) = (meta.refuses_publishes(queue), group_of(meta, queue)) else { return };
         let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
         let most = UNDER_WAY_BYTES.min(cx.config.budgets.unconfirmed_bytes / 4);
-        if self.traces_bytes + size > most || is_full_transient(group, cluster) {
+        let is_full = is_full_transient(group, cluster) || cluster.full_disks().block(Destination::Queue(queue));
+        if self.traces_bytes + size > most || is_full {
             return;
         }
         self.traces_bytes += size;

@@ -19,7 +19,7 @@ use crate::clients::connections::sessions::Client;
 use crate::clients::consumers::BACKLOG_BYTES;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
-use crate::cluster::alarms::AlarmState;
+use crate::cluster::full_disks::{Destination, alarm_for};
 use crate::cx::Cx;
 use crate::cx::budgets::Budgets;
 use crate::cx::metrics::Metrics;
@@ -157,7 +157,7 @@ impl Client {
             || match self.fan_out {
                 FanOut::Narrow => false,
                 FanOut::BeyondBudget if self.unfinished > 0 => true,
-                FanOut::Wide | FanOut::BeyondBudget => self.blocked && !self.restrains_itself(),
+                FanOut::Wide | FanOut::BeyondBudget => self.blocked.is_some() && !self.restrains_itself(),
             }
     }
 
@@ -231,27 +231,25 @@ impl Connections {
 
     /// Connections that wait because of an alarm or of full transient queues.
     pub(crate) fn blocked_connections(&self) -> usize {
-        self.connected.values().filter(|client| client.blocked || client.waits_for.is_some()).count()
+        self.connected.values().filter(|client| client.blocked.is_some() || client.waits_for.is_some()).count()
     }
 
     /// Stops or resumes reading from the client's socket. The client is told if an alarm or full queues are the reason.
     pub(crate) fn regulate(&mut self, conn: ConnId, cluster: &Cluster, cx: &mut Cx) {
-        if self.connected.get_mut(&conn).is_some_and(|client| client.session.take_kept_publish()) {
-            self.block_publisher(conn, cluster);
-        }
         let now = cx.now.0;
         let (over, crowded) = (self.flow.over, self.flow.crowded);
         let Some(client) = self.connected.get_mut(&conn) else { return };
         if client.waits_for.is_some_and(|group| client.is_needed_by(group)) {
             client.waits_for = None;
         }
+        let alarm = client.blocked.and_then(|to| alarm_for(&client.endpoint.vhost, to, cluster));
         let full = client.waits_for.map(|_| "transient queues are full").or(client.line.why_blocked());
-        client.session.set_blocked(if client.blocked { cluster.alarms.cluster.reason() } else { full });
+        client.session.set_blocked(alarm.or(full));
         if client.session.queued_bytes() > 0 {
             self.touched.insert(conn);
         }
         let (answers, unconfirmed) = (client.answers_waiting(), client.unconfirmed_bytes);
-        let waits = ((client.blocked || client.waits_for.is_some()) && !client.restrains_itself())
+        let waits = ((client.blocked.is_some() || client.waits_for.is_some()) && !client.restrains_itself())
             || !client.held.is_empty()
             || client.has_full_line()
             || client.has_too_many_copies()
@@ -316,21 +314,33 @@ impl Connections {
     }
 
     /// Called when the alarms, or those whom they block, have changed.
-    pub(crate) fn unblock_publishers(&mut self, alarms: &AlarmState) {
-        for (conn, client) in self.connected.iter_mut() {
-            if alarms.reason_for(&client.endpoint.vhost).is_none() && std::mem::take(&mut client.blocked) {
-                self.touched.insert(*conn);
+    pub(crate) fn unblock_publishers(&mut self, cluster: &Cluster) {
+        let may_go_on = |it: &Client| it.blocked.is_some_and(|to| alarm_for(&it.endpoint.vhost, to, cluster).is_none());
+        let freed: Vec<ConnId> = self.connected.iter().filter(|(_, it)| may_go_on(it)).map(|(conn, _)| *conn).collect();
+        for conn in freed {
+            if let Some(client) = self.connected.get_mut(&conn) {
+                client.blocked = None;
+                self.touched.insert(conn);
             }
         }
     }
 
-    /// Blocks a connection that has published during an alarm.
-    pub(crate) fn block_publisher(&mut self, conn: ConnId, cluster: &Cluster) {
-        if cluster.alarms.cluster.any()
-            && let Some(client) = self.connected.get_mut(&conn)
-            && cluster.alarms.reason_for(&client.endpoint.vhost).is_some()
-        {
-            client.blocked = true;
+    /// Blocks a connection that has published to these destinations, if an alarm concerns it. It waits for only one of
+    /// them, and its next publish finds any other.
+    pub(crate) fn block_publisher(
+        &mut self,
+        conn: ConnId,
+        to: impl IntoIterator<Item = Destination>,
+        cluster: &Cluster,
+    ) {
+        if !cluster.alarms.cluster.any() {
+            return;
+        }
+        let Some(client) = self.connected.get_mut(&conn) else { return };
+        let worst = to.into_iter().chain(client.blocked).max_by_key(|to| cluster.full_disks().block(*to));
+        let worst = worst.unwrap_or(Destination::Nowhere);
+        if alarm_for(&client.endpoint.vhost, worst, cluster).is_some() {
+            client.blocked = Some(worst);
             self.touched.insert(conn);
         }
     }

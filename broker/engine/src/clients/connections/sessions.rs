@@ -23,6 +23,7 @@ use crate::clients::publishers::direct_replies::ReplyConsumer;
 use crate::clients::publishers::transactions::Commit;
 use crate::clients::quotas::line::Line;
 use crate::cluster::Cluster;
+use crate::cluster::full_disks::Destination;
 use crate::cx::Cx;
 use crate::seam::ConnId;
 use crate::seam::certificates::CertifiedUser;
@@ -118,8 +119,8 @@ pub(crate) struct Client {
     pub(crate) fan_out: FanOut,
     pub(crate) paused: bool,
 
-    /// Whether the client has published during an alarm and must wait.
-    pub(crate) blocked: bool,
+    /// Where the client has published during an alarm, if it must wait for that.
+    pub(crate) blocked: Option<Destination>,
     /// The group of full transient queues to which the client has published. The member does not read from the client
     /// until they have room, unless the client can make room itself ([`Client::is_needed_by`]).
     pub(crate) waits_for: Option<GroupId>,
@@ -367,7 +368,7 @@ impl Connections {
             fan_out: FanOut::Narrow,
             paused: false,
 
-            blocked: false,
+            blocked: None,
             waits_for: None,
             starved: false,
             gets_under_way: BTreeMap::new(),

@@ -93,6 +93,7 @@ impl Clients {
                 break;
             }
         }
+        self.publishers.block_before_commit(conn, &mut self.connections, cluster, cx);
         self.connections.regulate(conn, cluster, cx);
         self.consumers.raise_credits(conn, &mut self.connections, &mut self.commands, cluster, cx);
         self.go_on_with_gets(conn, cluster, cx);

@@ -44,6 +44,7 @@ use crate::clients::quotas::Quotas;
 use crate::clients::quotas::line::bytes_of;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
+use crate::cluster::full_disks::Destination;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::protocol::quotas::Amount;
@@ -278,7 +279,7 @@ impl Publishers {
         open.publishes.begin((parts + answers) as u32);
         if parts == 0 {
             end_without_queue(conn, &publish, is_answer, connections, cx);
-            connections.block_publisher(conn, cluster);
+            connections.block_publisher(conn, [], cluster);
             return None;
         }
         client.unconfirmed_bytes += size * parts;
@@ -296,7 +297,7 @@ impl Publishers {
         if size <= COPIED_BYTES && targets.iter().any(|target| commands.waits_for_leader(target.group, cluster)) {
             message = detached(message);
         }
-        connections.block_publisher(conn, cluster);
+        connections.block_publisher(conn, targets.iter().map(|target| Destination::Queue(target.queue)), cluster);
         let mark = publish.mark.and_then(|mark| stored_mark(&mark, cluster.metadata()?));
         Some(Outgoing { conn, channel, seq, is_prompt, confirm, size, message, from: None, mark })
     }

@@ -25,6 +25,7 @@ use crate::clients::consumers::Consuming;
 use crate::clients::publishers::Outgoing;
 use crate::clients::{Commands, Connections, Publishers};
 use crate::cluster::Cluster;
+use crate::cluster::full_disks::Destination;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
@@ -239,6 +240,32 @@ impl Committer<'_> {
 }
 
 impl Publishers {
+    /// An alarm blocks a connection at a publish in a transaction too, since a whole commit could overrun a disk.
+    pub(in crate::clients) fn block_before_commit(
+        &self,
+        conn: ConnId,
+        connections: &mut Connections,
+        cluster: &Cluster,
+        cx: &Cx,
+    ) {
+        let count = connections.connected.get_mut(&conn).map_or(0, |client| client.session.take_kept_count());
+        if count == 0 || !cluster.alarms.cluster.any() {
+            return;
+        }
+        let on_full_disk = |publish: &Publish| {
+            let (gate, mut targets) = (connections.gate(conn, cluster, cx), Vec::new());
+            match gate.and_then(|it| self.route(it.unrecorded(), publish, None, &mut targets, connections, cluster)) {
+                Ok(_) => {
+                    targets.iter().map(|it| Destination::Queue(it.queue)).find(|to| cluster.full_disks().block(*to))
+                }
+                Err(_) => Some(Destination::Unknown),
+            }
+        };
+        let client = connections.connected.get(&conn).filter(|_| cluster.alarms.cluster.disk);
+        let found = client.and_then(|client| client.session.last_kept(count).find_map(on_full_disk));
+        connections.block_publisher(conn, found, cluster);
+    }
+
     /// Tells whether a commit can take its next step. Routes are looked up only in fresh metadata.
     pub(in crate::clients) fn has_commit_step(&self, cluster: &Cluster, cx: &Cx) -> bool {
         self.commits.front().is_some_and(|commit| commit.unrouted.len() == 0 || cluster.lease_fresh(cx))

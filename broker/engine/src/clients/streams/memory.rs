@@ -61,7 +61,7 @@ impl ReaderMemory {
         }
         let (owner, bytes) = (owner_of(stream.queue, cluster), STORED_OFFSET_BYTES as u64);
         // The alarm protects the members whose replicas are not counted here.
-        let is_alarmed = cluster.alarms.cluster.memory && cluster.alarms.reason_for(owner.vhost).is_some();
+        let is_alarmed = cluster.alarms.waits_for_memory(owner.vhost);
         let has_room =
             !is_alarmed && self.offsets.admits(owner, bytes, cx.config.budgets.stored_offsets as u64 * bytes);
         self.offsets.charge(owner, if has_room { bytes } else { 0 });

@@ -16,6 +16,7 @@ use crate::cluster::network::peer_message::{Heartbeat, PeerMessage};
 use crate::cluster::network::peers::PeerChange;
 use crate::cluster::network::to_self::ToSelf;
 use crate::cluster::time::ask_for_clock;
+use crate::cluster::volumes::next_volume_report;
 use crate::cx::Cx;
 use crate::seam::{LinkId, LinkOrigin, Output, Severity};
 
@@ -199,7 +200,7 @@ impl Cluster {
             let draining = self.replicas.hosts().is_some_and(|host| host.is_draining());
             let members: Vec<MemberId> = self.network.peers.iter().map(|(member, _)| member).collect();
             let hears: Vec<MemberId> = self.network.peers.linked_and_heard(cx.now).collect();
-            let reports = [self.slowness.take_report(), self.next_volume_report(cx)];
+            let reports = [self.slowness.take_report(), next_volume_report(self, cx)];
             for member in members {
                 let heartbeat = Heartbeat {
                     boot: self.local.boot(),

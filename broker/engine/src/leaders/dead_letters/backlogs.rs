@@ -4,6 +4,8 @@
 //! queue refuses one. From then on, its leader is asked for room ([`super::room`]), and only as many letters are
 //! offered as fit. So nothing is written to a log while the queue stays full.
 //!
+//! Letters for a queue on a full disk wait in a backlog too.
+//!
 //! Backlogs are only in memory. A new leader finds them again when it checks the parked letters.
 
 use std::collections::BTreeMap;
@@ -56,6 +58,7 @@ pub(super) struct Backlog {
     asked: Option<Instant>,
     /// Whether this member has logged that the letters wait.
     is_told: bool,
+    waits_for_disk: bool,
 }
 
 impl Backlog {
@@ -70,6 +73,7 @@ impl Backlog {
             needs_bytes: 0,
             asked: None,
             is_told: false,
+            waits_for_disk: false,
         }
     }
 
@@ -83,7 +87,7 @@ impl Backlog {
 
     /// Whether the letters wait until the queue has room.
     pub(super) fn waits_for_room(&self) -> bool {
-        self.asked.is_some()
+        self.asked.is_some() || self.waits_for_disk
     }
 
     /// Decides whether a letter is offered now. It has a body of `body_bytes`, and takes `size` bytes in all.
@@ -174,7 +178,15 @@ impl Publisher<'_> {
             if is_deleted {
                 backlog.take_room(Room::UNLIMITED);
             }
-            if backlog.is_open() && (is_deleted || reaches_leader_of(backlog.group, self.cluster)) {
+            let has_waited = backlog.waits_for_disk;
+            backlog.waits_for_disk = self.cluster.full_disks().block_letters(group, *queue);
+            if backlog.waits_for_disk {
+                if !has_waited && let Some(info) = self.cluster.metadata().and_then(|meta| meta.queue(*queue)) {
+                    let (name, vhost) = (&info.name, &info.vhost);
+                    let text = format!("dead letters wait: a disk alarm blocks queue '{name}' in vhost '{vhost}'");
+                    self.cx.event(Severity::Warning, text);
+                }
+            } else if backlog.is_open() && (is_deleted || reaches_leader_of(backlog.group, self.cluster)) {
                 open.push(*queue);
             }
         }

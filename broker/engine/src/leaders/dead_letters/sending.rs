@@ -84,7 +84,10 @@ impl Publisher<'_> {
         let lacks = |queue: QueueId| !letters.under_way.reaches(number, queue);
         // A queue that has lost its limit still gets its letters in order.
         let waits_if_full = !drops_refused && !passes_limits;
-        let may_wait = |to: &Target| waits_if_full && (to.most.is_some() || letters.backlogs.contains_key(&to.queue));
+        let may_wait = |to: &Target| {
+            self.cluster.full_disks().block_letters(group, to.queue)
+                || waits_if_full && (to.most.is_some() || letters.backlogs.contains_key(&to.queue))
+        };
         let (in_turn, at_once): (Vec<_>, Vec<_>) = targets.into_iter().filter(|to| lacks(to.queue)).partition(may_wait);
         let has_replies = !replies.is_empty() && lacks(REPLIES);
         let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
@@ -160,7 +163,8 @@ impl Publisher<'_> {
     /// Offers a letter to a queue that may refuse it, or adds it to the queue's backlog.
     fn send_in_turn(&mut self, sending: &mut Sending, target: &Target) {
         let (number, body_bytes) = (sending.number, sending.message.body.len() as u64);
-        if target.most.is_some_and(|most| body_bytes > most.bytes) {
+        let waits_for_disk = self.cluster.full_disks().block_letters(sending.from, target.queue);
+        if !waits_for_disk && target.most.is_some_and(|most| body_bytes > most.bytes) {
             // The letter waits until the limit is raised. In the backlog, it would hold up all later ones.
             sending.is_complete = false;
             if !sending.is_parked {
@@ -172,10 +176,11 @@ impl Publisher<'_> {
         }
         let letters = self.leaders.dead_letters.groups.entry(sending.from).or_default();
         let backlog = letters.backlogs.entry(target.queue).or_insert_with(|| Backlog::new(target.group));
-        let turn = match letters.round.has_seen(number) && reaches_leader_of(target.group, self.cluster) {
-            true => backlog.turn_of(number, body_bytes, sending.size, self.cx.now),
-            false => backlog.join(number),
-        };
+        let turn =
+            match !waits_for_disk && letters.round.has_seen(number) && reaches_leader_of(target.group, self.cluster) {
+                true => backlog.turn_of(number, body_bytes, sending.size, self.cx.now),
+                false => backlog.join(number),
+            };
         match turn {
             Turn::Now { after } => self.attempt(sending, target, Some(IfFull::Wait { after })),
             Turn::Joined => (sending.is_complete, sending.has_joined_backlog) = (false, true),

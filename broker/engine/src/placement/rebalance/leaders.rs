@@ -11,6 +11,7 @@ use holdfast_queue::time::Duration;
 use super::relocations::CALM_FOR;
 use crate::cluster::Cluster;
 use crate::cluster::network::peers::STALLED;
+use crate::cluster::volumes::disk_usage;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::waiting::Waiter;
@@ -36,7 +37,7 @@ impl Placer {
         // A member that gave up a group, or did not take it over, gets no additional groups.
         let can_take_more =
             |group, member| self.can_take(group, member, cluster, cx) && !self.rebalance.refusals.names(member);
-        let usage = if cluster.volumes.has_large_replicas() { cluster.disk_usage() } else { DiskUsage::default() };
+        let usage = if cluster.volumes.has_large_replicas() { disk_usage(cluster) } else { DiskUsage::default() };
         cluster
             .metadata()
             .map_or(Ok(None), |meta| meta.next_lead(&can_take_more, &usage))

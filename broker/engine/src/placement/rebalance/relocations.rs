@@ -9,6 +9,7 @@ use holdfast_queue::time::{Duration, Instant};
 use crate::api::{MoveReport, MoveState};
 use crate::cluster::Cluster;
 use crate::cluster::membership::roster::Roster;
+use crate::cluster::volumes::disk_usage;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::waiting::Waiter;
@@ -56,7 +57,8 @@ impl Placer {
         if leaders_to_move || cx.now < self.rebalance.relocations.next_look {
             return;
         }
-        let applied = (!cluster.volumes.has_large_replicas()).then(|| cluster.freshness.applied());
+        let do_sizes_matter = cluster.volumes.has_large_replicas() || cluster.alarms.cluster.disk;
+        let applied = (!do_sizes_matter).then(|| cluster.freshness.applied());
         if applied.is_some() && self.rebalance.relocations.even_at == applied {
             return;
         }
@@ -88,14 +90,14 @@ impl Placer {
             return Err(why);
         }
         let Some(meta) = cluster.metadata() else { return Ok(None) };
-        let usage = cluster.disk_usage();
+        let usage = disk_usage(cluster);
         let alarmed = cluster.alarms.alarmed_members(cluster.me(), &cluster.network.peers);
         let Some((member, _)) = alarmed.first() else {
             return meta.next_relocation(&usage).map_err(|blocked| blocked.to_string());
         };
-        // Only a move that can end a disk alarm is worth the load of a copy.
-        match meta.next_off_full_member(&usage) {
-            Ok(Some(next)) if alarmed.iter().all(|(_, alarms)| !alarms.memory) => Ok(Some(next)),
+        // The other members go on during a disk alarm, and so does their balancing.
+        match meta.next_relocation(&usage) {
+            Ok(Some(next)) if cluster.reports_volumes() && !cluster.alarms.cluster.memory => Ok(Some(next)),
             _ => Err(format!("member '{}' is low on memory or disk", cluster.roster().name_or_number(*member))),
         }
     }

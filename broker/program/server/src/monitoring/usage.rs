@@ -58,8 +58,8 @@ pub(crate) async fn watch(metrics: Arc<NodeMetrics>, inbox: Inbox) {
             tokio::time::sleep(EVERY).await;
             let totals = Totals::now(&metrics);
             let journal = *metrics.journal_usage.lock().unwrap_or_else(PoisonError::into_inner);
-            let reclaimable_bytes = journal.map_or(0, |journal| journal.reclaimable_bytes);
-            let usage = Usage { cpu_limit_millicores, reclaimable_bytes, ..totals.since(&before) };
+            let (reclaimable_bytes, live_bytes) = journal.map_or((0, 0), |it| (it.reclaimable_bytes, it.live_bytes));
+            let usage = Usage { cpu_limit_millicores, reclaimable_bytes, live_bytes, ..totals.since(&before) };
             before = totals;
             if inbox.control.send(Arrival::Input(Input::Usage(usage)), 0).await.is_err() {
                 return;

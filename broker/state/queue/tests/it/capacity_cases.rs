@@ -162,6 +162,16 @@ fn a_new_topic_is_spread_although_some_members_have_more_replicas() {
 }
 
 #[test]
+fn a_topic_that_keeps_little_is_spread_over_new_members() {
+    let mut world = World::new("abc");
+    (0..40).for_each(|_| _ = world.queue(0, 3));
+    world.topic(&[2; 6]);
+    world.join("abc");
+    world.rest();
+    assert_eq!(world.held(), [6; 6]);
+}
+
+#[test]
 fn a_backlog_that_comes_and_goes_moves_nothing() {
     let mut world = World::new("abcabc");
     world.topic(&[40; 12]);
@@ -177,14 +187,40 @@ fn a_backlog_that_comes_and_goes_moves_nothing() {
 
 #[test]
 fn replicas_leave_a_nearly_full_member_if_another_of_its_zone_has_space() {
-    for (foreign, held) in
-        [([500, 0], [300, 300]), ([600, 0], [200, 400]), ([600, 400], [250, 350]), ([600, 450], [300, 300])]
-    {
+    for (foreign, held) in [
+        ([500, 0], [300, 300]),
+        ([600, 0], [200, 400]),
+        ([600, 400], [250, 350]),
+        ([600, 450], [250, 350]),
+        ([600, 520], [300, 300]),
+    ] {
         let mut world = World::new("abcabc");
         world.topic(&[50; 12]);
         world.foreign = [1, 4].into_iter().zip(foreign).collect();
         world.rest();
         assert_eq!([world.held()[0], world.held()[3]], held, "{foreign:?}");
+    }
+}
+
+#[test]
+fn small_queues_leave_the_members_that_one_partition_has_filled() {
+    for (size, expected) in [(900, [1, 2, 3]), (970, [4, 5, 6])] {
+        let mut world = World::new("abcabc");
+        let [_, small, _] =
+            [(size, [1, 2, 3]), (0, [1, 2, 3]), (0, [4, 5, 6])].map(|(size, on)| world.queue_on(size, &on));
+        assert_eq!(world.rest(), [], "the large one would only fill the others");
+        assert_eq!(voters(world.meta.machine.group(small).expect("a group")), ids(&expected));
+    }
+}
+
+#[test]
+fn a_replica_whose_overhead_fills_its_volume_does_not_wander() {
+    let mut world = World::new("aa");
+    let group = world.queue_on(500, &[1]);
+    world.foreign.insert(1, 400);
+    for (overhead, moves) in [(0, true), (400, false)] {
+        let usage = DiskUsage { overheads: [(group, overhead * MIB)].into(), ..world.usage() };
+        assert_eq!(world.meta.machine.next_relocation(&usage).expect("calm").is_some(), moves);
     }
 }
 
@@ -308,7 +344,7 @@ proptest! {
     #[test]
     fn little_data_changes_no_move(later in "[abc]{1,4}", sizes in prop::collection::vec(0..3_u64, 1..10)) {
         let mut world = World { foreign: (1..8).map(|member| (member, 880)).collect(), ..World::new("abc") };
-        world.topic(&sizes);
+        sizes.into_iter().for_each(|size| _ = world.queue(size, 3));
         world.join(&later);
         while let Some(next) = world.meta.machine.next_relocation(&DiskUsage::default()).expect("calm") {
             prop_assert_eq!(world.meta.machine.next_relocation(&world.usage()), Ok(Some(next.clone())));

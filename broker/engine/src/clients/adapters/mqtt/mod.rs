@@ -44,6 +44,7 @@ use crate::clients::consumers::BACKLOG_BYTES;
 use crate::clients::gate::ClientGate;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
+use crate::cluster::full_disks::Destination;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
@@ -136,6 +137,10 @@ impl MqttSessions {
                 cluster.ask_metadata(*command, Waiter::Call { conn, channel, then: Then::MqttAgain(call.into()) })
             }
             Ok(Next::Queue(queue, orders)) => {
+                // The subscribers' queues may be on other disks than the retained messages.
+                if matches!(call, MqttCall::Retain(_)) && cluster.full_disks().block(Destination::Queue(queue)) {
+                    connections.block_publisher(conn, [Destination::Queue(queue)], cluster);
+                }
                 let (Some(group), Some(open)) = (group_of(meta, queue), connections.channel_mut(conn, channel)) else {
                     return;
                 };

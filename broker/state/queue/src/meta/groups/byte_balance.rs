@@ -18,6 +18,8 @@ const PERCENT: u128 = 10_000;
 const TOLERATED: u128 = 8 * PERCENT;
 /// A move that only about exchanges two shares would be undone by the next small change.
 const MIN_GAIN: u128 = PERCENT;
+/// A replica of a nearly full member may go to any member that stays this many percent emptier.
+const CLEARLY_EMPTIER_PERCENT: u64 = 5;
 /// Sizes do not matter while one replica of each group would take less of the smallest volume.
 const LITTLE_DATA: u128 = 2 * PERCENT;
 
@@ -53,15 +55,15 @@ struct Shares {
 pub(super) struct ByteBalance<'a> {
     meta: &'a MetaMachine,
     usage: &'a DiskUsage,
-    /// The large groups. This and the next two fields are empty in a cluster with little data.
+    /// The large groups. This and the next field are empty in a cluster with little data.
     groups: BTreeMap<GroupId, Weight>,
     members: BTreeMap<MemberId, Weight>,
-    pub(super) topics: TopicSpread,
+    topics: TopicSpread,
 }
 
 impl<'a> ByteBalance<'a> {
     pub(super) fn of(meta: &'a MetaMachine, usage: &'a DiskUsage) -> Self {
-        let (groups, members, topics) = Default::default();
+        let (groups, members, topics) = (BTreeMap::new(), BTreeMap::new(), TopicSpread::of(meta, usage));
         let mut balance = Self { meta, usage, groups, members, topics };
         let smallest = usage.volumes.values().map(|volume| volume.total_bytes).min();
         let bytes = usage.large_groups().map(|id| usage.size(id)).sum();
@@ -80,7 +82,6 @@ impl<'a> ByteBalance<'a> {
                 sum.streams += streams;
             }
         }
-        balance.topics = TopicSpread::of(meta, usage);
         balance
     }
 
@@ -116,8 +117,22 @@ impl<'a> ByteBalance<'a> {
     }
 
     fn has_headroom(&self, Move { group, to, .. }: Move) -> bool {
-        let bytes = self.usage.size(group) + self.usage.arriving_at(to);
+        let bytes = self.usage.footprint(group) + self.usage.arriving_at(to);
         self.usage.fits(group, to) && self.usage.volumes.get(&to).is_some_and(|it| it.has_headroom_for(bytes))
+    }
+
+    fn ends_clearly_emptier(&self, Move { group, from, to }: Move) -> bool {
+        let [Some(source), Some(destination)] = [from, to].map(|it| self.usage.volumes.get(&it)) else { return false };
+        let after = destination.used_percent(self.usage.footprint(group) + self.usage.arriving_at(to));
+        self.usage.fits(group, to) && after + CLEARLY_EMPTIER_PERCENT < source.used_percent(0)
+    }
+
+    fn has_alarm(&self, member: MemberId) -> bool {
+        self.usage.volumes.get(&member).is_some_and(|volume| volume.has_alarm)
+    }
+
+    fn is_nearly_full(&self, member: MemberId) -> bool {
+        self.usage.volumes.get(&member).is_some_and(|volume| volume.is_nearly_full())
     }
 
     /// Whether the move undoes none that was made for bytes.
@@ -160,10 +175,29 @@ impl<'a> ByteBalance<'a> {
     }
 
     pub(super) fn off_full_member(&self) -> Option<Relocation> {
-        let is_full = |member: MemberId| self.usage.volumes.get(&member).is_some_and(|it| it.is_nearly_full());
-        self.members.keys().find(|member| is_full(**member))?;
+        self.for_free_space().or_else(|| self.for_blocked_publishers())
+    }
+
+    /// A small replica frees no space, but its publishers wait as long as it is on a full disk.
+    fn for_blocked_publishers(&self) -> Option<Relocation> {
+        // An alarm that garbage has caused ends without a move.
+        let is_full = |member: MemberId| self.has_alarm(member) && self.is_nearly_full(member);
+        self.usage.volumes.keys().find(|member| is_full(**member))?;
         let is_useful = |one: Move| is_full(one.from) && self.has_headroom(one);
-        let Move { group, from, to } = self.best(self.groups.keys().copied(), &is_useful)?;
+        // One group after the other, since each is blocked until its last such replica has left.
+        let mut groups = self.meta.groups_after(GroupId::META);
+        let Move { group, from, to } = groups.find_map(|id| self.best(std::iter::once(id), &is_useful))?;
+        let why = format!("unblocks its publishers: '{}' has a disk alarm", self.meta.member_name(from));
+        Some(Relocation { group, from, to, why })
+    }
+
+    fn for_free_space(&self) -> Option<Relocation> {
+        self.members.keys().find(|member| self.is_nearly_full(**member))?;
+        let best_that = |has_space: fn(&Self, Move) -> bool| {
+            self.best(self.groups.keys().copied(), &|one| self.is_nearly_full(one.from) && has_space(self, one))
+        };
+        let Move { group, from, to } =
+            best_that(Self::has_headroom).or_else(|| best_that(Self::ends_clearly_emptier))?;
         let why = format!("frees space: the volume of '{}' is nearly full", self.meta.member_name(from));
         Some(Relocation { group, from, to, why })
     }
@@ -196,15 +230,6 @@ impl<'a> ByteBalance<'a> {
 }
 
 impl MetaMachine {
-    /// The next replica that should leave a nearly full member. Unlike other moves, it is useful during a disk alarm.
-    ///
-    /// # Errors
-    /// As for [`MetaMachine::next_relocation`].
-    pub fn next_off_full_member(&self, usage: &DiskUsage) -> Result<Option<Relocation>, RebalanceBlocked> {
-        self.check_calm()?;
-        Ok(ByteBalance::of(self, usage).off_full_member())
-    }
-
     /// Estimates what balancing will move once all groups have their targets: what members hold above the mean share of
     /// their zones. 0 if no replica can even that out.
     pub fn unbalanced_bytes(&self, usage: &DiskUsage) -> u64 {

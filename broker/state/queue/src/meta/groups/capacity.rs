@@ -57,14 +57,14 @@ impl MetaMachine {
         groups.filter(|(id, _)| *id != GroupId::META).flat_map(move |(id, group)| {
             group.target.whole().filter(|new| !group.voters.contains(new)).map(move |new| {
                 let is_running = group.learners.contains(&new) || is_recovering(group);
-                NewReplica { id, group, member: new.member, bytes: usage.size(id), is_running }
+                NewReplica { id, group, member: new.member, bytes: usage.footprint(id), is_running }
             })
         })
     }
 
     /// The size of all replicas that groups lack.
     pub fn bytes_to_copy(&self, usage: &DiskUsage) -> u64 {
-        self.new_replicas(usage).map(|new| new.bytes).sum()
+        self.new_replicas(usage).map(|new| usage.size(new.id)).sum()
     }
 
     pub fn plan_copies(&self, usage: &DiskUsage) -> CopyPlan {

@@ -4,6 +4,8 @@
 use crate::codec::codec_struct;
 use crate::ids::{GroupId, MemberId};
 use crate::meta::state::GroupInfo;
+#[cfg(feature = "mutants")]
+use crate::mutants::{Mutant, is_planted};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A replica up to this size is placed by count alone, and only a disk alarm keeps it from a volume.
@@ -40,6 +42,8 @@ impl Volume {
 
     /// How much larger the volume would have to be to store `bytes` more.
     pub fn missing_for(self, bytes: u64) -> u64 {
+        #[cfg(feature = "mutants")]
+        let bytes = if is_planted(Mutant::ReplicaSizeIgnored) { 0 } else { bytes };
         self.floor_bytes().saturating_add(bytes).saturating_sub(self.available_bytes())
     }
 
@@ -48,9 +52,10 @@ impl Volume {
         self.available_bytes().checked_sub(self.floor_bytes().saturating_add(bytes))
     }
 
-    /// Whether `bytes` more fit without any garbage collection, and so without the risk of an alarm.
-    pub(super) fn has_free(self, bytes: u64) -> bool {
-        !self.has_alarm && self.free_bytes >= self.floor_bytes().saturating_add(bytes)
+    /// How much of the space before its disk alarm it has used with `more_bytes`.
+    pub(super) fn used_percent(self, more_bytes: u64) -> u64 {
+        let used = self.total_bytes.saturating_sub(self.available_bytes()).saturating_add(more_bytes);
+        used / (self.total_bytes.saturating_sub(self.limit_bytes) / 100).max(1)
     }
 
     fn exceeds(self, percent: u64, more_bytes: u64) -> bool {
@@ -75,6 +80,8 @@ pub struct DiskUsage {
     pub volumes: BTreeMap<MemberId, Volume>,
     /// The bytes of each group's largest replica. Empty groups are left out.
     pub sizes: BTreeMap<GroupId, u64>,
+    /// An estimate of what a large replica takes on disk besides its messages.
+    pub overheads: BTreeMap<GroupId, u64>,
     /// The bytes that a queue has had all through the last minutes.
     pub lasting: BTreeMap<GroupId, u64>,
     /// The bytes that a member's voters lack by its last report, and that its free space may not show yet.
@@ -88,6 +95,11 @@ pub struct DiskUsage {
 impl DiskUsage {
     pub fn size(&self, group: GroupId) -> u64 {
         self.sizes.get(&group).copied().unwrap_or(0)
+    }
+
+    /// The disk space that a new replica of the group needs.
+    pub(super) fn footprint(&self, group: GroupId) -> u64 {
+        self.size(group) + self.overheads.get(&group).copied().unwrap_or(0)
     }
 
     pub fn large_groups(&self) -> impl Iterator<Item = GroupId> + '_ {
@@ -106,8 +118,9 @@ impl DiskUsage {
 
     /// Whether a move that can wait may copy the group to this member now.
     pub(super) fn fits(&self, group: GroupId, to: MemberId) -> bool {
-        let bytes = self.size(group);
-        bytes <= SMALL_REPLICA_BYTES
-            || self.volumes.get(&to).is_some_and(|it| it.has_free(bytes + self.arriving_at(to)))
+        let bytes = self.footprint(group);
+        let is_small = bytes <= SMALL_REPLICA_BYTES;
+        let has_space = |volume: &Volume| is_small || volume.missing_for(bytes + self.arriving_at(to)) == 0;
+        self.volumes.get(&to).map_or(is_small, |volume| !volume.has_alarm && has_space(volume))
     }
 }

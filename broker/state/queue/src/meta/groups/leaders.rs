@@ -12,7 +12,6 @@
 use crate::ids::{GroupId, MemberId};
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::groups::balance::{RebalanceBlocked, Relocation, tolerated};
-use crate::meta::groups::byte_balance::ByteBalance;
 use crate::meta::groups::disk_usage::DiskUsage;
 use crate::meta::groups::placement::{Chosen, Wish, zone_rank};
 use crate::meta::groups::topic_spread::{Spread, TopicSpread};
@@ -35,7 +34,7 @@ impl MetaMachine {
         if let Some(misplaced) = self.next_in_wrong_zone(may_lead) {
             return Ok(Some(misplaced));
         }
-        let topics = ByteBalance::of(self, usage).topics;
+        let topics = TopicSpread::of(self, usage);
         if let Some(crowded) = self.next_lead_of_topic(&topics, may_lead) {
             return Ok(Some(crowded));
         }
