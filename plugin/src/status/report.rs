@@ -148,12 +148,8 @@ fn members(facts: &Facts, status: &MessageQueueClusterStatus) -> Vec<Member> {
         let canary = answer.and_then(|answer| answer.as_ref().ok()?.health.canary.clone());
         let data =
             answer.and_then(|answer| answer.as_ref().ok()?.health.data.iter().find(|it| it.member == member.name));
-        Member {
-            status: member,
-            answers: answer.map(Result::is_ok),
-            replica_bytes: data.map(|it| it.replica_bytes),
-            canary,
-        }
+        let replica_bytes = data.map(|it| it.replica_bytes);
+        Member { status: member, answers: answer.map(Result::is_ok), replica_bytes, canary }
     };
     let mut members: Vec<Member> = names.into_iter().map(member).collect();
     members.sort_by_key(|member| (member.status.zone.is_none(), member.status.zone.clone()));

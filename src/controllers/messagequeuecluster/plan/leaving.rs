@@ -78,7 +78,9 @@ pub fn leave(
         let message = format!("{} is to leave the cluster next", cluster.names.pod(next));
         leave.is_some().then_some(Blocker { reason: Reason::Scaling, message })
     };
-    let said = said.or_else(next);
+    let asked = leave.as_ref().filter(|leave| matches!(leave.step, LeaveStep::Ask { .. }));
+    let growing = || cluster.auto_growth.providing(&asked?.name, &observed.leaving.moves.as_ref()?.shortages);
+    let said = growing().or(said).or_else(next);
     (leave, said)
 }
 

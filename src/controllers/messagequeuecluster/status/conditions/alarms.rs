@@ -1,12 +1,12 @@
-//! Members that are low on disk space or memory. Because of a single such member, no client of the cluster can publish.
-//! All can consume.
+//! Members that are low on disk space or memory. Such a member blocks publishers on all members. All clients can
+//! consume.
 
 use std::collections::BTreeMap;
 
 use super::super::super::observe::ObservedCluster;
 use crate::{api::v1alpha1::Reason, broker_admin::Alarm};
 
-/// Why no client can publish, with advice; None if clients can publish.
+/// Why publishers wait, with advice; None if all can publish.
 pub fn publishers_wait(observed: &ObservedCluster) -> Option<(Reason, String)> {
     let alarms = by_member(observed);
     let disks = names(&alarms, |alarm| alarm.disk);
@@ -16,12 +16,13 @@ pub fn publishers_wait(observed: &ObservedCluster) -> Option<(Reason, String)> {
         (false, _) => Reason::DiskAlarm,
         (true, false) => Reason::MemoryAlarm,
     };
+    let which = if memories.is_empty() { " if their queues have a replica on a full disk" } else { "" };
     let lacks = [("disk space", "storage.size", disks), ("memory", "resources.limits.memory", memories)];
     let lacks: Vec<_> = lacks.into_iter().filter(|(.., members)| !members.is_empty()).collect();
     let low = lacks.iter().map(|(what, _, members)| format!("low on {what}: {}", members.join(", ")));
     let fields: Vec<&str> = lacks.iter().map(|(_, field, _)| *field).collect();
     let message = format!(
-        "publishers wait, consumers go on; {}. Consume, purge or delete queues, or raise {}",
+        "publishers wait{which}, consumers go on; {}. Consume, purge or delete queues, or raise {}",
         low.collect::<Vec<_>>().join("; "),
         fields.join(" and ")
     );
