@@ -10,6 +10,15 @@ volumeBindingMode: WaitForFirstConsumer
 # Kubernetes cannot delete these volumes. `cluster volumes` empties the released ones and offers them again.
 reclaimPolicy: Retain
 ---
+# Like `local`, but each volume is a file system of its own, and can fill up.
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata:
+  name: small
+provisioner: kubernetes.io/no-provisioner
+volumeBindingMode: WaitForFirstConsumer
+reclaimPolicy: Retain
+---
 # Volumes that support snapshots, provided by the driver in tests/csi.
 apiVersion: storage.k8s.io/v1
 kind: CSIDriver

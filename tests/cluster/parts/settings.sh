@@ -18,6 +18,8 @@ ROOT_MARK="$ROOT/.holdfast-cluster"
 NODES=(n1 n2 n3)
 VOLUMES_PER_NODE=8
 VOLUME_SIZE=10Gi
+SMALL_VOLUMES_PER_NODE=4
+SMALL_VOLUME_MIB=512
 # Size of the file system that holds the CSI driver's volumes. Its file is sparse, so it takes only the space of written
 # data.
 POOL_SIZE=20G

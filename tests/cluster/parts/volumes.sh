@@ -1,10 +1,17 @@
 # shellcheck shell=bash
-# Local volumes: plain folders of a node, offered as PersistentVolumes that only pods on that node can use.
+# Local volumes: plain folders of a node, offered as PersistentVolumes that only pods on that node can use. Those
+# of the class `small` are a tmpfs each, so that they really have their size.
 
-volume_folder() { echo "$ROOT/$1/volumes/$2"; }
+is_small() { [[ $1 == small* ]]; }
+
+# The small ones are outside their node's folder, whose mounts end when the node is killed.
+volume_folder() {
+  if is_small "$2"; then echo "$ROOT/small-volumes/$1-$2"; else echo "$ROOT/$1/volumes/$2"; fi
+}
 
 volume_manifest() {
-  local node=$1 volume=$2
+  local node=$1 volume=$2 class=local size=$VOLUME_SIZE
+  if is_small "$volume"; then class=small size=${SMALL_VOLUME_MIB}Mi; fi
   cat <<K
 ---
 apiVersion: v1
@@ -13,10 +20,10 @@ metadata:
   name: $node-$volume
   labels: {app.kubernetes.io/managed-by: holdfast-local-cluster}
 spec:
-  capacity: {storage: $VOLUME_SIZE}
+  capacity: {storage: $size}
   accessModes: [ReadWriteOnce]
   persistentVolumeReclaimPolicy: Retain
-  storageClassName: local
+  storageClassName: $class
   local: {path: $(volume_folder "$node" "$volume")}
   nodeAffinity:
     required:
@@ -30,7 +37,19 @@ all_volumes() {
   local node number
   for node in "${NODES[@]}"; do
     for ((number = 1; number <= VOLUMES_PER_NODE; number++)); do echo "$node v$number"; done
+    for ((number = 1; number <= SMALL_VOLUMES_PER_NODE; number++)); do echo "$node small$number"; done
   done
+}
+
+mount_small_volumes() {
+  local node volume folder
+  while read -r node volume; do
+    folder=$(volume_folder "$node" "$volume")
+    if is_small "$volume" && ! mountpoint -q "$folder"; then
+      mkdir -p "$folder"
+      mount -t tmpfs -o "size=${SMALL_VOLUME_MIB}m,mode=755" tmpfs "$folder"
+    fi
+  done < <(all_volumes)
 }
 
 # Succeeds if no volume is Bound to a deleted claim. After the deletion of a claim, its volume stays Bound for a moment.

@@ -51,6 +51,33 @@ print((connection.channel().basic_get(sys.argv[2])[2] or b"").decode(), end="")
 connection.close()
 "#;
 
+/// Declares a stream, and publishes `count` MiB with confirms. Each body follows from its number.
+const FILL_STREAM: &str = r#"
+import random, sys, pika
+uri, stream, count = sys.argv[1], sys.argv[2], int(sys.argv[3])
+connection = pika.BlockingConnection(pika.URLParameters(uri))
+channel = connection.channel()
+channel.queue_declare(queue=stream, durable=True, arguments={"x-queue-type": "stream"})
+channel.confirm_delivery()
+for number in range(4 * count):
+    channel.basic_publish("", stream, random.Random(f"{stream} {number}").randbytes(1 << 18))
+connection.close()
+"#;
+
+const CHECK_STREAM: &str = r#"
+import random, sys, pika
+uri, stream, count = sys.argv[1], sys.argv[2], int(sys.argv[3])
+connection = pika.BlockingConnection(pika.URLParameters(uri))
+channel = connection.channel()
+channel.basic_qos(prefetch_count=16)
+messages = channel.consume(stream, arguments={"x-stream-offset": "first"}, inactivity_timeout=30)
+for number in range(4 * count):
+    method, _, body = next(messages)
+    assert body == random.Random(f"{stream} {number}").randbytes(1 << 18), f"message {number} is missing or wrong"
+    channel.basic_ack(method.delivery_tag)
+connection.close()
+"#;
+
 /// The Python of the project's own environment, which has pika.
 #[must_use]
 pub fn python() -> PathBuf {
@@ -88,4 +115,20 @@ pub async fn consume(uri: &str, queue: &str, count: u32) -> Result<u32> {
 /// If pika is not installed or the script fails. Contains its output.
 pub async fn peek(uri: &str, queue: &str) -> Result<String> {
     script(PEEK, uri, queue, 1).await
+}
+
+/// Declares a stream, and fills it.
+///
+/// # Errors
+/// If pika is not installed or the script fails. Contains its output.
+pub async fn fill_stream(uri: &str, stream: &str, mib: u32) -> Result<()> {
+    script(FILL_STREAM, uri, stream, mib).await.map(drop)
+}
+
+/// Reads what [`fill_stream`] has published.
+///
+/// # Errors
+/// If a message is missing or wrong.
+pub async fn check_stream(uri: &str, stream: &str, mib: u32) -> Result<()> {
+    script(CHECK_STREAM, uri, stream, mib).await.map(drop)
 }

@@ -49,9 +49,20 @@ pub(super) struct Noticed {
 impl Busy {
     /// Creates the cluster with `members` members, fills its queues, and measures the latency of confirms.
     pub(super) async fn start(kubernetes: &Kubernetes, cluster: &str, members: u32, spec: &str) -> Result<Self> {
+        Self::start_on(kubernetes, cluster, members, "size: 1Gi", spec).await
+    }
+
+    /// As [`Self::start`], with these fields of `storage`.
+    pub(super) async fn start_on(
+        kubernetes: &Kubernetes,
+        cluster: &str,
+        members: u32,
+        storage: &str,
+        spec: &str,
+    ) -> Result<Self> {
         let manifest = format!(
             "apiVersion: holdfast.dev/v1alpha1\nkind: MessageQueueCluster\nmetadata: {{name: {cluster}}}\n\
-             spec:\n  members: {members}\n  storage: {{size: 1Gi, deletionPolicy: Delete}}\n{spec}"
+             spec:\n  members: {members}\n  storage: {{{storage}, deletionPolicy: Delete}}\n{spec}"
         );
         install::remove_cluster(kubernetes, cluster, true).await?;
         install::offer_released_volumes().await?;

@@ -36,6 +36,7 @@ mod restore_in_place;
 mod restore_large;
 mod retain;
 mod roll;
+mod scale_data;
 mod scale_down;
 mod seed;
 mod service_accounts;
@@ -190,6 +191,12 @@ pub const CASES: &[Case] = &[
         shows: "kubectl scale from five members to three, under load, loses no message and leaves no object behind",
         by_name_only: false,
         run: |c| Box::pin(scale_down::run(c)),
+    },
+    Case {
+        name: "scale-data",
+        shows: "from three members to nine and back, with uneven data and under load: each zone's members hold equal bytes",
+        by_name_only: false,
+        run: |c| Box::pin(scale_data::run(c)),
     },
     Case {
         name: "drain-zone",
