@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+import placement
 import rewrites
 import starts
 from clients import Channel, Publisher, consume, message
@@ -144,6 +145,8 @@ def full(given: Given, folder: Path) -> None:
 def check(given: Given) -> None:
     if "full" in given.parts and (os.geteuid() != 0 or not shutil.which("mkfs.ext4")):
         raise OSError("age.full mounts a small volume: run it as root, with mkfs.ext4 on the PATH")
+    if {part.__name__ for part in placement.PARTS} & set(given.parts) and os.geteuid() != 0:
+        raise OSError("age.scale, age.alarm and age.removal mount small volumes: run them as root")
     if {"replay", "memory", "compaction"} & set(given.parts):
         starts.find_kafka_client()
 
@@ -155,4 +158,5 @@ OPTIONS = [
     Option("mib-per-s", 40, "offered to the stream and the queue together"),
     Option("body-bytes", 16 << 10, "of their messages"),
 ]
-SUITE = Suite.of(__doc__, [segments, full, starts.replay, starts.memory, rewrites.backups, rewrites.compaction], OPTIONS + starts.OPTIONS + rewrites.OPTIONS, check=check)
+PARTS = [segments, full, starts.replay, starts.memory, rewrites.backups, rewrites.compaction, *placement.PARTS]
+SUITE = Suite.of(__doc__, PARTS, OPTIONS + starts.OPTIONS + rewrites.OPTIONS + placement.OPTIONS, check=check)

@@ -4,6 +4,7 @@ brokers   starts Holdfast and RabbitMQ; their ports, management API and logs; `u
 relay     a TCP relay that balances or cuts connections
 dialects  blocking MQTT and STOMP clients, and members with all their listeners
 providers small identity providers, and certificates for clients
+volumes   members on small volumes
 table     tests as the cells of a table
 """
 
