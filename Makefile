@@ -333,7 +333,7 @@ test-image: shell-image ## the broker's image without arguments, under a contain
 	$(CACHE)/python/bin/python tests/single-member $(IMAGES)/broker-shell.tar
 
 .PHONY: sim
-sim: ## the simulator: SEEDS=n seeds, or one with SEED=x, or one made smaller with MINIMIZE=x; PROFILE=small, mixed, clients, rot, storm, replicas, membership, growth, halves, diverged, copies, quotas, backups, archive, shovels, streams, kafka, transactions, dialects, amqp1, overload, slow or policies, or FAULT=n of the fault list; AT_LEAST=n seeds a minute, or it fails
+sim: ## the simulator: SEEDS=n seeds, or one with SEED=x, or one made smaller with MINIMIZE=x; PROFILE=small, mixed, clients, rot, storm, replicas, membership, growth, volumes, halves, diverged, copies, quotas, backups, archive, shovels, streams, kafka, transactions, dialects, amqp1, overload, slow or policies, or FAULT=n of the fault list; AT_LEAST=n seeds a minute, or it fails
 	$(COMPILE) --bin holdfast-sim
 	$(BIN)/holdfast-sim --seeds $(SEEDS) $(if $(AT_LEAST),--at-least-per-minute $(AT_LEAST)) $(if $(SEED),--seed $(SEED)) $(if $(MINIMIZE),--minimize $(MINIMIZE)) $(if $(PROFILE),--profile $(PROFILE)) $(if $(FAULT),--fault $(FAULT))
 
@@ -345,7 +345,7 @@ sim-faults: ## every fault of the list that can be simulated, SEEDS=n runs each
 .PHONY: sim-all
 sim-all: ## the simulator's runs of make test-all, in an optimised build
 	@BUILD=$(BUILD) tests/stages sim "sim-faults SEEDS=4" $(patsubst %,"sim PROFILE=%",dialects amqp1 shovels streams kafka transactions) \
-	  $(patsubst %,"sim PROFILE=% SEEDS=20",diverged copies quotas overload) "sim PROFILE=slow SEEDS=120"
+	  $(patsubst %,"sim PROFILE=% SEEDS=20",diverged copies quotas volumes overload) "sim PROFILE=slow SEEDS=120"
 
 sim-all mutants: BUILD = sim
 

@@ -55,6 +55,8 @@ enum Named {
     Policies,
     /// A member that joins three busy ones and takes its share.
     Growth,
+    /// Volumes are small. One fills up, and its replicas move while members die.
+    Volumes,
     /// Queues with two replicas lose disks for good, and continue by themselves.
     Halves,
     /// Disks are restored from copies of different ages. The newest must be found diverged, and be kept.
@@ -182,6 +184,7 @@ impl Arguments {
             Named::Membership => Some(Drawn::Members(Kind::Members)),
             Named::Policies => Some(Drawn::Members(Kind::Policies)),
             Named::Growth => Some(Drawn::Members(Kind::Growth)),
+            Named::Volumes => Some(Drawn::Members(Kind::Volumes)),
             Named::Halves => Some(Drawn::Members(Kind::Halves)),
             Named::Backups => Some(Drawn::Backups),
             Named::Diverged => Some(Drawn::Diverged),

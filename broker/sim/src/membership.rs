@@ -4,12 +4,13 @@
 //! A disk is removed or damaged only while the cluster is whole. Nobody can restore what two of three disks lost
 //! together. All other faults may happen at any time.
 //!
-//! Other kinds of runs are in `policies` (replication policies change), `growth` (a member joins busy ones) and
-//! `halves` (queues with two replicas lose disks).
+//! Other kinds of runs are in `policies` (replication policies change), `growth` (a member joins busy ones),
+//! `volumes` (disks are small) and `halves` (queues with two replicas lose disks).
 
 mod growth;
 mod halves;
 mod policies;
+mod volumes;
 
 pub(crate) use halves::halves;
 
@@ -72,6 +73,8 @@ pub enum Kind {
     Policies,
     /// A fourth member joins, and gets its share of the queues.
     Growth,
+    /// Volumes are small. One fills up, and its replicas move while members die.
+    Volumes,
     /// Queues with two replicas lose disks.
     Halves,
 }
@@ -83,6 +86,7 @@ impl Kind {
             Self::Members => "membership",
             Self::Policies => "policies",
             Self::Growth => "growth",
+            Self::Volumes => "volumes",
             Self::Halves => "halves",
         }
     }
@@ -107,11 +111,14 @@ pub fn run_seed(
     // A file that seven starts could not read counts as lost. If the whole log is unreadable, every start is refused,
     // and the member gets an empty disk after ten attempts.
     plan.promises.new_disk_after = Some(10);
+    if kind == Kind::Volumes {
+        (plan.segment_bytes, plan.rolls_from) = (volumes::SEGMENT_BYTES, None);
+    }
     in_world(seed, mutation, &mut rng, &plan, live, |world, rng| play(world, rng, draws, kind))
 }
 
 fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws, kind: Kind) -> Result<Summary, Violation> {
-    if kind != Kind::Growth && rng.chance(FOUNDED_ALONE_PERCENT) {
+    if !matches!(kind, Kind::Growth | Kind::Volumes) && rng.chance(FOUNDED_ALONE_PERCENT) {
         found_alone(world, rng)?
     } else {
         found(world)?
@@ -120,11 +127,14 @@ fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws, kind: Kind) -> Resu
     for _ in 0..SPARES {
         spares.push(world.add_machine()?);
     }
-    add_workload(world, rng);
+    if kind != Kind::Volumes {
+        add_workload(world, rng);
+    }
     let members = (0..MEMBERS).collect();
     let mut play = Play { world, rng, draws, members, spares, wish: None, damaged_at_us: 0, kind };
     match kind {
         Kind::Growth => play.grow()?,
+        Kind::Volumes => play.outgrow_volume()?,
         Kind::Halves => {
             play.halve_queues()?;
             play.change_members()?;
@@ -201,7 +211,7 @@ impl Play<'_> {
         let pause_us = match self.kind {
             Kind::Policies => self.change_policy(),
             Kind::Halves => self.take_half().map(|()| SECOND_US),
-            Kind::Members | Kind::Growth => self.change(),
+            Kind::Members | Kind::Growth | Kind::Volumes => self.change(),
         };
         *self.rng = rng;
         pause_us

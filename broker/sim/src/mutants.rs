@@ -336,6 +336,12 @@ pub enum Mutation {
     /// Slowness that follows a queue from leader to leader moves it again and again.
     #[cfg(feature = "mutants")]
     LoadNeverBlamed,
+    /// A replica is taken to fit on any volume without a disk alarm.
+    #[cfg(feature = "mutants")]
+    ReplicaSizeIgnored,
+    /// A full disk blocks only the publishers of the queues that prefer its member as their leader.
+    #[cfg(feature = "mutants")]
+    FullFollowerIgnored,
     /// A Kafka batch that is sent again is stored again.
     #[cfg(feature = "mutants")]
     ProducerForgotten,
@@ -610,6 +616,10 @@ impl Mutation {
         #[cfg(feature = "mutants")]
         Self::LoadNeverBlamed,
         #[cfg(feature = "mutants")]
+        Self::ReplicaSizeIgnored,
+        #[cfg(feature = "mutants")]
+        Self::FullFollowerIgnored,
+        #[cfg(feature = "mutants")]
         Self::ProducerForgotten,
         #[cfg(feature = "mutants")]
         Self::StaleCommit,
@@ -669,6 +679,8 @@ impl Mutation {
             Self::PartialReplicaVotes => Some(Drawn::Members(Kind::Policies)),
             #[cfg(feature = "mutants")]
             Self::FenceIgnored => Some(Drawn::Members(Kind::Halves)),
+            #[cfg(feature = "mutants")]
+            Self::ReplicaSizeIgnored | Self::FullFollowerIgnored => Some(Drawn::Members(Kind::Volumes)),
             #[cfg(feature = "mutants")]
             Self::SecondProcessBelieved | Self::OldDiskBelieved => Some(Drawn::Copies),
             #[cfg(feature = "mutants")]
@@ -914,6 +926,8 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::SlowWithoutComparison) => Some(Mutant::SlowWithoutComparison),
             Some(Mutation::BusyTakenForSlow) => Some(Mutant::BusyTakenForSlow),
             Some(Mutation::LoadNeverBlamed) => Some(Mutant::LoadNeverBlamed),
+            Some(Mutation::ReplicaSizeIgnored) => Some(Mutant::ReplicaSizeIgnored),
+            Some(Mutation::FullFollowerIgnored) => Some(Mutant::FullFollowerIgnored),
             Some(Mutation::ProducerForgotten) => Some(Mutant::ProducerForgotten),
             Some(Mutation::StaleCommit) => Some(Mutant::StaleCommit),
             Some(Mutation::LateCommitStored) => Some(Mutant::LateCommitStored),

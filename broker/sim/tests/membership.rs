@@ -33,6 +33,13 @@ fn a_joining_member_gets_its_share_of_busy_queues() {
 }
 
 #[test]
+fn replicas_leave_a_full_volume_and_overrun_no_other() {
+    if let Err(failure) = play(Kind::Volumes, 1, None) {
+        panic!("seed 1: {}\n{}", failure.what, failure.trace.join("\n"));
+    }
+}
+
+#[test]
 fn queues_with_two_replicas_recover_from_a_lost_disk_by_themselves() {
     if let Err(failure) = play(Kind::Halves, 1, None) {
         panic!("seed 1: {}\n{}", failure.what, failure.trace.join("\n"));
