@@ -115,8 +115,8 @@ impl ConsumerId {
     }
 }
 
-/// Where the content of a message is stored ([`crate::codec::message_at`]). Messages that were stored later have higher
-/// positions.
+/// A position in the log ([`crate::codec::message_at`]). The position at which a message was published is its id, and
+/// later messages have higher ones. Its content may have moved since: see [`crate::queue::QueueMachine::stored_at`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageRef {
     /// Raft index of the entry that published the message.

@@ -87,6 +87,11 @@ pub trait Machine: Clone + Send + 'static {
         true
     }
 
+    /// Whether the group keeps its messages after they were read, so that its state grows with age.
+    fn is_stream(&self) -> bool {
+        false
+    }
+
     /// Checks the invariants that hold after every log entry, for simulators and tests. Costs as much as a snapshot.
     ///
     /// # Errors
@@ -142,6 +147,10 @@ const QUEUE: u8 = 1;
 
 impl Machine for AnyMachine {
     type Effect = AnyEffect;
+
+    fn is_stream(&self) -> bool {
+        self.queue().is_some_and(QueueMachine::has_stream)
+    }
 
     fn is_read_on_followers(&self) -> bool {
         self.queue().is_none_or(QueueMachine::is_read_on_followers)

@@ -157,6 +157,8 @@ pub enum Mutant {
     PackLacksMessage,
     /// A base skips the payloads of unchanged shared parts, but does not list these parts.
     SkippedPartsUnlisted,
+    /// Repacked messages get the content of another one.
+    RepackMixesContents,
     /// A delivery that the gateway's replica lacks is skipped, and later ones reach the consumer.
     MissOvertaken,
     /// A gateway takes a message from the wrong entry of its replica, and does not compare the checksum.

@@ -7,6 +7,7 @@
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use std::collections::VecDeque;
 use std::fmt;
+use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
 /// Number of records in a full block.
@@ -272,6 +273,18 @@ impl<R: Record> PackedMap<R> {
         self.blocks.range(first..).flat_map(Block::records).skip_while(move |record| record.key() < key)
     }
 
+    /// The present records in a range, whatever happens to the map later. Packed blocks are shared, not copied.
+    pub fn copy_of<K: RangeBounds<R::Key>>(&self, keys: K) -> impl Iterator<Item = R> + use<R, K> {
+        let first = match keys.start_bound() {
+            Bound::Included(key) | Bound::Excluded(key) => self.block_of(key).unwrap_or(0),
+            Bound::Unbounded => 0,
+        };
+        let up_to_end = (Bound::Unbounded, keys.end_bound().cloned());
+        let blocks = Vec::from_iter(self.blocks.range(first..).take_while(|it| up_to_end.contains(&it.lower)).cloned());
+        let records = blocks.into_iter().flat_map(|block| Vec::from_iter(block.records()));
+        records.filter(move |record| keys.contains(&record.key()))
+    }
+
     pub fn first(&self) -> Option<R> {
         self.blocks.front()?.records().next()
     }
@@ -292,6 +305,9 @@ impl<R: Record> PackedMap<R> {
     }
 
     pub fn get(&self, key: &R::Key) -> Option<R> {
+        if self.top.is_none_or(|top| *key > top) {
+            return None;
+        }
         let block = &self.blocks[self.block_of(key)?];
         match &block.content {
             Content::Open(records) => {
@@ -439,7 +455,7 @@ impl<R: Record> PackedMap<R> {
     ///
     /// `keys` must be ascending. A repeated key causes repeated calls; keys without a record are ignored.
     pub fn remove_each(&mut self, keys: &[R::Key], mut goes: impl FnMut(&mut R) -> bool) {
-        let (mut asked, mut emptied) = (0, false);
+        let (mut asked, mut emptied) = (0, None::<Range<usize>>);
         while let Some(first) = keys.get(asked) {
             let at = self.block_of(first).unwrap_or(0);
             let next = self.blocks.get(at + 1).map(|block| block.lower);
@@ -461,17 +477,33 @@ impl<R: Record> PackedMap<R> {
                 asked += 1;
             }
             self.len -= before - left.len();
-            emptied |= left.is_empty();
+            if left.is_empty() {
+                emptied.get_or_insert(at..at).end = at + 1;
+            }
             block.content = match block.content {
                 Content::Open(_) => Content::Open(left),
                 Content::Packed { .. } => packed(left.into_iter()),
             };
         }
-        if emptied {
-            self.blocks.retain(|block| block.records().next().is_some());
-            self.blocks.shrink_to(self.blocks.len() * 2);
+        if let Some(blocks) = emptied {
+            self.drop_empty(blocks);
         }
         self.end_removal();
+    }
+
+    /// Visits no other blocks: each pack of a stream empties a few, at the end of perhaps a million.
+    fn drop_empty(&mut self, blocks: Range<usize>) {
+        let mut kept = blocks.start;
+        for at in blocks.clone() {
+            if self.blocks[at].len() > 0 {
+                self.blocks.swap(kept, at);
+                kept += 1;
+            }
+        }
+        self.blocks.drain(kept..blocks.end);
+        if self.blocks.len() <= self.blocks.capacity() / 4 {
+            self.blocks.shrink_to(self.blocks.len() * 2);
+        }
     }
 
     /// Removes the records with this key or a higher one. The cost does not depend on the number of remaining records.

@@ -177,3 +177,37 @@ proptest! {
         prop_assert_eq!((back.len(), again.len()), (ours.len(), ours.len()));
     }
 }
+
+#[test]
+fn removing_the_last_records_unpacks_no_more_in_a_ten_times_larger_map() {
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+    static UNPACKED: AtomicUsize = AtomicUsize::new(0);
+
+    #[derive(Clone, Copy, Debug, Default)]
+    struct Counted(u64);
+
+    impl Record for Counted {
+        type Key = u64;
+
+        fn key(&self) -> u64 {
+            self.0
+        }
+
+        fn pack(&self, _: &Self, out: &mut Vec<u8>) {
+            put_varint(self.0, out);
+        }
+
+        fn unpack(_: &Self, input: &mut Packed<'_>) -> Option<Self> {
+            UNPACKED.fetch_add(1, Relaxed);
+            input.varint().map(Counted)
+        }
+    }
+
+    let [small, large] = [20, 200].map(|blocks| {
+        let len = blocks * BLOCK as u64;
+        let mut map: PackedMap<Counted> = (0..len).map(Counted).collect();
+        map.remove_each(&Vec::from_iter(len - 1000..len), |_| true);
+        UNPACKED.swap(0, Relaxed)
+    });
+    assert_eq!(small, large);
+}

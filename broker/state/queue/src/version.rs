@@ -137,6 +137,8 @@ impl MachineVersion {
     pub const STEERING: MachineVersion = MachineVersion(11);
     /// Members accept [`crate::in_place::RestoreStep::Pause`].
     pub const RESTORED_PAUSES: MachineVersion = MachineVersion(12);
+    /// Adds [`crate::queue::QueueCommand::Repack`], and the places of repacked messages in snapshots.
+    pub const REPACKING: MachineVersion = MachineVersion(12);
     /// Leaders send [`crate::queue::Delivery::was_only_released`].
     pub const RELEASED_DELIVERIES: MachineVersion = MachineVersion(11);
     /// Gateways take the messages of deliveries from their own replicas.

@@ -133,6 +133,7 @@ impl Batch<QueueCommand> {
         let size = |command: &QueueCommand| match command {
             QueueCommand::Publish { message, .. }
             | QueueCommand::Offer { message, .. }
+            | QueueCommand::Survivor { message, .. }
             | QueueCommand::Produce { message, .. } => 32 + of(message),
             QueueCommand::ProduceAs { sender, message, .. } => 36 + sender.user.len() + of(message),
             QueueCommand::ProduceIn { from, message, .. }
@@ -358,6 +359,7 @@ pub fn message_at(payload: &Bytes, sub: u32) -> Result<Message, DecodeError> {
         | QueueCommand::Restore { message, .. }
         | QueueCommand::AppendLost { message, .. }
         | QueueCommand::OfferDeadLetter { message, .. }
+        | QueueCommand::Survivor { message, .. }
         | QueueCommand::TakeDeadLetter { message, .. } => Ok(message),
         _ => Err(DecodeError::Invalid("the command is not a publish")),
     }

@@ -153,9 +153,9 @@ impl QueueMachine {
     }
 
     /// Group time at which the entry at this index was applied, or a little earlier. `None` if that was before this
-    /// replica started.
+    /// replica started, and the time must be read from the entry.
     pub fn applied_ms(&self, index: u64) -> Option<u64> {
-        self.marks.before(index)
+        self.marks.before(index).or_else(|| self.time_of_repacked_ms(index))
     }
 }
 

@@ -10,7 +10,7 @@ use super::stream::{
     BatchSender, Decision, Pack, RestoredChunk, StreamOutline, StreamStart, TransactionalSender, UseTime,
 };
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
-use crate::ids::{BootId, ChannelRef, ConsumerId, GroupId, QueueId, SessionId};
+use crate::ids::{BootId, ChannelRef, ConsumerId, GroupId, MessageRef, QueueId, SessionId};
 use crate::meta::StreamRules;
 use crate::version::MachineVersion;
 use bytes::Bytes;
@@ -241,6 +241,12 @@ pub enum QueueCommand {
     /// Stores a message that a link brings from a Holdfast queue, unless this queue has had it. With `is_request`, the
     /// command is answered, and a full queue may refuse it as it does an `Offer`. From [`MachineVersion::LINKS`] on.
     Forward { queue: QueueId, from: Box<Provenance>, is_request: bool, message: Message },
+    /// A copy of an old message's content, for the `Repack` that follows in the same entry. The group's leader proposes
+    /// both, without command numbers. They need [`MachineVersion::REPACKING`].
+    Survivor { id: MessageRef, message: Message },
+    /// Gives up the former contents of the survivors. `times_ms` has the index and time of each entry that published
+    /// some. An entry stays if it has more live messages than survivors.
+    Repack { times_ms: BTreeMap<u64, u64> },
     /// Makes a queue a stream, in the batch that creates it, or changes the rules of a stream. The group's leader
     /// proposes it, without a command number. This command and those below need [`MachineVersion::STREAMS`].
     ConfigureStream { queue: QueueId, rules: StreamRules },
@@ -368,6 +374,8 @@ codec_enum!(QueueCommand, "queue command" {
     30 => OfferDeadLetter { queue, from, number, stored, if_full, message },
     31 => CountDeadLetters { queue },
     32 => Forward { queue, from, is_request, message },
+    33 => Survivor { id, message },
+    34 => Repack { times_ms },
     38 => Mqtt { queue, request },
     39 => PublishOnce { queue, mark, is_request, message },
     90 => AppendLost { queue, source, record, message },
@@ -457,6 +465,8 @@ impl QueueCommand {
             | QueueCommand::DeadLettersStored { .. }
             | QueueCommand::MoveDeadLetters { .. }
             | QueueCommand::Expire
+            | QueueCommand::Survivor { .. }
+            | QueueCommand::Repack { .. }
             | QueueCommand::RenewLeases
             | QueueCommand::LeadersClock { .. }
             | QueueCommand::RaiseVersion { .. } => None,

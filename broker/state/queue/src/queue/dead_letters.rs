@@ -15,6 +15,7 @@
 use super::command::Span;
 use super::held::Held;
 use super::incarnations::{NUMBERS_PER_INCARNATION, last_number_before};
+use super::repacking::ToSurvey;
 use super::tallies::{Tallies, Tally};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum};
 use crate::ids::{GroupId, MessageRef, QueueId};
@@ -99,7 +100,7 @@ pub(super) struct Dead {
 /// The messages that a command removed from a queue.
 #[derive(Default)]
 pub(super) struct Departed {
-    /// For each message that is not needed any more, the index of the log entry that holds its content.
+    /// For each message that is not needed any more, the index of the log entry that published it.
     pub(super) gone: Vec<u64>,
     pub(super) dead: Vec<Dead>,
 }
@@ -327,13 +328,17 @@ impl DeadLetters {
 
     /// Removes the dead letters whose contents were in lost log entries. Returns the queue and the index of the log
     /// entry of each.
-    pub(super) fn lose(&mut self, entries: &dyn Fn(u64) -> bool) -> Vec<(QueueId, u64)> {
-        let lost: Vec<Waiting> = self.waiting.iter().filter(|waiting| entries(waiting.message.at.index)).collect();
+    pub(super) fn lose(&mut self, is_lost: &dyn Fn(MessageRef) -> bool) -> Vec<(QueueId, u64)> {
+        let lost: Vec<Waiting> = self.waiting.iter().filter(|waiting| is_lost(waiting.message.at)).collect();
         for waiting in &lost {
             self.waiting.remove(&waiting.number);
             self.tallies.remove(QueueId(waiting.queue), waiting.reason, &waiting.message);
         }
         lost.iter().map(|waiting| (QueueId(waiting.queue), waiting.message.at.index)).collect()
+    }
+
+    pub(super) fn to_survey(&self) -> ToSurvey {
+        Box::new(self.waiting.copy_of(..).map(|waiting| waiting.message))
     }
 
     /// For each dead letter, including parked ones, the index of the log entry that holds its content.

@@ -56,9 +56,9 @@ impl KnownValues {
     }
 
     /// Forgets the values of all messages in lost entries.
-    pub(super) fn forget_entries(&mut self, is_lost: &dyn Fn(u64) -> bool) {
-        self.values.retain(|at, _| !is_lost(at.index));
-        self.places.retain(|_, at| !is_lost(at.index));
+    pub(super) fn forget_entries(&mut self, is_lost: &dyn Fn(MessageRef) -> bool) {
+        self.values.retain(|at, _| !is_lost(*at));
+        self.places.retain(|_, at| !is_lost(*at));
         self.bytes = self.values.values().map(|value| value.len() as u64).sum();
     }
 

@@ -16,7 +16,7 @@ impl QueueMachine {
         let mut places: BTreeSet<MessageRef> = BTreeSet::new();
         let mut live: BTreeMap<u64, u32> = BTreeMap::new();
         let mut place = |queue: QueueId, message: Held, what: &str| {
-            *live.entry(message.at.index).or_default() += 1;
+            *live.entry(self.stored_at(message.at).index).or_default() += 1;
             match places.insert(message.at) {
                 true => Ok(()),
                 false => Err(format!("queue {queue}: {:?} is {what} and also in another place", message.at)),
@@ -58,7 +58,14 @@ impl QueueMachine {
                 return Err(Inconsistency::Stream { id, found: format!("{consumer:?} has outlived its boot") });
             }
         }
-        match self.live.counts().eq(live) {
+        let published =
+            |index| places.range(MessageRef { index, sub: 0 }..=MessageRef { index, sub: u32::MAX }).count();
+        if !self.repacked.is_consistent(published) {
+            return Err(Inconsistency::Bookkeeping(
+                "the places of repacked messages do not agree with them".to_owned(),
+            ));
+        }
+        match self.live.counts_from(0).eq(live) {
             true => Ok(()),
             false => Err(Inconsistency::Bookkeeping(
                 "the index of live messages does not agree with the messages".to_owned(),

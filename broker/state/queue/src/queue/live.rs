@@ -87,9 +87,13 @@ impl LiveIndexes {
         self.entries.first().map(|entry| entry.index)
     }
 
-    /// The index of each entry with live messages, and their number.
-    pub(super) fn counts(&self) -> impl Iterator<Item = (u64, u32)> {
-        self.entries.iter().map(|entry| (entry.index, entry.count))
+    pub(super) fn count(&self, index: u64) -> u32 {
+        self.entries.get(&index).map_or(0, |entry| entry.count)
+    }
+
+    /// The index of each entry from `first` on with live messages, and their number.
+    pub(super) fn counts_from(&self, first: u64) -> impl Iterator<Item = (u64, u32)> {
+        self.entries.from(first).map(|entry| (entry.index, entry.count))
     }
 
     /// Indexes of entries from `first` on with live messages, ascending.

@@ -3,7 +3,7 @@
 
 use super::command::QueueCommand;
 use super::machine::QueueMachine;
-use crate::ids::QueueId;
+use crate::ids::{MessageRef, QueueId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// True for commands whose effect depends on the messages or consumers that exist at that moment. These may be
@@ -49,7 +49,7 @@ impl QueueMachine {
 
     /// Number of messages whose contents are in entries up to this index.
     pub fn messages_up_to(&self, index: u64) -> u64 {
-        let is_old = |at: &u64| *at <= index;
+        let is_old = |at: &u64| self.repacked.holder(*at) <= index;
         let held = self.queues.values().map(|queue| queue.indexes().filter(is_old).count());
         let dead = self.dead_letters.indexes().filter(is_old).count();
         let in_streams = self.streams().map(|(_, stream)| stream.messages_in(&|at| at <= index));
@@ -73,6 +73,13 @@ impl QueueMachine {
     }
 
     fn take_out(&mut self, is_lost: &dyn Fn(u64) -> bool) -> BTreeMap<QueueId, u64> {
+        let repacked = self.repacked.clone();
+        self.remove_messages(&|at| is_lost(repacked.holder(at.index)))
+    }
+
+    /// Streams lose only whole entries.
+    pub(super) fn remove_messages(&mut self, is_lost: &dyn Fn(MessageRef) -> bool) -> BTreeMap<QueueId, u64> {
+        let is_lost_entry = |index| is_lost(MessageRef { index, sub: 0 });
         let mut lost: BTreeMap<QueueId, u64> = BTreeMap::new();
         let mut gone = Vec::new();
         for (id, queue) in &mut self.queues {
@@ -80,7 +87,8 @@ impl QueueMachine {
             lost.insert(*id, indexes.len() as u64);
             gone.extend(indexes);
         }
-        let streams: Vec<_> = self.streams_mut().map(|(id, stream)| (id, stream.lose(is_lost, &mut gone))).collect();
+        let streams: Vec<_> =
+            self.streams_mut().map(|(id, stream)| (id, stream.lose(&is_lost_entry, &mut gone))).collect();
         for (id, messages) in streams {
             lost.insert(id, messages);
             self.note_deadline(id);

@@ -11,6 +11,7 @@ use super::held::Held;
 use super::lifetimes::{Extensions, MOVE_AT_ONCE};
 use super::live::LiveIndexes;
 use super::loss::takes_what_is_next;
+use super::repacking::{Place, Repacked};
 use super::state::{EndedBy, Queue};
 use super::users::Users;
 use crate::codec::{Batch, Codec, DecodeError, Entry, Message, Positioned};
@@ -47,6 +48,8 @@ const SNAPSHOT_WITH_EXCHANGE_IDS: u8 = 13;
 const SNAPSHOT_WITH_OFFLINE_LIMITS: u8 = 14;
 /// The snapshot format that adds pauses and message groups. Only groups with such a queue write it.
 const SNAPSHOT_WITH_STEERING: u8 = 15;
+/// The snapshot format that adds the places of repacked messages. Only groups that have some write it.
+const SNAPSHOT_WITH_REPACKED: u8 = 16;
 
 /// If at least this many messages are removed together, the indexes of their log entries are sorted and looked up in
 /// one pass.
@@ -67,6 +70,7 @@ pub struct QueueMachine {
     /// While the group is adrift: the index of the first entry without an agreed stamp.
     pub(super) adrift_since: Option<u64>,
     pub(super) live: LiveIndexes,
+    pub(super) repacked: Repacked,
     /// Messages that left queues of this group and are not yet stored in all their target queues.
     pub(super) dead_letters: DeadLetters,
     pub(super) mqtt: super::mqtt::MqttState,
@@ -92,6 +96,8 @@ pub struct QueueMachine {
     pub(super) has_streams: bool,
     /// Not in snapshots: in a group with streams, where the commands with messages are in the current entry.
     pub(super) carriers: Vec<u32>,
+    /// Not in snapshots: the survivors in the current entry that wait for their [`QueueCommand::Repack`].
+    pub(super) new_places: Vec<Place>,
 }
 
 /// The unsettled deliveries of a consumer, for a gateway that may have missed some.
@@ -309,6 +315,11 @@ impl QueueMachine {
                 self.configure_stream(queue, rules, effects);
             }
             QueueCommand::Pack { queue, pack } => self.pack(at, queue, &pack, effects),
+            QueueCommand::Survivor { id, .. } => self.new_places.push(Place { message: id, sub: at.sub }),
+            QueueCommand::Repack { times_ms } => {
+                self.version = self.version.max(MachineVersion::REPACKING);
+                self.repack(at.index, &times_ms);
+            }
             QueueCommand::Trim { .. }
             | QueueCommand::JoinStream { .. }
             | QueueCommand::ResumeName { .. }
@@ -648,7 +659,25 @@ impl QueueMachine {
         self.release(&departed.gone);
     }
 
+    /// Called for messages that have left, with the index of the entry that published each.
     pub(super) fn release(&mut self, indexes: &[u64]) {
+        if self.repacked.is_empty() {
+            return self.count_down(indexes);
+        }
+        let mut holders = indexes.to_vec();
+        holders.sort_unstable();
+        holders.iter_mut().for_each(|index| *index = self.repacked.release(*index));
+        self.release_contents(&holders);
+    }
+
+    /// Called for contents that are no longer needed, with the index of the entry that holds each.
+    pub(super) fn release_contents(&mut self, holders: &[u64]) {
+        let deaths = self.dead.len();
+        self.count_down(holders);
+        self.repacked.forget_holders(&self.dead[deaths..]);
+    }
+
+    fn count_down(&mut self, indexes: &[u64]) {
         // Many messages leave at the same time when a large queue is purged or deleted.
         if indexes.len() >= MANY {
             let mut sorted = indexes.to_vec();
@@ -709,6 +738,10 @@ fn consumers_of_boot(boot: BootId) -> RangeInclusive<ConsumerId> {
 impl Machine for QueueMachine {
     type Effect = QueueEffect;
 
+    fn is_stream(&self) -> bool {
+        self.has_stream()
+    }
+
     fn is_read_on_followers(&self) -> bool {
         self.has_stream()
     }
@@ -724,6 +757,7 @@ impl Machine for QueueMachine {
         self.marks.note(meta.index, self.time_ms);
         self.prepare_streams(&entry);
         self.may_move = MOVE_AT_ONCE;
+        self.new_places.clear();
         self.wake_messages();
         let due = self.expire_messages(self.time_ms.saturating_sub(1));
         self.touched.extend(due);
@@ -765,6 +799,7 @@ impl Machine for QueueMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version {
+            _ if !self.repacked.is_empty() => SNAPSHOT_WITH_REPACKED,
             _ if self.steered_queues().next().is_some() => SNAPSHOT_WITH_STEERING,
             _ if !self.mqtt.offline_limits.is_empty() => SNAPSHOT_WITH_OFFLINE_LIMITS,
             _ if self.mqtt.has_exchange_ids() => SNAPSHOT_WITH_EXCHANGE_IDS,
@@ -812,6 +847,9 @@ impl Machine for QueueMachine {
             if format >= SNAPSHOT_WITH_STEERING {
                 self.encode_steering(out);
             }
+            if format >= SNAPSHOT_WITH_REPACKED {
+                self.repacked.encode(out);
+            }
         })
     }
 
@@ -827,7 +865,7 @@ impl Machine for QueueMachine {
     }
 
     fn restore(bytes: &Bytes) -> Result<QueueMachine, DecodeError> {
-        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_STEERING, bytes, |format, input| {
+        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_REPACKED, bytes, |format, input| {
             let version = Codec::decode(input)?;
             let (time_ms, adrift_since) = decode_time(input)?;
             let mut machine = QueueMachine {
@@ -866,6 +904,9 @@ impl Machine for QueueMachine {
             }
             if format >= SNAPSHOT_WITH_STEERING {
                 machine.decode_steering(input)?;
+            }
+            if format >= SNAPSHOT_WITH_REPACKED {
+                machine.repacked = Codec::decode(input)?;
             }
             machine.begin_to_time_deliveries();
             Ok(machine)

@@ -33,6 +33,7 @@ impl QueueMachine {
     /// An estimate. It visits the queue's consumers, and a block for each 128 messages.
     pub fn memory_bytes(&self, queue: QueueId) -> u64 {
         self.queues.get(&queue).map_or(0, |it| it.memory_bytes() as u64)
+            + (self.repacked.memory_bytes() / self.queues.len().max(1)) as u64
             + self.message_group_bytes(queue)
             + self.dead_letters.tally(queue).all().messages * DEAD_LETTER_BYTES
     }

@@ -30,6 +30,7 @@ mod message_groups;
 pub mod mqtt;
 mod properties;
 mod ready;
+mod repacking;
 mod restoring;
 mod rotation;
 mod single_active;
@@ -53,6 +54,7 @@ pub use limits::{Overflow, QueueLimits, Retry};
 pub use lost_messages::{LostBatch, LostRecord};
 pub use machine::{Outstanding, QueueMachine};
 pub use message_groups::{GroupBy, GroupSummary, Grouping, GroupsReport, with_original_key};
+pub use repacking::{Repack, SURVIVOR_OVERHEAD_BYTES, Survey, SurveyedEntry};
 pub use stream::{
     BatchHeader, BatchSender, Cleaned, ClosedChunk, MOST_NAMES, NamedConsumer, Pack, Packer, Payload, Producers,
     RECORD_TIMESTAMP, RestoredChunk, Stream, StreamDamage, StreamMessage, StreamOutline, StreamStart, StreamSummary,

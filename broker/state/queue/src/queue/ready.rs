@@ -5,6 +5,7 @@ use super::browsing::Bookmark;
 use super::group_time::Jump;
 use super::held::Held;
 use super::message_groups::{GroupedLine, Taker};
+use super::repacking::ToSurvey;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::MessageRef;
 use crate::invariant;
@@ -439,6 +440,13 @@ impl ReadyLine {
     /// All messages: those of priority 0 first, each priority in order, and then the delayed ones.
     pub(super) fn iter(&self) -> impl Iterator<Item = Held> {
         self.lines().chain(self.resting.iter().map(|resting| resting.0))
+    }
+
+    /// Copies that have at least the messages from `first` to `last`.
+    pub(super) fn to_survey(&self, first: MessageRef, last: MessageRef) -> impl Iterator<Item = ToSurvey> {
+        let lines = self.higher.values().chain([&self.line]).chain(self.grouped_messages());
+        let resting: ToSurvey = Box::new(self.resting.copy_of(..).map(|resting| resting.0));
+        lines.map(move |line| Box::new(line.copy_of(first..=last)) as ToSurvey).chain([resting])
     }
 
     fn lines(&self) -> impl Iterator<Item = Held> {

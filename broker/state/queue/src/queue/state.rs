@@ -392,7 +392,7 @@ impl Queue {
         self.arrivals.go_back(incarnations);
     }
 
-    /// For each ready or unsettled message, the index of the log entry that holds its content. The index is repeated if
+    /// For each ready or unsettled message, the index of the log entry that published it. The index is repeated if
     /// an entry holds several messages.
     pub(super) fn indexes(&self) -> impl Iterator<Item = u64> {
         let out = self.consumers.values().flat_map(|consumer| consumer.unacked.iter());
@@ -401,8 +401,9 @@ impl Queue {
 
     /// Removes the messages whose contents were in lost log entries, including unsettled messages. Returns the index of
     /// the log entry of each message.
-    pub(super) fn lose(&mut self, entries: &dyn Fn(u64) -> bool) -> Vec<u64> {
-        let is_lost = |message: &Held| entries(message.at.index);
+    pub(super) fn lose(&mut self, is_lost_at: &dyn Fn(MessageRef) -> bool) -> Vec<u64> {
+        let is_lost = |message: &Held| is_lost_at(message.at);
+        let is_lost_entry = |index| is_lost_at(MessageRef { index, sub: 0 });
         let mut lost: Vec<u64> = self.ready.iter().filter(is_lost).map(|message| message.at.index).collect();
         if !lost.is_empty() {
             self.ready.rebuild(|message| (!is_lost(&message)).then_some(message));
@@ -421,9 +422,9 @@ impl Queue {
             self.forget_if_done(&id);
             self.offer(id);
         }
-        if !lost.is_empty() || self.stream.as_ref().is_some_and(|stream| stream.indexes().any(entries)) {
+        if !lost.is_empty() || self.stream.as_ref().is_some_and(|stream| stream.indexes().any(is_lost_entry)) {
             self.arrivals.forget_what_is_here();
-            self.known_values.forget_entries(entries);
+            self.known_values.forget_entries(is_lost_at);
             // A link may bring a lost message again.
             self.forwarded.forget_up_to(u64::MAX);
         }

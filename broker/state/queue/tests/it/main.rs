@@ -31,6 +31,7 @@ mod policy_cases;
 mod queue_cases;
 mod queue_model;
 mod recovery_cases;
+mod repack_cases;
 mod restore_cases;
 mod router_model;
 mod stream_kafka_cases;

@@ -257,13 +257,16 @@ pub(crate) fn state_of<R: EntryReader>(
         let mut sum = Sha256::new();
         let messages = machine.messages(id).unwrap_or_default();
         // Read an entry only once, even if it contains several messages.
-        let entries = || messages.chunk_by(|(one, _), (next, _)| one.index == next.index);
+        let entries =
+            || messages.chunk_by(|(one, _), (next, _)| machine.stored_at(*one).index == machine.stored_at(*next).index);
         let place_of = |index: u64| places.get(&index).copied().ok_or(StateError::MissingMessage { index });
-        let read = entries().map(|of_entry| place_of(of_entry[0].0.index)).collect::<Result<Vec<Location>, _>>()?;
+        let read = entries()
+            .map(|of_entry| place_of(machine.stored_at(of_entry[0].0).index))
+            .collect::<Result<Vec<Location>, _>>()?;
         for (of_entry, payload) in entries().zip(reader.read_all(&read)) {
             let payload = payload?;
             for (at, size) in of_entry {
-                let message = message_at(&payload, at.sub)
+                let message = message_at(&payload, machine.stored_at(*at).sub)
                     .map_err(|error| StateError::MalformedMessage { index: at.index, error })?;
                 sum.update(at.index.to_le_bytes());
                 sum.update(at.sub.to_le_bytes());

@@ -33,7 +33,7 @@ pub struct OpenCopy<F: FileSystem> {
 /// The messages of a queue at a backup's cut or an archive's point, in order.
 pub struct OpenQueue<R> {
     /// The position of each message, and how often it was returned to the queue.
-    messages: Vec<(MessageRef, u32)>,
+    messages: Vec<Waiting>,
     is_paused: bool,
     places: BTreeMap<u64, Location>,
     reader: R,
@@ -122,6 +122,14 @@ impl<F: FileSystem> OpenCopy<F> {
     }
 }
 
+#[derive(Clone, Copy)]
+struct Waiting {
+    /// The index of the entry that published the message.
+    published: u64,
+    content: MessageRef,
+    returns: u32,
+}
+
 impl<R: EntryReader> OpenQueue<R> {
     /// A queue of an archive's point. Messages that were delivered and not settled are back in their place, marked as
     /// redelivered. Without its group it is empty.
@@ -135,7 +143,15 @@ impl<R: EntryReader> OpenQueue<R> {
 
     fn new(machine: &QueueMachine, queue: QueueId, places: BTreeMap<u64, Location>, reader: R) -> Self {
         let is_paused = machine.paused_since_ms(queue).is_some();
-        Self { messages: machine.waiting(queue), is_paused, places, reader, last: None }
+        let waiting =
+            |(at, returns): (MessageRef, u32)| Waiting { published: at.index, content: machine.stored_at(at), returns };
+        Self {
+            messages: machine.waiting(queue).into_iter().map(waiting).collect(),
+            is_paused,
+            places,
+            reader,
+            last: None,
+        }
     }
 
     /// Whether the queue's deliveries were paused.
@@ -146,7 +162,7 @@ impl<R: EntryReader> OpenQueue<R> {
 
     /// Keeps only the messages that came with entries above `index`.
     pub fn keep_above(&mut self, index: u64) {
-        self.messages.retain(|(at, _)| at.index > index);
+        self.messages.retain(|message| message.published > index);
     }
 
     #[must_use]
@@ -166,9 +182,9 @@ impl<R: EntryReader> OpenQueue<R> {
     pub fn read(&mut self, from: u64, bytes: usize) -> Result<Vec<RestoredMessage>, RestoreError> {
         let (mut found, mut size) = (Vec::new(), 0);
         let mut next = usize::try_from(from).unwrap_or(usize::MAX);
-        while let Some((at, returns)) = self.messages.get(next).copied().filter(|_| size < bytes) {
+        while let Some(Waiting { content, returns, .. }) = self.messages.get(next).copied().filter(|_| size < bytes) {
             next += 1;
-            let message = self.message(at)?;
+            let message = self.message(content)?;
             size += message.body.len() + message.properties.len() + MESSAGE_BYTES;
             found.push(RestoredMessage { returns, message });
         }

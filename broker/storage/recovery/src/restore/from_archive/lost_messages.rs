@@ -3,11 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use holdfast_archive::{Archive, Plan};
 use holdfast_journal::{EntryReader, FileSystem, Journal, JournalReader};
+use holdfast_queue::codec::{Message, entry_time_ms, message_at};
 use holdfast_queue::ids::{GroupId, MessageRef, QueueId};
 use holdfast_queue::meta::{MetaMachine, Placement, QueueInfo};
-use holdfast_queue::queue::{Hidden, LostRecord, Stream, StreamMessage};
+use holdfast_queue::queue::{Hidden, LostRecord, QueueMachine, Stream, StreamMessage};
 use sha2::{Digest, Sha256};
 
 use super::SourceError;
@@ -59,14 +61,32 @@ impl<R: EntryReader> Entries<R> {
         }
         Ok(found)
     }
+}
 
-    /// The indexes of the entries that `other` has too.
-    fn shared_with(&self, other: &Self) -> Result<BTreeSet<u64>, SourceError> {
-        let mut shared = BTreeSet::new();
-        for index in self.places.keys().filter(|index| other.places.contains_key(index)) {
-            shared.extend((self.read(*index)? == other.read(*index)?).then_some(*index));
+/// Reads what a group has published at positions of its log, wherever that is stored by now.
+struct Publishes<'a, R> {
+    machine: &'a QueueMachine,
+    entries: &'a Entries<R>,
+    /// The entry that was read last, with its index.
+    last: (u64, Bytes),
+}
+
+impl<'a, R: EntryReader> Publishes<'a, R> {
+    fn of(machine: &'a QueueMachine, entries: &'a Entries<R>) -> Self {
+        Self { machine, entries, last: Default::default() }
+    }
+
+    /// The time and the message. `None` if the group keeps none from there.
+    fn at(&mut self, id: MessageRef) -> Result<Option<(u64, Message)>, SourceError> {
+        let MessageRef { index, sub } = self.machine.stored_at(id);
+        if !self.entries.places.contains_key(&index) {
+            return Ok(None);
         }
-        Ok(shared)
+        if self.last.0 != index {
+            self.last = (index, self.entries.read(index)?);
+        }
+        let time_ms = self.machine.time_of_repacked_ms(id.index).or_else(|| entry_time_ms(&self.last.1));
+        Ok(time_ms.zip(message_at(&self.last.1, sub).ok()))
     }
 }
 
@@ -153,14 +173,21 @@ impl Failover<'_> {
                     (None, _) => {}
                     (Some(before), None) => records.retain(|at, _| at.index > before.index),
                     (Some(_), Some(before)) => {
-                        let shared =
-                            entries.shared_with(&Entries { places: before.places.clone(), reader: earlier.clone() })?;
-                        records.retain(|at, _| !shared.contains(&at.index));
+                        let kept = Entries { places: before.places.clone(), reader: earlier.clone() };
+                        let (mut then, mut now) =
+                            (Publishes::of(&before.machine, &kept), Publishes::of(machine, &entries));
+                        for at in Vec::from_iter(records.keys().copied()) {
+                            if let Some(inherited) = then.at(at)?
+                                && now.at(at)? == Some(inherited)
+                            {
+                                records.remove(&at);
+                            }
+                        }
                     }
                 }
                 let placed = |(at, record)| LostMessage {
                     record: LostRecord { position: position_of(place.incarnation.counter, at), ..record },
-                    content: Content::Command(at),
+                    content: Content::Command(machine.stored_at(at)),
                     count: 1,
                     is_transactional: false,
                 };
