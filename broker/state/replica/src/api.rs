@@ -299,3 +299,11 @@ pub struct LogTotals {
     pub last: u64,
     pub snapshot: u64,
 }
+
+/// The compacted part of a replica's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CompactedLog {
+    pub up_to: u64,
+    /// The size of the payloads that are kept for their live messages.
+    pub kept_bytes: u64,
+}

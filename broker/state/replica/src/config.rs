@@ -30,13 +30,15 @@ pub struct HostConfig {
     /// The bytes of committed entries that are read and applied together.
     pub max_apply_bytes: u64,
     /// A checkpoint is taken after this many applied entries, or earlier because of `checkpoint_bytes`. If the last
-    /// checkpoint was large, the next one waits until the applied entries are as large.
+    /// checkpoint was large, the next one waits until the applied entries are as large; in a stream, seven times.
     pub checkpoint_entries: u64,
     /// The same limit in applied bytes.
     pub checkpoint_bytes: u64,
     /// The bytes that all groups together may have applied since their checkpoints, which a start would replay.
     pub max_tail_bytes: u64,
-    /// Machines with at least this many records are encoded on another thread. Encoding them here would block the
+    /// How often the logs of queues are compacted although no checkpoint is due.
+    pub trim_interval: Duration,
+    /// Machines with at least this many records are encoded and decoded on another thread. They would block the
     /// replica host for 10 ms or more.
     pub encode_aside_records: usize,
     /// The maximum number of dead payloads that a group reports to the journal in one tick. The purge of a long queue
@@ -109,6 +111,7 @@ impl Default for HostConfig {
             checkpoint_entries: 20_000,
             checkpoint_bytes: 16 << 20,
             max_tail_bytes: 512 << 20,
+            trim_interval: Duration::from_secs(20),
             encode_aside_records: 100_000,
             give_up_at_once: 1_000_000,
             max_log_bytes: 512 << 20,

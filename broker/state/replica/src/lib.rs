@@ -56,8 +56,8 @@ mod repair;
 mod snapshot;
 
 pub use api::{
-    CreateError, GroupBirth, GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError, PeerStatus,
-    ProposalId, ProposeError, Role, TransferError, group_key, is_machine_payload,
+    CompactedLog, CreateError, GroupBirth, GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError,
+    PeerStatus, ProposalId, ProposeError, Role, TransferError, group_key, is_machine_payload,
 };
 pub use archive::floor::Kept;
 pub use archive::notes::Note;

@@ -39,6 +39,7 @@ use crate::host::context::{Context, Header, mix};
 use crate::log::GroupLog;
 use crate::log::encoding::Preparing;
 use crate::log::history::History;
+use crate::log::tails::Tail;
 use crate::membership::change_known::ChangeKnown;
 use crate::membership::conf::StoredConf;
 use crate::repair::outdated::Unfit;
@@ -131,7 +132,9 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     /// Entries and bytes applied since the last checkpoint that was not an early one.
     pub applied_since: (u64, u64),
     /// What a start would have to replay: see [`crate::log::tails`].
-    pub tail_bytes: u64,
+    pub tail: Tail,
+    /// The commit index in the last append of a leader. Only for reports.
+    pub leaders_commit: u64,
     /// After early checkpoints, the index of the last regular one. The log is compacted only up to there.
     pub regular_checkpoint: Option<u64>,
     /// How often the journal has reported that this log keeps old segments, since the log was last compacted.
@@ -272,7 +275,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             checkpoint_pending: None,
             checkpoint_size: 0,
             applied_since: (0, 0),
-            tail_bytes: 0,
+            tail: Tail::default(),
+            leaders_commit: 0,
             regular_checkpoint: None,
             pinning: 0,
             checkpoint_lost: false,

@@ -274,9 +274,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.add_to_history(entry, cx);
         self.applied_since.0 += 1;
         self.applied_since.1 += entry.data.len() as u64;
-        let replay_bytes = entry.data.len() as u64 + ENTRY_REPLAY_BYTES;
-        self.tail_bytes += replay_bytes;
-        cx.unchecked_tail_bytes += replay_bytes;
+        self.tail.add_entry(entry.data.len() as u64);
+        cx.unchecked_tail_bytes += entry.data.len() as u64 + ENTRY_REPLAY_BYTES;
         if entry.data.is_empty() {
             // This is a leader's first entry (Raft §8). Effects are carried out from here on.
             if self.is_leader() && term == self.term() {

@@ -115,7 +115,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 self.set_election_timeout(cx);
             }
             MessageType::MsgRequestPreVote => self.outrank((message.log_term, message.index), cx),
-            MessageType::MsgAppend => self.skip_committed(&mut message),
+            MessageType::MsgAppend => {
+                self.leaders_commit = message.commit;
+                self.skip_committed(&mut message);
+            }
             _ => {}
         }
         if !self.take_sign_of_life(from, &message, cx)

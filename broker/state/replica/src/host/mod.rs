@@ -7,12 +7,14 @@
 //! | `context` | the state that all groups of a host share |
 //! | `sharing` | what several hosts of one member share |
 //! | `deliveries` | lets a follower's member deliver messages from its own log |
+//! | `catching_up` | how far replicas are behind their leaders |
 //! | `guard` | a panic takes one replica out of service, not the process |
 //! | `parking` | envelopes for groups that are not known yet |
 //! | `upkeep` | the journal's reports: moved bodies, logs to shorten, lost payloads and checkpoints |
 //! | `raft_warnings` | passes raft-rs' warnings on to the log |
 
 pub(crate) mod birth;
+mod catching_up;
 pub(crate) mod context;
 mod deliveries;
 pub(crate) mod guard;
@@ -34,7 +36,8 @@ use holdfast_queue::{Machine, invariant};
 use tracing::{info, trace};
 
 use crate::api::{
-    GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError, ProposalId, ProposeError, TransferError,
+    CompactedLog, GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError, ProposalId, ProposeError,
+    TransferError,
 };
 use crate::archive::floor::{Archived, Retired};
 use crate::config::HostConfig;
@@ -49,6 +52,7 @@ use crate::host::replica::Replica;
 use crate::load::crowd::Crowd;
 use crate::load::turns::Turns;
 use crate::load::window::Window;
+use crate::log::trimming::Trimming;
 use crate::snapshot::pace::Pace;
 use crate::snapshot::room::Room;
 
@@ -66,6 +70,7 @@ pub struct Host<M: Machine, R: EntryReader> {
     /// Replicas of deleted groups that wait for the archive. They are not in `replicas`.
     pub(crate) retired: BTreeMap<GroupId, Retired<M, R>>,
     pub(crate) window: Window,
+    pub(crate) trimming: Trimming,
     last_tick: Instant,
     /// Quiesced groups for which [`Host::may_emit`] returned false, with the time of that call. The next poll wakes
     /// them.
@@ -113,6 +118,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         Self {
             replicas: BTreeMap::new(),
             window: Window::new(cx.config.window),
+            trimming: Trimming::beginning(now + cx.config.trim_interval),
             cx,
             reader,
             parking,
@@ -224,6 +230,11 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     pub fn place_on_disk(&self, group: GroupId, index: u64) -> Option<Location> {
         let log = self.running(group)?.log();
         log.cached(index).is_none().then(|| log.location(index)).flatten()
+    }
+
+    pub fn compacted_log(&self, group: GroupId) -> Option<CompactedLog> {
+        let log = self.running(group)?.log();
+        Some(CompactedLog { up_to: log.prefix().0, kept_bytes: log.body_bytes() })
     }
 
     /// Tells whether this member leads the group and has applied the first entry of its term.
@@ -581,6 +592,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         // read the messages that arrived in the meantime.
         self.last_tick = if missed == 1 { self.last_tick + tick } else { now };
         self.drop_idle_cache();
+        self.trim_logs();
         self.cx.reads_left = self.cx.config.max_tick_reads;
         let mut due = self.cx.crowd.tick(&self.cx.active, late, now, &self.cx.config);
         due.extend(self.cx.waking.under_way().filter(|id| self.cx.active.contains(id)));

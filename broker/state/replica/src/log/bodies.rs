@@ -44,6 +44,10 @@ impl Record for PlacedBody {
     }
 }
 
+pub(crate) fn total_bytes(bodies: impl IntoIterator<Item = PlacedBody>) -> u64 {
+    bodies.into_iter().map(|body| u64::from(body.location.len)).sum()
+}
+
 /// Updates the place of a payload that the journal has moved, unless the payload was replaced since.
 pub(crate) fn move_body(bodies: &mut Bodies, index: u64, from: Location, to: Location) {
     if bodies.get(&index).is_some_and(|body| body.location == from) {

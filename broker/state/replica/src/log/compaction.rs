@@ -12,9 +12,10 @@ use crate::group::Group;
 use crate::host::context::Context;
 use crate::host::upkeep::PINNED_BEYOND_MEASURE;
 use crate::log::encoding::{Purpose, StateLabel};
+use crate::log::tails::{MIN_GAIN, Tail};
 
 /// The size of an entry on disk without its payload. In memory it is smaller.
-const ENTRY_OVERHEAD_BYTES: u64 = 64;
+pub(crate) const ENTRY_OVERHEAD_BYTES: u64 = 64;
 
 /// While a snapshot is being sent, the log is kept for the followers that need it. The journal reports logs that keep
 /// its old segments. After this many reports, the log is compacted nevertheless.
@@ -33,8 +34,11 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let (entries, bytes) = self.applied_since;
         let due = entries >= cx.config.checkpoint_entries || bytes >= cx.config.checkpoint_bytes;
         // The state of a long queue is large. So it is encoded again only after entries of at least the same size were
-        // applied.
-        let worthwhile = bytes + entries * ENTRY_OVERHEAD_BYTES >= self.checkpoint_size;
+        // applied. A stream stays long for good, so it waits for more.
+        let worthwhile = match self.machine.is_stream() {
+            true => self.tail.pays_for(self.checkpoint_size),
+            false => bytes + entries * ENTRY_OVERHEAD_BYTES >= self.checkpoint_size,
+        };
         let differs = self.checkpoint_lost || self.applied > self.checkpoint;
         let forced = self.checkpoint_wanted && differs && cx.now >= self.forced_after;
         if (forced || due && worthwhile) && self.can_checkpoint(cx) {
@@ -48,13 +52,13 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// a Raft snapshot of every group.
     pub fn checkpoint_early(&mut self, cx: &mut Context<M::Effect>) {
         self.regular_checkpoint.get_or_insert(self.checkpoint);
-        self.tail_bytes = 0;
+        self.tail = Tail::default();
         self.take_checkpoint(cx);
     }
 
     /// Called when the present state becomes a regular checkpoint.
     pub fn begin_checkpoint_interval(&mut self) {
-        (self.applied_since, self.tail_bytes, self.regular_checkpoint) = ((0, 0), 0, None);
+        (self.applied_since, self.tail, self.regular_checkpoint) = ((0, 0), Tail::default(), None);
     }
 
     pub fn can_checkpoint(&self, cx: &Context<M::Effect>) -> bool {
@@ -181,7 +185,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     fn is_log_too_large(&self, cx: &Context<M::Effect>) -> bool {
         let sent = self.snapshot_index();
         let pinned = if sent.is_some() { MOST_PINNED_WHILE_SENDING } else { 1 };
-        let (log, limit) = (self.log(), cx.config.max_log_bytes);
+        // A large stream has this much between two checkpoints, even if no replica is behind.
+        let usual = if self.machine.is_stream() { MIN_GAIN * self.checkpoint_size } else { 0 };
+        let (log, limit) = (self.log(), cx.config.max_log_bytes + usual);
         let size = |(entries, bytes): (usize, u64)| bytes + entries as u64 * ENTRY_OVERHEAD_BYTES;
         let over = size((log.len(), log.bytes())) > limit;
         self.pinning > pinned || over && sent.is_none_or(|index| size(log.size_above(index)) > limit)

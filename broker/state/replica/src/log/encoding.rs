@@ -6,8 +6,9 @@
 //! immediately.
 //!
 //! Payloads that a snapshot or a follower needs from the disk take the same way ([`crate::snapshot::reads`],
-//! [`super::catch_up`]).
+//! [`super::catch_up`]). So does a large state that has arrived in a snapshot, to be decoded.
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -35,10 +36,14 @@ pub struct Encoding {
     work: Work,
 }
 
+/// The result of decoding a state. Its type depends on the machine, which an [`Encoding`] does not know.
+pub(crate) type AnyDecoded = Box<dyn Any + Send>;
+
 enum Work {
     State(StateLabel, Box<dyn FnOnce() -> State + Send>),
     Payloads(Box<dyn FnOnce() -> Read + Send>),
     Entries(Box<dyn FnOnce() -> EntriesRead + Send>),
+    Decoding { id: u64, work: Box<dyn FnOnce() -> AnyDecoded + Send> },
 }
 
 pub struct Encoded {
@@ -51,6 +56,10 @@ enum Done {
     State(Box<StateLabel>, Result<State, Panic>),
     Payloads(Read),
     Entries(Box<EntriesRead>),
+    Decoded {
+        id: u64,
+        state: Result<AnyDecoded, Panic>,
+    },
 }
 
 /// The id of an encoding, and the position in the log that the state belongs to.
@@ -101,6 +110,10 @@ impl Encoding {
         Self { key, work: Work::Entries(Box::new(work)) }
     }
 
+    pub(crate) fn of_received(key: GroupKey, id: u64, work: impl FnOnce() -> AnyDecoded + Send + 'static) -> Self {
+        Self { key, work: Work::Decoding { id, work: Box::new(work) } }
+    }
+
     /// Whether the work is to wait for the disk, instead of computing.
     pub fn reads_disk(&self) -> bool {
         matches!(self.work, Work::Payloads(_) | Work::Entries(_))
@@ -111,6 +124,7 @@ impl Encoding {
             Work::State(label, work) => Done::State(Box::new(label), guarded(work)),
             Work::Payloads(work) => Done::Payloads(work()),
             Work::Entries(work) => Done::Entries(Box::new(work())),
+            Work::Decoding { id, work } => Done::Decoded { id, state: guarded(work) },
         };
         Encoded { key: self.key, done }
     }
@@ -129,6 +143,7 @@ impl fmt::Debug for Encoding {
                 write!(f, "the state of {} at index {}, to be written down", self.key, label.index)
             }
             Work::Payloads(_) | Work::Entries(_) => write!(f, "payloads of {}, to be read", self.key),
+            Work::Decoding { .. } => write!(f, "a received state of {}, to be decoded", self.key),
         }
     }
 }
@@ -142,6 +157,7 @@ impl fmt::Debug for Encoded {
             }
             Done::Payloads(read) => write!(f, "payloads of {}, {} bytes", self.key, read.bytes),
             Done::Entries(read) => write!(f, "{} entries of {}", read.payloads.len(), self.key),
+            Done::Decoded { .. } => write!(f, "a received state of {}", self.key),
         }
     }
 }
@@ -163,6 +179,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             Done::State(label, state) => group.encoded(*label, state, cx),
             Done::Payloads(read) => group.snapshot_payloads_read(read, cx),
             Done::Entries(read) => group.missed_entries_read(*read),
+            Done::Decoded { id, state } => group.state_decoded(id, state, cx),
         });
         // The group may now have messages for followers that waited for the snapshot.
         self.cx.dirty.insert(id);

@@ -8,6 +8,7 @@
 //! | `needless` | drops payloads from memory |
 //! | `compaction` | takes checkpoints, and compacts the log |
 //! | `tails` | takes early checkpoints, so that a start has little to replay |
+//! | `trimming` | compacts the logs of slow and idle queues |
 //! | `replay` | the progress of the replay at a start |
 //! | `encoding` | encodes large machine states on another thread |
 //! | `history` | how the last terms began, by which diverged replicas are found after compaction |
@@ -21,6 +22,7 @@ pub(crate) mod needless;
 pub(crate) mod replay;
 mod storage;
 pub(crate) mod tails;
+pub(crate) mod trimming;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
@@ -33,7 +35,7 @@ use raft::{RaftState, Storage};
 
 use crate::api::PayloadError;
 use crate::envelope::entry_payload;
-use crate::log::bodies::{Bodies, PlacedBody, Seeker, move_body};
+use crate::log::bodies::{Bodies, PlacedBody, Seeker, move_body, total_bytes};
 
 /// A compaction adds the places of up to this many payloads to a map together, which is faster than one by one.
 const ADDED_TOGETHER: usize = 1024;
@@ -85,6 +87,8 @@ pub(crate) struct GroupLog<R> {
     /// Above the prefix, there may be places of payloads from a snapshot that was not installed. Such a place is used
     /// only once the log's own entry at that index is compacted. The journal does the same.
     bodies: Bodies,
+    /// The size of their payloads.
+    body_bytes: u64,
     /// Followers for which raft-rs asked for a snapshot when there was none.
     snapshot_wanted: RefCell<BTreeSet<u64>>,
     /// The metadata of the snapshot that can be sent.
@@ -116,6 +120,7 @@ impl<R: EntryReader> GroupLog<R> {
             payloads: VecDeque::new(),
             bytes: 0,
             bodies: Bodies::default(),
+            body_bytes: 0,
             snapshot_wanted: RefCell::default(),
             snapshot: None,
             unreadable: RefCell::default(),
@@ -145,12 +150,15 @@ impl<R: EntryReader> GroupLog<R> {
 
     /// Adds a payload that was written as a body. It was found at the start, or came with a snapshot.
     pub fn push_body(&mut self, index: u64, location: Location) {
+        self.body_bytes += u64::from(location.len);
+        self.body_bytes -= total_bytes(self.bodies.get(&index));
         self.bodies.insert(PlacedBody { index, location });
     }
 
     /// Fastest if the indexes ascend.
     pub fn push_bodies(&mut self, bodies: impl IntoIterator<Item = (u64, Location)>) {
         self.bodies.extend(bodies.into_iter().map(|(index, location)| PlacedBody { index, location }));
+        self.body_bytes = total_bytes(self.bodies.iter());
     }
 
     /// Updates the place of a body that the journal has moved, unless the body was replaced since.
@@ -344,6 +352,8 @@ impl<R: EntryReader> GroupLog<R> {
         });
         drop(before);
         bodies.extend(found.into_iter().chain(self.bodies.from(index + 1)));
+        self.body_bytes += total_bytes(bodies.iter());
+        self.body_bytes -= total_bytes(self.bodies.from(above + 1));
         self.bodies.remove_from(above + 1);
         if self.bodies.is_empty() {
             self.bodies = bodies;
@@ -364,6 +374,7 @@ impl<R: EntryReader> GroupLog<R> {
         if self.slots.capacity() > 1024 && left < self.slots.capacity() / 4 {
             self.slots.shrink_to(left * 2);
         }
+        debug_assert_eq!(self.body_bytes, total_bytes(self.bodies.iter()));
         self.sorting = false;
         live
     }
@@ -371,10 +382,13 @@ impl<R: EntryReader> GroupLog<R> {
     /// Forgets the places of dead payloads below the prefix.
     pub fn forget(&mut self, indexes: &[u64]) {
         if indexes.len() >= ADDED_TOGETHER && indexes.is_sorted() {
-            return self.bodies.remove_each(indexes, |_| true);
+            return self.bodies.remove_each(indexes, |body| {
+                self.body_bytes -= u64::from(body.location.len);
+                true
+            });
         }
         for index in indexes {
-            self.bodies.remove(index);
+            self.body_bytes -= total_bytes(self.bodies.remove(index));
         }
     }
 
@@ -387,6 +401,7 @@ impl<R: EntryReader> GroupLog<R> {
         self.terms.clear();
         bodies.extend(self.bodies.from(index + 1));
         (self.prefix, self.compacted) = ((index, term), index);
+        self.body_bytes = total_bytes(bodies.iter());
         self.bodies = bodies;
         self.sorting = false;
     }
@@ -409,6 +424,10 @@ impl<R: EntryReader> GroupLog<R> {
     /// The places of payloads that were written as bodies, or that the prefix has passed.
     pub fn bodies(&self) -> &Bodies {
         &self.bodies
+    }
+
+    pub fn body_bytes(&self) -> u64 {
+        self.body_bytes
     }
 
     /// For each index, returns the place that its payload will have once the prefix has passed it. `indexes` ascend.

@@ -267,7 +267,7 @@ impl<M: Machine, R: EntryReader> RunningRepair<M, R> {
             checkpoint_pending: before.checkpoint_pending,
             checkpoint_size: before.checkpoint_size,
             applied_since: before.applied_since,
-            tail_bytes: before.tail_bytes,
+            tail: before.tail,
             regular_checkpoint: before.regular_checkpoint,
             pinning: before.pinning,
             checkpoint_lost: before.checkpoint_lost,

@@ -21,11 +21,36 @@ use crate::envelope::{Body, SnapshotAnswer, SnapshotChunk, SnapshotOffer, Snapsh
 use crate::group::Group;
 use crate::group::writes::After;
 use crate::host::context::Context;
+use crate::host::guard::Panic;
 use crate::log::bodies::{Bodies, PlacedBody, Seeker};
+use crate::log::encoding::{AnyDecoded, Encoding};
 use crate::membership::conf::StoredConf;
 use crate::repair::outdated::Unfit;
 use crate::snapshot::room::{Crowded, Promise};
 use crate::snapshot::send::first_payload;
+
+/// About the size of a record in an encoded state.
+const RECORD_BYTES: usize = 4;
+
+/// A machine, its encoded state and its live indexes.
+type Decoded<M> = Result<(M, Bytes, Vec<u64>), DecodeError>;
+
+fn decode<M: Machine>(bytes: Bytes, crc: u32) -> Decoded<M> {
+    if crc32c::crc32c(&bytes) != crc {
+        return Err(DecodeError::Invalid("the state does not have the offered checksum"));
+    }
+    let machine = M::restore(&bytes)?;
+    let live = machine.live_indexes();
+    Ok((machine, bytes, live))
+}
+
+/// A large state that another thread decodes. That can take seconds, in which the member must go on serving.
+struct Decoding {
+    id: u64,
+    last_chunk: SnapshotChunk,
+    /// Those that were already on their way.
+    later_chunks: Vec<SnapshotChunk>,
+}
 
 /// How far an unfinished snapshot has come. A payload never becomes live again, so all that a snapshot at `index` or
 /// above needs up to `up_to` is here too.
@@ -48,6 +73,7 @@ pub(crate) struct Incoming<M> {
     /// The position of the next expected chunk.
     position: u64,
     machine_bytes: BytesMut,
+    decoding: Option<Decoding>,
     /// The machine, its encoded state and its live indexes, once the state is complete and verified.
     machine: Option<(M, Bytes, Vec<u64>)>,
     pub(crate) bodies: Bodies,
@@ -64,7 +90,7 @@ pub(crate) struct Incoming<M> {
     last_heard: Instant,
     /// The position of the last missing chunk that the sender was asked to repeat.
     asked_again: Option<u64>,
-    /// Why the machine's state cannot be decoded, although its checksum is right.
+    /// Why the machine's state cannot be decoded.
     unreadable: Option<DecodeError>,
 }
 
@@ -128,6 +154,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 have,
                 position: 0,
                 machine_bytes: BytesMut::new(),
+                decoding: None,
                 machine: None,
                 bodies: Bodies::default(),
                 bytes: received.map_or(0, |received| received.bytes),
@@ -145,7 +172,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     fn want_more(&mut self, cx: &mut Context<M::Effect>) {
         let Some(incoming) = &mut self.incoming else { return };
         incoming.last_heard = cx.now;
-        if incoming.written < incoming.position {
+        if incoming.written < incoming.position || incoming.decoding.is_some() {
             // Answer only once the present chunks are durable. After each answer the sender sends more chunks, which
             // would wait for the disk too.
             return;
@@ -166,6 +193,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if !is_expected || chunk.position < incoming.position {
             return;
         }
+        if let Some(Decoding { later_chunks, .. }) = &mut incoming.decoding {
+            return later_chunks.extend((later_chunks.len() < cx.config.snapshot_window).then_some(chunk));
+        }
         if chunk.position > incoming.position || crc32c::crc32c(&chunk.piece) != chunk.crc {
             // A chunk was lost or damaged. This is reported once. If the report is lost too, the sender asks after a
             // while.
@@ -176,11 +206,52 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         }
         incoming.last_heard = cx.now;
-        let taken = if chunk.position < incoming.offer.machine_bytes {
-            incoming.take_machine(&chunk)
-        } else {
-            incoming.take_payloads(&chunk)
-        };
+        let SnapshotOffer { machine_bytes: total, machine_crc, .. } = incoming.offer;
+        if chunk.position >= total {
+            let taken = incoming.take_payloads(&chunk);
+            return self.chunk_taken(&chunk, taken, cx);
+        }
+        incoming.machine_bytes.extend_from_slice(&chunk.piece);
+        let size = incoming.machine_bytes.len() as u64;
+        if size != total {
+            let goes_on = size < total && chunk.next == size && !chunk.last;
+            return self.chunk_taken(&chunk, goes_on.then(Vec::new).ok_or(Malformed), cx);
+        }
+        let bytes = incoming.machine_bytes.split().freeze();
+        if bytes.len() / RECORD_BYTES < cx.config.encode_aside_records {
+            let taken = incoming.take_machine(&chunk, decode(bytes, machine_crc));
+            return self.chunk_taken(&chunk, taken, cx);
+        }
+        let id = cx.next_encoding();
+        incoming.decoding = Some(Decoding { id, last_chunk: chunk, later_chunks: Vec::new() });
+        let work = Encoding::of_received(self.key, id, move || Box::new(decode::<M>(bytes, machine_crc)));
+        cx.outbox.push_back(HostOutput::Encode(work));
+    }
+
+    /// Continues the transfer whose state another thread has decoded, unless it was given up meanwhile.
+    ///
+    /// # Panics
+    /// If decoding did. The replica is then out of service, as after a panic of its own code.
+    pub fn state_decoded(&mut self, id: u64, state: Result<AnyDecoded, Panic>, cx: &mut Context<M::Effect>) {
+        let Some(incoming) = &mut self.incoming else { return };
+        let Some(decoding) = incoming.decoding.take_if(|decoding| decoding.id == id) else { return };
+        let state = state.unwrap_or_else(|why| panic!("the state in a raft snapshot cannot be decoded: {why}"));
+        let state = state.downcast::<Decoded<M>>().map_err(|_| Malformed);
+        let (from, taken) = (incoming.from, state.and_then(|it| incoming.take_machine(&decoding.last_chunk, *it)));
+        self.chunk_taken(&decoding.last_chunk, taken, cx);
+        for chunk in decoding.later_chunks {
+            self.snapshot_chunk(from, chunk, cx);
+        }
+    }
+
+    fn chunk_taken(
+        &mut self,
+        chunk: &SnapshotChunk,
+        taken: Result<Vec<(u64, Bytes)>, Malformed>,
+        cx: &mut Context<M::Effect>,
+    ) {
+        let Some(incoming) = &mut self.incoming else { return };
+        let from = incoming.from;
         match taken {
             Ok(payloads) => {
                 let brought = payloads.iter().map(|(_, payload)| payload.len() as u64).sum::<u64>();
@@ -191,7 +262,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 cx.room.take(brought);
                 incoming.position = chunk.next;
                 incoming.bytes += brought;
-                self.store_payloads(from, &chunk, payloads, cx);
+                self.store_payloads(from, chunk, payloads, cx);
             }
             Err(Malformed) => {
                 warn!(group = %self.id, %from, "a raft snapshot does not verify");
@@ -399,23 +470,21 @@ impl<M: Machine> Incoming<M> {
         Some(Received { index: self.offer.index, up_to: *live.get(count.checked_sub(1)?)?, bytes: self.bytes })
     }
 
-    /// Takes a chunk of the machine's state. The last chunk completes the state, which is then verified.
-    fn take_machine(&mut self, chunk: &SnapshotChunk) -> Result<Vec<(u64, Bytes)>, Malformed> {
+    /// How many payloads are still to come. Until the state tells, each entry that the log lacks counts.
+    pub(crate) fn payloads_left(&self) -> u64 {
+        match &self.machine {
+            Some((_, _, live)) => (self.offer.machine_bytes + live.len() as u64).saturating_sub(self.position),
+            None => self.offer.index.saturating_sub(self.have),
+        }
+    }
+
+    /// Takes the machine's state, whose last chunk was `chunk`.
+    fn take_machine(&mut self, chunk: &SnapshotChunk, state: Decoded<M>) -> Result<Vec<(u64, Bytes)>, Malformed> {
         let total = self.offer.machine_bytes;
-        self.machine_bytes.extend_from_slice(&chunk.piece);
-        let size = self.machine_bytes.len() as u64;
-        if size < total {
-            return if chunk.next == size && !chunk.last { Ok(Vec::new()) } else { Err(Malformed) };
-        }
-        let bytes = self.machine_bytes.split().freeze();
-        if size > total || crc32c::crc32c(&bytes) != self.offer.machine_crc {
-            return Err(Malformed);
-        }
-        let machine = M::restore(&bytes).map_err(|error| {
+        let (machine, bytes, live) = state.map_err(|error| {
             self.unreadable = Some(error);
             Malformed
         })?;
-        let live = machine.live_indexes();
         let end = total + live.len() as u64;
         let next = first_payload(total, &live, self.have);
         if chunk.next != next || chunk.last != (next == end) {

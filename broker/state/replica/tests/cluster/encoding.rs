@@ -119,3 +119,15 @@ fn a_panic_while_encoding_restarts_only_that_replica() {
     assert!(cluster.status(2).checkpoint > 100, "it takes the next one: {:?}", cluster.status(2));
     cluster.assert_converged();
 }
+
+#[test]
+fn a_large_received_state_is_decoded_on_another_thread() {
+    let mut cluster = far_behind_with(66, aside());
+    cluster.member(3).encodes_later = true;
+    come_back(&mut cluster);
+    cluster.run_ms(3_000);
+    assert_eq!((cluster.members[&3].snapshots_installed, cluster.host(3).entries_to_catch_up().count()), (0, 1));
+    cluster.encode_now(3);
+    assert_caught_up(&mut cluster);
+    assert_eq!((cluster.members[&3].snapshots_installed, cluster.host(3).entries_to_catch_up().count()), (1, 0));
+}

@@ -90,3 +90,30 @@ fn a_leader_commits_while_another_thread_reads_what_a_follower_lacks() {
     cluster.run_ms(2_000);
     cluster.assert_converged();
 }
+
+#[test]
+fn a_ten_times_longer_log_is_caught_up_in_the_same_slices_and_shows_its_progress() {
+    for entries in [60, 600] {
+        let config =
+            HostConfig { cache_bytes: 0, max_append_bytes: 2_000, max_tick_reads: 10_000, ..HostConfig::default() };
+        let mut cluster = Cluster::with_config(3, 5, config);
+        cluster.create(&[1, 2, 3], Some(1));
+        cluster.run_ms(100);
+        cluster.isolate(3);
+        for number in 0..entries {
+            cluster.propose(1, put_sized(number, 1_000)).unwrap();
+            cluster.run_ms(1);
+        }
+        cluster.run_ms(100);
+        cluster.heal();
+        let mut left = Vec::new();
+        for _ in 0..entries {
+            let before = cluster.status(3).applied;
+            cluster.run_ms(50);
+            assert!(cluster.status(3).applied <= before + 25);
+            left.extend(cluster.host(3).entries_to_catch_up());
+        }
+        assert!(left[0] > entries / 2 && left[left.len() - 1] < 40 && left.iter().rev().is_sorted(), "{left:?}");
+        cluster.assert_converged();
+    }
+}
