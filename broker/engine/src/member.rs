@@ -367,6 +367,7 @@ impl Member {
             self.leaders.tick_dead_letters(&self.cx);
             self.publisher().tick_closing_sessions();
             self.leaders.tick_deadlines(&mut self.cluster, &mut self.cx);
+            self.leaders.tick_repacking(&self.cluster, &mut self.cx);
             self.leaders.tick_packing(&mut self.cluster, &mut self.cx);
             clean(&mut self.leaders, &mut self.cluster, &mut self.cx);
             self.kafka.tick(&mut self.clients, &mut self.cluster, &mut self.cx);
@@ -449,6 +450,7 @@ impl Member {
             self.safekeeping.backup.drive_sealing(&mut self.cluster, &mut self.cx);
             self.safekeeping.archive.tick(&mut self.cluster, &mut self.cx);
             self.cluster.check_ready(&mut self.cx);
+            self.cluster.readiness.catch_up.tick(&self.cluster.replicas, &mut self.cx);
             self.tick_shutdown();
             self.cluster.network.shrink_to(KEPT_ITEMS);
             self.cx.outputs.shrink_to(KEPT_ITEMS);

@@ -202,6 +202,7 @@ fn report(outcome: &Outcome, name: &str) {
         ("unknown", outcome.sum(|summary| summary.unknown)),
         ("found_damaged", outcome.sum(|summary| summary.repairs.found)),
         ("repaired", outcome.sum(|summary| summary.repairs.repaired)),
+        ("repacked_bytes", outcome.sum(|summary| summary.repairs.repacked_bytes)),
         ("copied_anew", outcome.sum(|summary| summary.repairs.copied_anew)),
     ];
     let words: Vec<String> =

@@ -288,6 +288,9 @@ pub enum Mutation {
     /// A base skips the payloads of unchanged shared parts, but does not list these parts.
     #[cfg(feature = "mutants")]
     SkippedPartsUnlisted,
+    /// Repacked messages get the content of another one.
+    #[cfg(feature = "mutants")]
+    RepackMixesContents,
     /// A delivery that the gateway's replica lacks is skipped, and later ones reach the consumer.
     #[cfg(feature = "mutants")]
     MissOvertaken,
@@ -583,6 +586,8 @@ impl Mutation {
         Self::PackLacksMessage,
         #[cfg(feature = "mutants")]
         Self::SkippedPartsUnlisted,
+        #[cfg(feature = "mutants")]
+        Self::RepackMixesContents,
         #[cfg(feature = "mutants")]
         Self::MissOvertaken,
         #[cfg(feature = "mutants")]
@@ -910,6 +915,7 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::SkippedCommandsRead) => Some(Mutant::SkippedCommandsRead),
             Some(Mutation::PackLacksMessage) => Some(Mutant::PackLacksMessage),
             Some(Mutation::SkippedPartsUnlisted) => Some(Mutant::SkippedPartsUnlisted),
+            Some(Mutation::RepackMixesContents) => Some(Mutant::RepackMixesContents),
             Some(Mutation::MissOvertaken) => Some(Mutant::MissOvertaken),
             Some(Mutation::OtherEntryDelivered) => Some(Mutant::OtherEntryDelivered),
             Some(Mutation::BlocksConfused) => Some(Mutant::BlocksConfused),

@@ -6,8 +6,8 @@ use std::time::Duration;
 use holdfast_engine::backup::HoldOrder;
 use holdfast_engine::identity::MemberUuid;
 use holdfast_engine::{
-    ArchiveJob, ArchiveLane, ArchiveSettings, Budgets, Compression, Crew, Input, LinkId, Member, MemberConfig, Start,
-    Worker,
+    ArchiveJob, ArchiveLane, ArchiveSettings, Budgets, Compression, Crew, Input, LinkId, Member, MemberConfig,
+    RepackSettings, Start, Worker,
 };
 use holdfast_journal::{
     Batch, Chore, EntryReader, Journal, JournalConfig, JournalReader, Op, Recovered, Upkeep, Written,
@@ -93,6 +93,7 @@ pub fn small_limits() -> HostConfig {
         checkpoint_entries: 60,
         checkpoint_bytes: 48 << 10,
         max_tail_bytes: 48 << 10,
+        trim_interval: Duration::from_secs(2),
         encode_aside_records: 20,
         give_up_at_once: 16,
         max_log_bytes: 128 << 10,
@@ -266,6 +267,7 @@ impl Process {
             supports: self.supports,
             site: self.site,
             replication: crate::mutants::at_limits(mutation, self.limits.clone()),
+            repacking: RepackSettings { interval: Duration::from_millis(50), is_eager: true },
             budgets: budgets_for(start.seed),
             compression: compression_for(start.seed),
             workers: workers_for(start.seed),

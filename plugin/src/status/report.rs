@@ -128,12 +128,13 @@ fn members(facts: &Facts, status: &MessageQueueClusterStatus) -> Vec<Member> {
         let mut member = noted.unwrap_or(MemberStatus { name, ..MemberStatus::default() });
         member.node = pod.and_then(|pod| pod.spec.as_ref()?.node_name.clone()).or(member.node);
         member.ready = pod.is_some_and(is_ready);
+        let catching_up = answer.and_then(|answer| answer.as_ref().ok()?.health.catching_up);
         member.state = Some(match (pod, answer) {
             (None, _) if facts.cluster.spec.hibernate => "hibernated".into(),
             (None, _) => "no pod".into(),
             (Some(pod), _) if pod.metadata.deletion_timestamp.is_some() => "terminating".into(),
             (Some(_), Some(Err(_))) if member.ready => "could not be asked".into(),
-            (Some(_), _) if member.ready => "ready".into(),
+            (Some(_), _) if member.ready => catching_up.map_or("ready".into(), |progress| progress.to_string()),
             // Only the first member of a standby is ready. The others are blank until the promotion.
             (Some(pod), None | Some(Ok(_))) if is_standby(&facts.cluster) && container_waits(pod).is_none() => {
                 STANDING_BY.into()

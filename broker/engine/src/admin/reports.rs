@@ -255,6 +255,7 @@ impl Member {
                 (Some(_), true) => MemberState::Started,
             },
             ready: self.cluster.readiness.was_ready(),
+            catching_up: self.cluster.readiness.catch_up.progress,
             metadata_leader: leader.and_then(|leader| self.cluster.roster().name_of(leader)),
             quorum: self.cluster.lease_fresh(&self.cx),
             groups: group_counts(&statuses, self.cluster.me(), &self.cluster.replicas),

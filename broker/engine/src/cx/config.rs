@@ -64,10 +64,26 @@ pub struct MemberConfig {
     pub recover_after: Option<Duration>,
     /// Limits and times of replication. The engine fills in [`HostConfig::cluster`].
     pub replication: HostConfig,
+    pub repacking: RepackSettings,
     /// The disks that the last forced recovery of this member's data directory relied on. Empty if there was no
     /// recovery.
     pub recovered_with: Vec<MemberUuid>,
     pub archive: Option<ArchiveSettings>,
+}
+
+/// When leaders repack the last live messages of old log entries.
+#[derive(Clone, Copy, Debug)]
+pub struct RepackSettings {
+    /// The pause between two looks at a queue.
+    pub interval: Duration,
+    /// Repacks every sparse entry, even if its queue wastes little in all. For the simulator, whose runs are short.
+    pub is_eager: bool,
+}
+
+impl Default for RepackSettings {
+    fn default() -> Self {
+        Self { interval: Duration::from_secs(5), is_eager: false }
+    }
 }
 
 /// How a member compresses the messages that it sends to the others. It reads theirs in any case.
@@ -137,6 +153,7 @@ impl Default for MemberConfig {
             audit: AuditLevel::Off,
             recover_after: None,
             replication: HostConfig::default(),
+            repacking: RepackSettings::default(),
             recovered_with: Vec::new(),
             archive: None,
         }

@@ -72,6 +72,8 @@ pub struct Metrics {
     pub journal_damages: u64,
     /// Log entries that the disk had lost and that peers sent again.
     pub journal_mended: u64,
+    /// Old messages that leaders here have proposed again, to free their log entries.
+    pub repacked_bytes: u64,
     /// Replicas that were repaired from their peers.
     pub replicas_mended: u64,
     /// Replicas whose code panicked and that restarted from their disk.

@@ -112,6 +112,7 @@ impl Leaders {
         {
             return Ok(copy);
         }
+        let at = cluster.replicas.stored_at(group, at);
         let cached = self.leaderships.last_payload.as_ref();
         if cached.is_none_or(|(in_group, index, _)| *in_group != group || *index != at.index) {
             let payload = if group == cluster.local.transient_group() {

@@ -192,9 +192,20 @@ impl Leaders {
     /// Proposes a large command of the leader in an entry of its own, which then lives no longer than the command's
     /// messages.
     pub(super) fn propose_alone(&mut self, group: GroupId, command: QueueCommand, cluster: &mut Cluster, cx: &mut Cx) {
+        self.propose_apart(group, vec![command], cluster, cx);
+    }
+
+    /// The same for several commands, which share the entry.
+    pub(super) fn propose_apart(
+        &mut self,
+        group: GroupId,
+        commands: Vec<QueueCommand>,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
         self.propose_entry(group, cluster, cx);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
-        leading.entry().push(Batch { origin: None, commands: vec![command] });
+        leading.entry().push(Batch { origin: None, commands });
         self.propose_entry(group, cluster, cx);
     }
 
@@ -309,6 +320,7 @@ impl Leaders {
         cluster.leaders.stop_leading(group);
         self.leaderships.no_longer(group);
         self.deadlines.forget(group);
+        self.repacking.forget(group);
         self.packing.forget(group);
         self.drifts.forget(group);
         self.copies.stop_leading(group);
@@ -500,6 +512,7 @@ impl Leaders {
         cluster.effect_barrier.forget(group);
         self.reads.forget(group);
         self.follower_packs.forget(group);
+        self.repacking.forget(group);
         self.packing.forget(group);
         self.drifts.forget(group);
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::Properties;
+use holdfast_journal::Location;
 use holdfast_queue::ids::{GroupId, MessageRef, QueueId};
 use holdfast_queue::time::{Duration, Instant};
 
@@ -29,6 +30,12 @@ pub(crate) struct Head {
     pub(crate) group: GroupId,
     pub(crate) queue: QueueId,
     pub(crate) at: MessageRef,
+}
+
+impl Head {
+    fn place_on_disk(self, cluster: &Cluster) -> Option<Location> {
+        cluster.replicas.hosts()?.place_on_disk(self.group, cluster.replicas.stored_at(self.group, self.at).index)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -63,8 +70,7 @@ impl Leaders {
             if bytes >= MOST_BYTES {
                 break;
             }
-            let place = cluster.replicas.hosts().and_then(|host| host.place_on_disk(head.group, head.at.index));
-            bytes += place.map_or(0, |place| u64::from(place.len));
+            bytes += head.place_on_disk(cluster).map_or(0, |place| u64::from(place.len));
             if self.look_up_head(head, cluster, cx) == Err(Unread::OnDisk) && self.reads.of_heads() < MOST_READINGS {
                 self.read_for(Asked::Head(head), std::iter::once(head.at), cluster, cx);
             }
@@ -84,9 +90,7 @@ impl Leaders {
     pub(crate) fn head_read(&mut self, head: Head, cluster: &mut Cluster, cx: &mut Cx) {
         let machine = self.queue_machine(head.group, cluster);
         let is_first = machine.and_then(|machine| machine.head(head.queue)) == Some(head.at);
-        if is_first
-            || cluster.replicas.hosts().is_some_and(|host| host.place_on_disk(head.group, head.at.index).is_some())
-        {
+        if is_first || head.place_on_disk(cluster).is_some() {
             // If this fails, the next request tries again.
             let _ = self.look_up_head(head, cluster, cx);
         }

@@ -15,6 +15,7 @@
 //! | `deadlines` | entries that let messages and queues expire while nothing else happens |
 //! | `streams` | the rules of streams; packs their chunks |
 //! | `follower_packs` | followers build the same packs, so that these need not be sent |
+//! | `repacking` | moves the last live messages out of old entries |
 //! | `cleaning` | compacts Kafka topics |
 //! | `stamps` | the time that entries get |
 //! | `arrivals`, `history` | when the oldest messages of queues arrived; an hour of figures |
@@ -44,6 +45,7 @@ mod pushed;
 mod queues;
 pub(crate) mod reads;
 mod references;
+mod repacking;
 mod retained;
 mod scatter;
 mod stamps;
@@ -88,6 +90,7 @@ pub(crate) struct Leaders {
     pushed: Pushed,
     pub(crate) misses: references::Misses,
     packing: Packing,
+    repacking: repacking::Repacking,
     follower_packs: follower_packs::FollowerPacks,
     pub(crate) cleaning: cleaning::Cleaning,
     pub(crate) stream_ends: stream_ends::StreamEnds,

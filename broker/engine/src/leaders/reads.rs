@@ -47,6 +47,8 @@ pub(crate) enum Asked {
     Head(Head),
     /// The packing of a chunk of the group's stream.
     Pack { group: GroupId },
+    /// The repacking of the group's sparse entries.
+    Repack { group: GroupId },
 }
 
 /// Who waits for a reading. Each asker has at most one.
@@ -56,6 +58,7 @@ enum Asker {
     Get(GroupId, BootId, u64),
     DeadLetters(GroupId),
     Pack(GroupId),
+    Repack(GroupId),
     Peek(MemberId, u64),
     Arrival(QueueId),
     Head(QueueId),
@@ -68,6 +71,7 @@ impl Asked {
             Self::Get { group, call: (boot, seq), .. } => Asker::Get(*group, *boot, *seq),
             Self::DeadLetters { group } => Asker::DeadLetters(*group),
             Self::Pack { group } => Asker::Pack(*group),
+            Self::Repack { group } => Asker::Repack(*group),
             Self::Peek { peek, .. } => Asker::Peek(peek.from, peek.number),
             Self::Arrival(old) => Asker::Arrival(old.queue),
             Self::Head(head) => Asker::Head(head.queue),
@@ -80,6 +84,7 @@ impl Asked {
             | Self::Get { group, .. }
             | Self::DeadLetters { group }
             | Self::Pack { group }
+            | Self::Repack { group }
             | Self::Peek { group, .. }
             | Self::Head(Head { group, .. })
             | Self::Arrival(OldMessage { group, .. }) => *group,
@@ -224,8 +229,8 @@ impl Leaders {
         cluster: &Cluster,
         cx: &mut Cx,
     ) -> u64 {
-        let mut indexes: Vec<u64> = messages.map(|message| message.index).collect();
-        indexes.dedup();
+        let mut seen = BTreeSet::new();
+        let indexes = messages.map(|it| cluster.replicas.stored_at(group, it).index).filter(|it| seen.insert(*it));
         let host = cluster.replicas.hosts();
         let place = |index: u64| Some((index, host?.place_on_disk(group, index)?));
         let mut bytes = 0;
@@ -234,7 +239,7 @@ impl Leaders {
             bytes += u64::from(location.len);
             before == 0 || bytes <= MOST_BYTES
         };
-        let places: Vec<(u64, Location)> = indexes.into_iter().filter_map(place).take_while(fits).collect();
+        let places: Vec<(u64, Location)> = indexes.filter_map(place).take_while(fits).collect();
         self.reads.last += 1;
         let id = self.reads.last;
         cx.outputs.push_back(Output::Read(Reading { id, group, places }));
@@ -261,6 +266,7 @@ impl Leaders {
             }
             Asked::DeadLetters { group } => self.dead_letters.wait_in(group),
             Asked::Pack { group } => self.go_on_packing(group, cluster, cx),
+            Asked::Repack { group } => self.sparse_entries_read(group, cluster, cx),
             Asked::Peek { peek, .. } => self.show_messages(peek, cluster, cx),
             Asked::Head(head) => self.head_read(head, cluster, cx),
             Asked::Arrival(old) => self.look_up_arrival(old, cluster, cx),

@@ -221,7 +221,13 @@ impl Leaders {
     }
 
     /// A chunk has thousands of payloads, so even those in the cache of the operating system are read on another thread.
-    fn payload_to_pack(&self, group: GroupId, index: u64, cluster: &mut Cluster, cx: &mut Cx) -> Result<Bytes, Unread> {
+    pub(super) fn payload_to_pack(
+        &self,
+        group: GroupId,
+        index: u64,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> Result<Bytes, Unread> {
         let host = cluster.replicas.hosts().ok_or(Unread::Lost)?;
         let Some(location) = host.place_on_disk(group, index) else {
             return host.payload_now(group, index).map_err(|_| Unread::Lost);

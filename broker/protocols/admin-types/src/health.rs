@@ -16,6 +16,22 @@ pub enum MemberState {
     Started,
 }
 
+/// What a member has yet to receive from the leaders of its replicas.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CatchingUp {
+    /// Those that are receiving a long log or a Raft snapshot. Others may still wait for their turn.
+    pub replicas: u64,
+    pub entries: u64,
+}
+
+impl std::fmt::Display for CatchingUp {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let plural = if self.replicas == 1 { "" } else { "s" };
+        write!(f, "catching up: {} log entries left in {} replica{plural}", self.entries, self.replicas)
+    }
+}
+
 /// `GET /v1/health`. Fields that an older broker does not send have their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -47,6 +63,8 @@ pub struct Health {
     pub served_certificate: Option<String>,
     pub state: MemberState,
     pub ready: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub catching_up: Option<CatchingUp>,
     pub metadata_leader: Option<String>,
     /// Whether the metadata lease is fresh, which proves that a majority was heard recently.
     pub quorum: bool,

@@ -32,7 +32,9 @@ pub use backup::{Barrier, BarrierRequest, BarrierTotals, Hold, HoldRenewal, Hold
 pub use canary::{CANARY_FEATURE, Canary, CanaryState};
 pub use capacity::{MemberData, SpaceShortage};
 pub use groups::{Drain, Drained, Group, Groups, Replica, Transfer, Without};
-pub use health::{Alarm, Failover, GroupCounts, Health, KnownMember, MemberState, ProviderHealth, ZoneFault};
+pub use health::{
+    Alarm, CatchingUp, Failover, GroupCounts, Health, KnownMember, MemberState, ProviderHealth, ZoneFault,
+};
 pub use membership::{
     Bootstrap, ExpectedMember, ExpectedMembers, KnownMembers, Move, MoveState, Rebalance, Replication,
 };

@@ -252,11 +252,12 @@ impl Group {
         machine.forget_gateways();
         for (queue, _) in machine.queues() {
             let messages = machine.messages(queue).unwrap_or_default();
-            let ids = messages.into_iter().map(|(at, _)| self.id_of(at)).collect::<Result<_, _>>()?;
+            let ids =
+                messages.into_iter().map(|(at, _)| self.id_of(machine.stored_at(at))).collect::<Result<_, _>>()?;
             audited.contents.insert(machine.queue_name(queue).map_or("", |(_, name)| name).to_owned(), ids);
         }
         for letter in machine.dead_letters().chain(machine.parked_dead_letters(0)) {
-            audited.letters.insert(self.id_of(letter.message)?);
+            audited.letters.insert(self.id_of(machine.stored_at(letter.message))?);
         }
         Ok(())
     }

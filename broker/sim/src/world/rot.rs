@@ -48,6 +48,8 @@ pub struct Repairs {
     pub copied_anew: u64,
     /// Replicas whose code panicked, and that began again from their disk.
     pub panicked: u64,
+    /// Old messages that leaders have moved out of sparse entries.
+    pub repacked_bytes: u64,
 }
 
 impl Repairs {
@@ -56,6 +58,7 @@ impl Repairs {
         self.repaired += metrics.replicas_mended;
         self.copied_anew += metrics.replicas_quarantined;
         self.panicked += metrics.replicas_panicked;
+        self.repacked_bytes += metrics.repacked_bytes;
     }
 }
 

@@ -406,6 +406,7 @@ pub fn state(member: &MemberFacts) -> String {
     let Some(pod) = &member.pod else { return "no pod".into() };
     match (&member.answer, &pod.waiting) {
         _ if pod.going => "stopping".into(),
+        (Some(Ok(holdfast_admin::Health { catching_up: Some(progress), .. })), _) => progress.to_string(),
         (Some(Ok(health)), _) => match (health.state, health.ready, pod.ready) {
             (MemberState::Blank, ..) => "blank".into(),
             (_, true, true) => "ready".into(),

@@ -50,7 +50,7 @@ impl LocalReplicas {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Option<Message> {
-        let at = reference.delivery.message;
+        let at = cluster.replicas.stored_at(group, reference.delivery.message);
         #[cfg(feature = "mutants")]
         if is_planted(Mutant::OtherEntryDelivered)
             && let Some(Ok(other)) = self.last.front().map(|payload| message_at(&payload.bytes, at.sub))

@@ -7,6 +7,7 @@ use holdfast_queue::{impossible, invariant};
 
 use crate::cluster::Cluster;
 use crate::cluster::replicas::Replicas;
+use crate::cluster::replicas::catching_up::CatchUpReport;
 use crate::cx::Cx;
 use crate::seam::Severity;
 
@@ -15,6 +16,7 @@ pub(crate) struct Readiness {
     /// For each replica found at the start, the commit index that it must apply before the member is ready.
     ready_at: BTreeMap<GroupId, u64>,
     was_ready: bool,
+    pub(crate) catch_up: CatchUpReport,
 }
 
 impl Readiness {

@@ -14,9 +14,9 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::invariant::Inconsistency;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::{
-    Claims, CreateError, DivergedReplica, Encoded, Envelope, EnvelopeError, GroupBirth, GroupStatus, Host, HostConfig,
-    LogTotals, Membership, MembershipChange, NextIncarnation, Note, PayloadError, ProposalId, ProposeError,
-    SoundReplicas, SuccessionError, TransferError,
+    Claims, CompactedLog, CreateError, DivergedReplica, Encoded, Envelope, EnvelopeError, GroupBirth, GroupStatus,
+    Host, HostConfig, LogTotals, Membership, MembershipChange, NextIncarnation, Note, PayloadError, ProposalId,
+    ProposeError, SoundReplicas, SuccessionError, TransferError,
 };
 
 use crate::cluster::replicas::workers::{Arrival, Crew, Made, Worker, worker_of};
@@ -179,6 +179,14 @@ impl Hosts {
 
     pub fn place_on_disk(&self, group: GroupId, index: u64) -> Option<Location> {
         self.host(group).place_on_disk(group, index)
+    }
+
+    pub fn compacted_log(&self, group: GroupId) -> Option<CompactedLog> {
+        self.host(group).compacted_log(group)
+    }
+
+    pub fn entries_to_catch_up(&self) -> impl Iterator<Item = u64> + '_ {
+        self.all().flat_map(Host::entries_to_catch_up)
     }
 
     pub fn is_leading(&self, group: GroupId) -> bool {

@@ -5,8 +5,10 @@
 //! | `hosts`, `workers` | all replicas, spread over workers that can run in parallel |
 //! | `revisited` | payloads that the turns of message groups need again |
 //! | `known_leaders` | `KnownLeaders`: who leads each group |
+//! | `catching_up` | reports the progress of replicas that are behind |
 //! | `diverged` | `Diverged`: replicas that have committed entries which their groups lack |
 
+pub(crate) mod catching_up;
 pub(crate) mod diverged;
 pub(crate) mod hosts;
 pub(crate) mod known_leaders;
@@ -16,7 +18,7 @@ pub(crate) mod workers;
 use std::collections::BTreeSet;
 
 use holdfast_journal::{AnyReader, Location, ReadError};
-use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId};
+use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId, MessageRef};
 use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::time::Duration;
 use holdfast_queue::{AnyMachine, impossible, invariant};
@@ -48,6 +50,12 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
+    /// Where this member's replica has the content of a message.
+    pub(crate) fn stored_at(&self, group: GroupId, message: MessageRef) -> MessageRef {
+        let machine = self.hosts().and_then(|host| host.machine(group)?.queue());
+        machine.map_or(message, |machine| machine.stored_at(message))
+    }
+
     pub(super) fn new(reader: AnyReader) -> Self {
         Self { host: None, reader, crew: Box::new(InTurn), begun: BTreeSet::new(), unknown_groups_checked: false }
     }

@@ -6,11 +6,12 @@ use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
 use holdfast_journal::JournalReader;
 use holdfast_queue::MachineVersion;
 use holdfast_queue::queue::{LostBatch, QueueMachine};
-use holdfast_recovery::restore::{Failover, LostKind, LostQueue};
+use holdfast_recovery::restore::{Failover, LostKind, LostQueue, OpenQueue};
 
 use super::*;
 use crate::delays;
 use crate::limits::{count, expect_declared};
+use crate::repacking::{expect_repacked, leave_survivors};
 use crate::test_cluster::bind;
 use crate::test_cluster::streams::{Arguments, from};
 
@@ -192,4 +193,27 @@ fn a_cluster_with_an_older_member_refuses() {
     let mut cluster = Cluster::ready_of(vec![MachineVersion(9); 3]);
     let error = cluster.admin(0, AdminAction::AppendLost { batch: LostBatch::default() }).unwrap_err();
     assert_eq!((error.kind, error.hint.as_str()), (AdminErrorKind::Conflict, "finish the upgrade first"));
+}
+
+#[test]
+fn repacked_messages_are_restored_and_only_new_ones_count_as_lost() {
+    for was_recovered in [false, true] {
+        let mut primary = Primary::new(&["a"]);
+        primary.compacted.push(A);
+        let inherited = leave_survivors(&mut primary.cluster, 0..2);
+        let promoted = point(&mut primary);
+        let later = leave_survivors(&mut primary.cluster, 2..4);
+        expect_repacked(&mut primary.cluster, 4);
+        primary.author.epoch += u64::from(was_recovered);
+        let batch = lost(&mut primary, &promoted)[0].batch(&BLIND, usize::MAX).unwrap();
+        assert_eq!(Vec::from_iter(batch.messages.into_iter().map(|(_, it)| it.body)), later);
+
+        let (all, last) = ([inherited, later].concat(), point(&mut primary));
+        let (mut groups, reader) = read_groups(journal(&Files::default()).0, &primary.archive, &last, [A]).unwrap();
+        let in_place = OpenQueue::archived(groups.get_mut(&A), QueueId(1), reader).read(0, usize::MAX).unwrap();
+        assert_eq!(Vec::from_iter(in_place.into_iter().map(|it| it.message.body)), all);
+        let (_, mut successor) = fail_over(&mut primary, 3);
+        successor.lead(A, 2);
+        assert_eq!(drain(&mut successor, "a"), Vec::from_iter(all.iter().map(|body| format!("{body}*"))));
+    }
 }

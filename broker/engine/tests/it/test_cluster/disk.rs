@@ -26,6 +26,7 @@ struct Contents {
     /// How many of the next reads fail, whatever they read.
     failing_reads: usize,
     read_bytes: u64,
+    checkpoint_bytes: usize,
     identity: Option<Bytes>,
     groups: BTreeMap<GroupKey, RecoveredGroup>,
     /// The batches that wait, if the disk is stopped.
@@ -44,6 +45,13 @@ impl MemoryDisk {
     /// Empties the operating system's cache.
     pub fn cool_down(&self) {
         self.0.lock().expect("no panic holds it").read = Some(BTreeSet::new());
+    }
+
+    /// The share of checkpoints in all that was written. An entry takes 64 bytes besides its payload.
+    pub fn checkpoint_percent(&self) -> usize {
+        let contents = self.0.lock().expect("no panic holds it");
+        let entry_bytes: usize = contents.payloads.iter().map(|payload| payload.len() + 64).sum();
+        100 * contents.checkpoint_bytes / (contents.checkpoint_bytes + entry_bytes)
     }
 
     pub fn stall(&self) {
@@ -95,7 +103,8 @@ impl MemoryDisk {
         let mut written = Written { batch: batch.id, ..Written::default() };
         let mut upkeep = Upkeep::default();
         for op in batch.ops {
-            if let Op::CheckpointAside { key, id, .. } = op {
+            if let Op::CheckpointAside { key, id, ref machine, .. } = op {
+                contents.checkpoint_bytes += machine.len();
                 upkeep.checkpoints.push(CheckpointStored { key, id, stored: true });
             }
             if let Op::ReadBack { key } = op {

@@ -584,6 +584,7 @@ impl Snapshot {
                 e.journal_damages,
             ),
             ("holdfast_journal_mended", "Entries that the disk had lost and peers gave back", e.journal_mended),
+            ("holdfast_repacked_bytes", "Old messages written again to free their log entries", e.repacked_bytes),
             (
                 "holdfast_replicas_mended",
                 "Replicas that had lost records and have them again, from peers",

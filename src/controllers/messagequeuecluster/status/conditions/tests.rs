@@ -734,3 +734,16 @@ fn too_few_zones_are_reported_with_a_way_to_spread_the_members() {
         assert!(said.contains(&format!("set members to {for_now}, and to {members} again")), "{said}");
     }
 }
+
+#[test]
+fn a_members_state_shows_the_progress_of_its_start_and_of_catching_up() {
+    let state_of = |answer| state(&MemberFacts { answer: Some(answer), ..member(0) });
+    let refusal = |error: &str| {
+        Err(AdminError::Refused { member: "demo-0-0".into(), status: 503, error: error.into(), hint: String::new() })
+    };
+    let starting = "starting: replayed 4 of 9 log entries";
+    assert_eq!(state_of(refusal(starting)), starting);
+    assert_eq!(state_of(refusal("busy")), "does not respond");
+    let health = serde_json::from_value(json!({"ready": true, "catchingUp": {"replicas": 2, "entries": 900}}));
+    assert_eq!(state_of(Ok(health.expect("valid"))), "catching up: 900 log entries left in 2 replicas");
+}
