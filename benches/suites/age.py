@@ -12,9 +12,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+import large_replicas
 import placement
 import rewrites
 import starts
+import survivors
 from clients import Channel, Publisher, consume, message
 from figures import ratios, report
 from members import Members
@@ -147,7 +149,7 @@ def check(given: Given) -> None:
         raise OSError("age.full mounts a small volume: run it as root, with mkfs.ext4 on the PATH")
     if {part.__name__ for part in placement.PARTS} & set(given.parts) and os.geteuid() != 0:
         raise OSError("age.scale, age.alarm and age.removal mount small volumes: run them as root")
-    if {"replay", "memory", "compaction"} & set(given.parts):
+    if {"replay", "memory", "compaction", "checkpoints"} & set(given.parts):
         starts.find_kafka_client()
 
 
@@ -159,4 +161,6 @@ OPTIONS = [
     Option("body-bytes", 16 << 10, "of their messages"),
 ]
 PARTS = [segments, full, starts.replay, starts.memory, rewrites.backups, rewrites.compaction, *placement.PARTS]
+PARTS += [survivors.sparse, large_replicas.checkpoints, large_replicas.absence]
+OPTIONS += survivors.OPTIONS + large_replicas.OPTIONS
 SUITE = Suite.of(__doc__, PARTS, OPTIONS + starts.OPTIONS + rewrites.OPTIONS + placement.OPTIONS, check=check)
