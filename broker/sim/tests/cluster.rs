@@ -208,3 +208,9 @@ fn an_old_unacked_message_does_not_pin_the_log_of_any_member() {
         assert!(reused > u64::from(SEGMENTS) / 4, "{} has used {reused} files again", process.name);
     }
 }
+
+#[test]
+fn messages_are_repacked_under_random_faults() {
+    let play = |seed| Run::new(Profile::Small, seed).play(None).unwrap_or_else(|failure| panic!("{}", failure.what));
+    assert!((1..=20).any(|seed| play(seed).repairs.repacked_bytes > 0));
+}

@@ -76,7 +76,8 @@ pub struct MemberConfig {
 pub struct RepackSettings {
     /// The pause between two looks at a queue.
     pub interval: Duration,
-    /// Repacks every sparse entry, even if its queue wastes little in all. For the simulator, whose runs are short.
+    /// Repacks every sparse entry and a quarter of the others, however little their queue wastes. For the simulator,
+    /// whose batches are small.
     pub is_eager: bool,
 }
 

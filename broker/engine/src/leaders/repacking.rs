@@ -32,6 +32,8 @@ const SPARSE_PERCENT: u64 = 175;
 const SPARSE_PERCENT_IN_ALARM: u64 = 400;
 /// Nothing is repacked while less than this fraction of the disk alarm's limit is free.
 const MIN_FREE_FRACTION: u64 = 4;
+/// See [`crate::RepackSettings::is_eager`].
+const EAGER_ONE_IN: u64 = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Usage {
@@ -98,6 +100,12 @@ fn repackable<'a>(group: GroupId, cluster: &'a Cluster, cx: &Cx) -> Option<&'a Q
         .then_some(machine)
 }
 
+fn is_worth_repacking(entry: &SurveyedEntry, usage: Usage, cx: &Cx) -> bool {
+    let is_original = entry.messages.first().is_some_and(|id| id.index == entry.index);
+    let is_sampled = cx.config.repacking.is_eager && is_original && entry.index.is_multiple_of(EAGER_ONE_IN);
+    usage.is_sparse() || is_sampled && usage.sparse_percent == SPARSE_PERCENT
+}
+
 fn is_live(index: u64, machine: &QueueMachine) -> bool {
     machine.first_live_from(index, 1) == [index]
 }
@@ -137,7 +145,7 @@ impl Repacking {
 
 impl Pass {
     /// Does one tick's work to find more sparse entries. False if the pass has seen all entries.
-    fn search(&mut self, machine: &QueueMachine, cluster: &Cluster) -> bool {
+    fn search(&mut self, machine: &QueueMachine, cluster: &Cluster, cx: &Cx) -> bool {
         if !self.survey.advance(MESSAGES_PER_TICK) {
             return true;
         }
@@ -149,7 +157,9 @@ impl Pass {
             };
             let live_bytes = entry.bytes + entry.messages.len() as u64 * SURVIVOR_OVERHEAD_BYTES;
             let place = cluster.replicas.hosts().and_then(|host| host.place_on_disk(self.group, entry.index));
-            if place.is_some_and(|place| Usage::of(place.len.into(), live_bytes, cluster).is_sparse()) {
+            if place
+                .is_some_and(|place| is_worth_repacking(&entry, Usage::of(place.len.into(), live_bytes, cluster), cx))
+            {
                 self.sparse.push_back(entry);
             }
         }
@@ -189,7 +199,7 @@ impl Leaders {
         if let Some(awaited) = pass.awaited.as_ref().filter(|awaited| is_live(awaited.index, machine)) {
             return (cx.now < awaited.until).then_some(pass);
         }
-        let has_more = !pass.sparse.is_empty() || pass.search(machine, cluster);
+        let has_more = !pass.sparse.is_empty() || pass.search(machine, cluster, cx);
         if !pass.sparse.is_empty() {
             let entries = pass.sparse.iter().map(|entry| MessageRef { index: entry.index, sub: 0 });
             self.read_for(Asked::Repack { group: pass.group }, entries, cluster, cx);
@@ -231,7 +241,7 @@ impl Leaders {
         })?;
         pass.read_messages += entry.messages.len() as u64;
         pass.read_overhead_bytes += survivors.bytes().saturating_sub(entry.bytes);
-        if !Usage::of(payload.len() as u64, survivors.bytes(), cluster).is_sparse() {
+        if !is_worth_repacking(&entry, Usage::of(payload.len() as u64, survivors.bytes(), cluster), cx) {
             return Ok(Repack::default());
         }
         pass.awaited = Some(Awaited { index, until: cx.now + APPLY_TIMEOUT });
