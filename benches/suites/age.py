@@ -7,7 +7,7 @@ import socket
 import statistics
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -160,7 +160,7 @@ OPTIONS = [
     Option("mib-per-s", 40, "offered to the stream and the queue together"),
     Option("body-bytes", 16 << 10, "of their messages"),
 ]
-PARTS = [segments, full, starts.replay, starts.memory, rewrites.backups, rewrites.compaction, *placement.PARTS]
+PARTS: list[Callable[[Given, Path], None]] = [segments, full, starts.replay, starts.memory, rewrites.backups, rewrites.compaction, *placement.PARTS]
 PARTS += [survivors.sparse, large_replicas.checkpoints, large_replicas.absence]
 OPTIONS += survivors.OPTIONS + large_replicas.OPTIONS
 SUITE = Suite.of(__doc__, PARTS, OPTIONS + starts.OPTIONS + rewrites.OPTIONS + placement.OPTIONS, check=check)
