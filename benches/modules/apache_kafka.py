@@ -1,4 +1,4 @@
-"""Three Apache Kafka brokers, and Kafka's perf tools."""
+"""Apache Kafka brokers, and Kafka's perf tools."""
 
 import contextlib
 import os
@@ -15,7 +15,7 @@ from pathlib import Path
 import meters
 import programs
 import servers
-from clusters import free_ports, wait_for
+from clusters import MEMBERS, free_ports, wait_for
 from loads import Talk, talking
 
 LIBRARIES = servers.CACHE / "kafka/lib"
@@ -34,7 +34,7 @@ log.dirs=data-{number}
 listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}
 controller.listener.names=CONTROLLER
 controller.quorum.voters={voters}
-min.insync.replicas=2
+min.insync.replicas={majority}
 offsets.topic.num.partitions=1
 transaction.state.log.num.partitions=1
 group.initial.rebalance.delay.ms=0
@@ -78,13 +78,19 @@ class Run:
     most_ms: float = 0
 
 
-def install() -> str:
+def install_broker() -> str:
     """Returns Kafka's version."""
     subprocess.run([programs.GENERATORS.parents[1] / "tests/clients/install", "kafka-java"], check=True)
+    return next(LIBRARIES.glob("kafka-tools-[0-9]*")).stem.rpartition("-")[2]
+
+
+def install() -> str:
+    """The same, with the tools."""
+    version = install_broker()
     source, built = programs.GENERATORS / "KafkaTools.java", programs.BUILT / "KafkaTools.class"
     if not built.exists() or built.stat().st_mtime < source.stat().st_mtime:
         subprocess.run(["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", CLASS_PATH, "-d", built.parent, source], check=True)
-    return next(LIBRARIES.glob("kafka-tools-[0-9]*")).stem.rpartition("-")[2]
+    return version
 
 
 def compiler_seconds(pids: list[int]) -> float:
@@ -100,12 +106,12 @@ def listens(port: int) -> bool:
         return True
 
 
-def start(folder: Path, ending: contextlib.ExitStack) -> Target:
-    ports, controllers, log, started = free_ports(), free_ports(), folder / "log", []
+def start(folder: Path, ending: contextlib.ExitStack, brokers: int = MEMBERS) -> Target:
+    ports, controllers, log, started = free_ports()[:brokers], free_ports()[:brokers], folder / "log", []
     voters = ",".join(f"{number}@127.0.0.1:{port}" for number, port in enumerate(controllers))
     for number, (port, controller) in enumerate(zip(ports, controllers, strict=True)):
         file = folder / f"{number}.properties"
-        file.write_text(SETTINGS.format(number=number, port=port, controller=controller, voters=voters))
+        file.write_text(SETTINGS.format(number=number, port=port, controller=controller, voters=voters, majority=brokers // 2 + 1))
         storage = ["-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool", "format", "-t", "SG9sZGZhc3QgYmVuY2hlcw", "-c", file.name]
         subprocess.run([*JAVA, *storage], cwd=folder, stdout=subprocess.DEVNULL, check=True)
         started.append(ending.enter_context(programs.process([*JAVA, *COLLECTOR, *BROKER_HEAP, "kafka.Kafka", file], log, cwd=folder)))

@@ -5,12 +5,15 @@ Reads and writes each get the whole limit. Reads from the page cache are free.
 
 import contextlib
 import os
+import re
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 
 from cpu_limits import IS_V2, ROOT, group_of, move
 
 PARENT = ROOT if IS_V2 else ROOT / "blkio"
+GP3_IOPS, GP3_BYTES_PER_SECOND = 3000, 125_000_000
 
 
 def check() -> None:
@@ -55,3 +58,31 @@ def limited(pids: list[int], folder: Path, iops: int | None = None, bytes_per_se
             ending.callback(move, pid, before)
             move(pid, group)
         yield
+
+
+def gp3(pids: list[int], folder: Path) -> contextlib.AbstractContextManager[None]:
+    """The default limits of Amazon's volume type gp3."""
+    return limited(pids, folder, GP3_IOPS, GP3_BYTES_PER_SECOND)
+
+
+@dataclass(frozen=True)
+class Reads:
+    count: int
+    size_bytes: int
+
+    @property
+    def kib_each(self) -> float:
+        assert self.count, "nothing was read from the disk: use more data"
+        return self.size_bytes / 1024 / self.count
+
+
+def reads(pids: list[int], folder: Path) -> Reads:
+    """What these processes have read since they were limited, as the limit counts it."""
+
+    def total(file: str, key: str) -> int:
+        texts = "".join((group_of(pid, "blkio") / file).read_text() for pid in pids)
+        return sum(map(int, re.findall(rf"^{disk_of(folder)} .*?{key}(\d+)", texts, re.MULTILINE)))
+
+    if IS_V2:
+        return Reads(total("io.stat", "rios="), total("io.stat", "rbytes="))
+    return Reads(total("blkio.throttle.io_serviced", "Read "), total("blkio.throttle.io_service_bytes", "Read "))

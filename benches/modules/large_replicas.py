@@ -7,11 +7,11 @@ from pathlib import Path
 from unittest.mock import patch
 
 import members
-import starts
 from clients import Publisher
 from clusters import is_healthy
 from figures import report
 from suite import Given, Option
+from topics import Topic
 
 MIB = 1 << 20
 # About the smallest batches that are not packed, which give the largest checkpoints.
@@ -26,12 +26,13 @@ def checkpoint_bytes(log: Path) -> int:
 
 def checkpoints(given: Given, folder: Path) -> None:
     """the share of a partition's checkpoints in its writes, at a tenth of its size and at all of it"""
-    with patch.dict(os.environ, RUST_LOG="warn,holdfast_replica::log::compaction=debug"), starts.topic_with(1, given, folder) as topic:
+    with patch.dict(os.environ, RUST_LOG="warn,holdfast_replica::log::compaction=debug"), members.running(given.broker, folder, 1) as member:
+        topic = Topic(member.described[0]["kafka"], 1, BATCH_BYTES)
         batches = given.replica_mib * MIB // BATCH_BYTES // 10
         for tenth in range(1, 11):
-            before = checkpoint_bytes(topic.member.log)
-            topic.fill(batches, BATCH_BYTES)
-            written = checkpoint_bytes(topic.member.log) - before
+            before = checkpoint_bytes(member.log)
+            topic.fill(batches)
+            written = checkpoint_bytes(member.log) - before
             if tenth in (1, 10):
                 assert written > 0, "the log shows no checkpoint: raise --replica-mib"
                 report(f"checkpoints at {given.replica_mib * tenth // 10} MiB", [100 * written / (written + batches * BATCH_BYTES)], "% of the writes", 15)

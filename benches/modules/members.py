@@ -3,12 +3,14 @@
 import contextlib
 import json
 import os
+import signal
 import subprocess
 import urllib.request
 from base64 import b64encode
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+import disk_limits
 import servers
 import yaml
 from clusters import Cluster, Peer, is_healthy, wait_for
@@ -52,6 +54,19 @@ class Members:
                 command = [self.program, "run", "--config", member["config"]]
                 self.started[number] = self.ending.enter_context(process(command, self.log, env={"RUST_LOG": "warn", **os.environ}))
                 self.cluster.pids[number] = self.started[number].pid
+
+    @contextlib.contextmanager
+    def started_on_gp3(self) -> Iterator[None]:
+        """Starts those that do not run, and limits their disks meanwhile. They are paused until the limit holds."""
+        running = self.pids
+        self.start()
+        new = [pid for pid in self.pids if pid not in running]
+        for pid in new:
+            os.kill(pid, signal.SIGSTOP)
+        with disk_limits.gp3(new, self.cluster.folder):
+            for pid in new:
+                os.kill(pid, signal.SIGCONT)
+            yield
 
     def wait_until_ready(self) -> None:
         wait_for(self.program, lambda: all(is_healthy(f"http://{it['http']}/readyz") for it in self.described), list(self.started.values()), self.log)

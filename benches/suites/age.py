@@ -1,27 +1,31 @@
-"""One member that holds much data, or whose volume is mostly full. The part `full` needs root."""
+"""One member that holds much data, or whose volume is mostly full. Most parts need root."""
 
 import contextlib
 import os
 import shutil
 import socket
 import statistics
-import subprocess
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+import disk_limits
+import large_member
 import large_replicas
+import old_reads
 import placement
 import rewrites
 import starts
 import survivors
+import topics
 from clients import Channel, Publisher, consume, message
 from figures import ratios, report
 from members import Members
 from meters import metric
 from suite import Given, Option, Suite
+from volumes import volume
 
 MIB = 1 << 20
 STREAM = {"x-queue-type": "stream"}
@@ -85,18 +89,6 @@ def segments(given: Given, folder: Path) -> None:
 
 
 @contextlib.contextmanager
-def volume(path: Path, size_bytes: int) -> Iterator[None]:
-    image = path.with_suffix(".img")
-    path.mkdir()
-    subprocess.run(["mkfs.ext4", "-q", "-m", "0", "-T", "largefile", image, f"{size_bytes // MIB}M"], check=True, stdout=subprocess.DEVNULL)
-    subprocess.run(["mount", "-o", "loop", image, path], check=True)
-    try:
-        yield
-    finally:
-        subprocess.run(["umount", "--lazy", path], check=True)
-
-
-@contextlib.contextmanager
 def equal_load(address: str, topic: Publisher, queue: Publisher, bytes_per_s: float) -> Iterator[None]:
     """Publishes to both in turns, and consumes the queue. It ends at once, even while publishers are blocked."""
     with Channel(address) as to_topic, Channel(address) as to_queue, Channel(address) as consumer, ThreadPoolExecutor() as threads:
@@ -149,8 +141,12 @@ def check(given: Given) -> None:
         raise OSError("age.full mounts a small volume: run it as root, with mkfs.ext4 on the PATH")
     if {part.__name__ for part in placement.PARTS} & set(given.parts) and os.geteuid() != 0:
         raise OSError("age.scale, age.alarm and age.removal mount small volumes: run them as root")
-    if {"replay", "memory", "compaction", "checkpoints"} & set(given.parts):
-        starts.find_kafka_client()
+    if {"replay", "memory", "compaction", "checkpoints", "cold", "copy", "large"} & set(given.parts):
+        topics.find_kafka_client()
+    if {"replay", "memory", "cold", "copy"} & set(given.parts):
+        disk_limits.check()
+    if "large" in given.parts:
+        large_member.check(given)
 
 
 OPTIONS = [
@@ -160,7 +156,11 @@ OPTIONS = [
     Option("mib-per-s", 40, "offered to the stream and the queue together"),
     Option("body-bytes", 16 << 10, "of their messages"),
 ]
-PARTS: list[Callable[[Given, Path], None]] = [segments, full, starts.replay, starts.memory, rewrites.backups, rewrites.compaction, *placement.PARTS]
-PARTS += [survivors.sparse, large_replicas.checkpoints, large_replicas.absence]
-OPTIONS += survivors.OPTIONS + large_replicas.OPTIONS
-SUITE = Suite.of(__doc__, PARTS, OPTIONS + starts.OPTIONS + rewrites.OPTIONS + placement.OPTIONS, check=check)
+PARTS: list[Callable[[Given, Path], None]] = [
+    *(starts.replay, starts.memory, large_replicas.absence),
+    *(segments, full, survivors.sparse, old_reads.cold, old_reads.copy, rewrites.backups, rewrites.compaction, large_replicas.checkpoints),
+    *placement.PARTS,
+    large_member.large,
+]
+OPTIONS += starts.OPTIONS + large_replicas.OPTIONS + survivors.OPTIONS + old_reads.OPTIONS + rewrites.OPTIONS + placement.OPTIONS + large_member.OPTIONS
+SUITE = Suite.of(__doc__, PARTS, OPTIONS, check=check, only_by_name=("large",))

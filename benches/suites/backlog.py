@@ -15,7 +15,6 @@ from figures import report
 from loads import Load, Running
 from suite import Given, Option, Suite
 
-IOPS, BYTES_PER_SECOND = 3000, 125_000_000
 BODY_BYTES = 4096
 BULK = Load(size=BODY_BYTES)
 STEADY = Load(rate=1000, ack_every=50)
@@ -59,7 +58,7 @@ class Bench:
     @contextlib.contextmanager
     def steady(self) -> Iterator[Running]:
         cluster = self.members.cluster
-        with disk_limits.limited(self.members.pids, cluster.folder, IOPS, BYTES_PER_SECOND), loads.go(cluster, STEADY, self.other) as steady:
+        with disk_limits.gp3(self.members.pids, cluster.folder), loads.go(cluster, STEADY, self.other) as steady:
             yield steady
 
     def measure(self, what: str, steady: Running, is_done: Callable[[], bool]) -> None:

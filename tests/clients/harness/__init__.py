@@ -5,6 +5,7 @@ relay     a TCP relay that balances or cuts connections
 dialects  blocking MQTT and STOMP clients, and members with all their listeners
 providers small identity providers, and certificates for clients
 volumes   members on small volumes
+memory_limits  a broker in a control group
 table     tests as the cells of a table
 """
 

@@ -1,14 +1,9 @@
 """A member under a memory cap, with a neighbour in another virtual host who must not notice what a case does."""
 
-import contextlib
-import os
 import resource
-import shlex
 import signal
-import tempfile
 import unittest
-from collections.abc import Iterator, Sequence
-from pathlib import Path
+from collections.abc import Sequence
 from typing import Any, ClassVar
 
 import pika
@@ -16,30 +11,11 @@ import pika
 import servers
 from cases.promises.tenant import LISTENERS, Tenant
 from harness import brokers
+from harness.memory_limits import capped_program
 
 MIB = 1 << 20
 # Of the watermark of a member with 256 MiB.
 AN_EIGHTH = 19 * MIB
-GROUPS = Path("/sys/fs/cgroup")
-
-
-@contextlib.contextmanager
-def capped_program(cap_bytes: int) -> Iterator[str]:
-    """A program that runs the broker in a new control group. That needs root."""
-    own = [line.split(":", 2)[2] for line in Path("/proc/self/cgroup").read_text().splitlines() if ":memory:" in line]
-    parent, limit = (GROUPS / "memory" / own[0].lstrip("/"), "memory.limit_in_bytes") if own else (GROUPS, "memory.max")
-    group = parent / f"holdfast-limits-{os.getpid()}"
-    group.mkdir()
-    try:
-        (group / limit).write_text(str(cap_bytes))
-        with tempfile.TemporaryDirectory() as folder:
-            program = Path(folder) / "holdfast-broker"
-            program.write_text(f'#!/bin/sh\necho $$ >{shlex.quote(str(group))}/cgroup.procs && exec {shlex.quote(brokers.RUN.program)} "$@"\n')
-            program.chmod(0o755)
-            yield str(program)
-    finally:
-        brokers.until("the end of the member", lambda: not (group / "cgroup.procs").read_text())
-        group.rmdir()
 
 
 class Capped(unittest.TestCase):
