@@ -522,6 +522,18 @@ drill: ## the fault list against real processes (as root): all, or FAULT=n, RUNS
 	$(BIN)/holdfast-drill --broker $(BIN)/holdfast-broker $$(test ! -x $(OTHER)/holdfast-broker || echo --previous $(OTHER)/holdfast-broker) \
 	  --dynamic target/debug/holdfast-broker --runs $(RUNS) $(if $(MESSAGES),--messages $(MESSAGES)) $(if $(filter list,$(FAULT)),--list,$(FAULT))
 
+SOAK_PATH := tests/lifecycle:tests/authentication:benches/modules
+
+.PHONY: soak
+soak: BUILD = release
+soak: ## three members on small volumes under load and faults for MINUTES=60 (as root); BROKER=program LEDGER=program; REPORT=folder judges a run again
+	tests/clients/install python proton
+	$(if $(BROKER)$(REPORT),,$(COMPILE) --bin holdfast-broker)
+	$(if $(LEDGER),,cargo build --locked -p holdfast-ledger)
+	HOLDFAST_BROKER=$(abspath $(or $(BROKER),$(BIN)/holdfast-broker)) HOLDFAST_LEDGER=$(abspath $(or $(LEDGER),$(BIN_dev)/holdfast-ledger)) \
+	  PYTHONPATH=$(SOAK_PATH):$(CACHE)/clients/python:$(CACHE)/amqp1/python \
+	  $(CACHE)/python/bin/python tests/soak/run $(MINUTES:%=--minutes %) $(REPORT:%=--report %)
+
 # `make bench-SUITE PARTS=PART` is an alias of `make bench PARTS=SUITE.PART`.
 BENCH_ALIASES := $(addprefix bench-,peers streams kafka queues scale features archive links slow restart memory)
 BENCH_PATH := benches:benches/modules:tests/clients:tests/compat

@@ -47,19 +47,22 @@ class Member:
         assert self.health()
         self.runs[-1].stop()
 
-    def restart(self) -> None:
+    def stop(self) -> None:
         self.runs[-1].child.terminate()
         self.exits_with(0)
+
+    def restart(self) -> None:
+        self.stop()
         self.start()
 
     def exits_with(self, expected: int) -> None:
         code = self.runs[-1].child.wait(PATIENCE_S)
         assert code == expected, f"{self.name} has exited with {code}"
 
-    def admin(self, path: str, body: object = None) -> Any:
+    def admin(self, path: str, body: object = None, method: str | None = None) -> Any:
         url, data = f"https://{self.addresses['admin']}/v1/{path}", json.dumps(body).encode() if body else None
-        with self.opener.open(urllib.request.Request(url, data, {"content-type": "application/json"}), timeout=PATIENCE_S) as response:
-            return json.load(response)
+        with self.opener.open(urllib.request.Request(url, data, {"content-type": "application/json"}, method=method), timeout=PATIENCE_S) as response:
+            return json.loads(response.read() or "null")
 
     def health(self) -> Any:
         assert self.runs[-1].child.poll() is None, f"{self.name} has ended:\n{self.log()[-2000:]}"
