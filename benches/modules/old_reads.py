@@ -18,7 +18,9 @@ from topics import BATCH_BYTES, Topic
 PARTITIONS = 24
 # Each round reads another one. Java warms up with the last.
 MEASURED, WARM_UP = (3, 11, 19), PARTITIONS - 1
-QUIET_S, TIMEOUT_S = 15, 1800
+QUIET_S, TIMEOUT_S = 10, 1800
+# The journal sorts a segment after a minute at the latest.
+AGE_S = 60
 # More than the metadata take.
 FIRST_BYTES = 256 << 10
 
@@ -38,7 +40,7 @@ def wait_for_relocation(cluster: members.Members, topic: Topic) -> None:
     running = [cluster.described[number] for number in cluster.started]
     began = changed = time.monotonic()
     relocated = metric(running, "holdfast_journal_relocated_bytes_total")
-    while time.monotonic() < changed + QUIET_S:
+    while time.monotonic() < max(changed, began + AGE_S) + QUIET_S:
         assert changed < began + TIMEOUT_S, "the journal does not stop relocating"
         time.sleep(0.5)
         if (now := metric(running, "holdfast_journal_relocated_bytes_total")) != relocated:
