@@ -14,7 +14,7 @@ TARGET := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p')
 COMPILE_dev := cargo build --locked --workspace --test lost_marks
 # Optimising all crates together saves a tenth of the broker's CPU. It takes minutes on one core, so it is not in
 # Cargo.toml, where `cargo run --release` would get it too.
-LTO := RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/.ci/rustc-lto"
+LTO := RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/release/rustc-lto"
 # jemalloc aborts if the kernel's pages are larger than those it was built for. On arm64 they have up to 2^16 bytes.
 PAGES := $(if $(filter aarch64-%,$(TARGET)),JEMALLOC_SYS_WITH_LG_PAGE=16)
 COMPILE_release := $(LTO) $(PAGES) RUSTFLAGS="-C target-feature=+crt-static -C embed-bitcode=yes" cargo build --release --locked --target $(TARGET) --workspace --features jemalloc
@@ -281,7 +281,7 @@ test-api: ## the CRDs' rules and sizes, several namespaces and late CRDs, in a r
 test-olm: ## the OLM bundle against the Operator Framework's validators
 	tests/cluster/build helm olm
 	rm -rf target/olm-bundle
-	.ci/olm-bundle $(CACHE)/bin/helm charts/holdfast target/olm-bundle
+	release/olm-bundle $(CACHE)/bin/helm charts/holdfast target/olm-bundle
 	$(CACHE)/bin/olm target/olm-bundle
 
 .PHONY: docs
@@ -379,7 +379,7 @@ images: programs
 	mkdir -p $(IMAGES)
 	for name in broker operator; do \
 	  tag="$(or $(TAG),dev-$$(sha256sum $(BIN)/holdfast-$$name | cut -c1-12))"; \
-	  tests/cluster/image $(BIN)/holdfast-$$name -o $(IMAGES)/$$name.tar -t $(IMAGE_PREFIX)/$$name:$$tag --version $(VERSION) \
+	  release/image $(BIN)/holdfast-$$name -o $(IMAGES)/$$name.tar -t $(IMAGE_PREFIX)/$$name:$$tag --version $(VERSION) \
 	    $$(test $$name = operator || echo $(BROKER_IMAGE)); \
 	  echo $(IMAGE_PREFIX)/$$name:$$tag >$(IMAGES)/$$name.name; \
 	done
@@ -387,24 +387,24 @@ images: programs
 .PHONY: shell-image
 shell-image: images
 	echo "$$(cat $(IMAGES)/broker.name)-shell" >$(IMAGES)/broker-shell.name
-	tests/cluster/image $(BIN)/holdfast-broker -o $(IMAGES)/broker-shell.tar -t "$$(cat $(IMAGES)/broker-shell.name)" --version $(VERSION) \
+	release/image $(BIN)/holdfast-broker -o $(IMAGES)/broker-shell.tar -t "$$(cat $(IMAGES)/broker-shell.name)" --version $(VERSION) \
 	  $(BROKER_IMAGE) --shell
 
 .PHONY: plugin
 plugin: ## kubectl holdfast for this machine, as an archive in target/dist
 	$(COMPILE) --bin kubectl-holdfast
-	.ci/archive $(VERSION) $(BIN)/kubectl-holdfast target/dist kubectl_complete-holdfast
+	release/archive $(VERSION) $(BIN)/kubectl-holdfast target/dist kubectl_complete-holdfast
 
 .PHONY: macos
 macos: ## compile and link the broker and the plugin for macOS on arm64, on Linux (needs micromamba); FLAGS=-j1 goes to Cargo
-	tests/macos-build $(FLAGS)
+	release/macos-build $(FLAGS)
 
 .PHONY: release
 release: ## images, chart, manifest, OLM bundle, programs, kubectl plugin and checksums in target/dist, for REGISTRY=registry.example/holdfast
 	@grep -qxE '[a-z0-9][a-z0-9.-]*(:[0-9]+)?(/[a-z0-9][a-z0-9._-]*)*/?' <<<"$$REGISTRY" || { echo "make release needs the place that you will push the images to, in lower case and without https://, such as REGISTRY=registry.example/holdfast"; exit 2; }
 	@command -v busybox >/dev/null || { echo "the image with a shell needs BusyBox: install the package busybox"; exit 2; }
 	$(MAKE) shell-image BUILD=$(BUILD) PROGRAMS="holdfast-broker holdfast-operator kubectl-holdfast" IMAGES=target/dist/images IMAGE_PREFIX=$(REGISTRY:/=) TAG=$(VERSION)
-	.ci/release $(VERSION) $(BIN) target/dist/images $(RELEASE) $(TOOLS)
+	release/assemble $(VERSION) $(BIN) target/dist/images $(RELEASE) $(TOOLS)
 release: export REGISTRY := $(REGISTRY)
 
 .PHONY: version
@@ -413,11 +413,11 @@ version:
 
 .PHONY: release-assets
 release-assets: ## archives, chart, manifest, SBOM and checksums in target/dist/assets, from the FOLDERS=… of make release, one for each architecture
-	.ci/release-assets $(VERSION) target/dist/assets $(or $(FOLDERS),$(RELEASE))
+	release/assets $(VERSION) target/dist/assets $(or $(FOLDERS),$(RELEASE))
 
 .PHONY: publish
 publish: ## push the images and the chart of these FOLDERS=… to the registry that they were made for; PLAIN_HTTP=1 without TLS
-	.ci/publish $(VERSION) $(or $(FOLDERS),$(RELEASE))
+	release/publish $(VERSION) $(or $(FOLDERS),$(RELEASE))
 
 .PHONY: test-release
 test-release: test-olm ## make a release, and install from its folder with Helm and with kubectl (as root)
@@ -456,7 +456,7 @@ cluster-images: cluster-up images
 bad-images: cluster-images
 	for fault in mute crashing; do \
 	  cc -shared -fPIC -O2 -Wall -DBAD_$$fault -o $(IMAGES)/bad.so tests/cluster/bad_broker.c; \
-	  tests/cluster/image $(BIN_dev)/holdfast-broker -o $(IMAGES)/bad.tar -t "$$(cat $(IMAGES)/broker.name)-$$fault" \
+	  release/image $(BIN_dev)/holdfast-broker -o $(IMAGES)/bad.tar -t "$$(cat $(IMAGES)/broker.name)-$$fault" \
 	    --file $(IMAGES)/bad.so=/usr/local/bad.so --env LD_PRELOAD=/usr/local/bad.so; \
 	  $(CLUSTER_TOOL) load-image $(IMAGES)/bad.tar; \
 	done
@@ -482,7 +482,7 @@ e2e-again: ## make e2e with the cluster and the images that are there, without c
 .PHONY: e2e-upgrade
 e2e-upgrade: cluster-images ## an operator that `make previous` built is upgraded to the present one, with late CRDs, and rolled back: no pod restarts
 	for name in broker operator; do \
-	  tests/cluster/image $(OTHER)/holdfast-$$name -o $(IMAGES)/previous-$$name.tar -t holdfast/$$name:previous; \
+	  release/image $(OTHER)/holdfast-$$name -o $(IMAGES)/previous-$$name.tar -t holdfast/$$name:previous; \
 	  $(CLUSTER_TOOL) load-image $(IMAGES)/previous-$$name.tar; \
 	done
 	$(CLUSTER_TOOL) exec -- $(E2E) $(E2E_IMAGES) cases --previous-chart $(OTHER)/chart \

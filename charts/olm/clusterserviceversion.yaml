@@ -1,4 +1,4 @@
-{{- /* .ci/olm-bundle renders this as a template of the chart, so the Deployment, roles and descriptions have one source. */}}
+{{- /* release/olm-bundle renders this as a template of the chart, so the Deployment, roles and descriptions have one source. */}}
 {{- $objects := dict }}
 {{- range $file := list "deployment" "rbac" }}
 {{- range include (printf "%s/%s.yaml" $.Template.BasePath $file) $ | splitList "\n---\n" }}

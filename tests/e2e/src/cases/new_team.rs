@@ -80,7 +80,7 @@ async fn load_image() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let archive = format!("{}/clients.tar", folder.path().display());
     let arguments = ["/usr/bin/kcat", "/usr/bin/mosquitto_pub", "/usr/bin/mosquitto_sub", "-o", &archive, "-t", IMAGE];
-    run_program("tests/cluster/image", &arguments, None).await?;
+    run_program("release/image", &arguments, None).await?;
     run_program("tests/cluster/cluster", &["load-image", &archive], None).await.map(drop)
 }
 

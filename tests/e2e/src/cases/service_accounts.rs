@@ -85,7 +85,7 @@ async fn logs(shop: &Kubernetes, pod: &str, words: &str) -> Result<()> {
 async fn load_image() -> Result<()> {
     let (folder, program) = (tempfile::tempdir()?, cached_program("authentication/publish").display().to_string());
     let archive = format!("{}/checkout.tar", folder.path().display());
-    run_program("tests/cluster/image", &[&program, "-o", &archive, "-t", IMAGE], None).await?;
+    run_program("release/image", &[&program, "-o", &archive, "-t", IMAGE], None).await?;
     run_program("tests/cluster/cluster", &["load-image", &archive], None).await.map(drop)
 }
 

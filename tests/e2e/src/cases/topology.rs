@@ -82,7 +82,7 @@ async fn steps(shop: &Kubernetes, team: &Kubernetes) -> Result<()> {
 async fn load_curl() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let archive = format!("{}/curl.tar", folder.path().display());
-    run_program("tests/cluster/image", &["/usr/bin/curl", "-o", &archive, "-t", "holdfast/curl:e2e"], None).await?;
+    run_program("release/image", &["/usr/bin/curl", "-o", &archive, "-t", "holdfast/curl:e2e"], None).await?;
     run_program("tests/cluster/cluster", &["load-image", &archive], None).await.map(drop)
 }
 
