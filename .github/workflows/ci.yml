@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -30,6 +31,17 @@ jobs:
         with: {go-version: "1.26", cache: false}
       - uses: actions/setup-node@v5
         with: {node-version: 20}
+      - uses: mamba-org/setup-micromamba@v2
+        with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
+      # Otherwise .ci/run would link `target` into the cache of the tools.
+      - run: mkdir -p target
+      - uses: Swatinem/rust-cache@v2
+        with: {cache-on-failure: true}
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/holdfast
+          key: tools-${{ hashFiles('constraints.txt', '.ci/install', 'tests/*/install', 'tests/cluster/build', 'tests/cluster/go/*/go.sum', 'tests/console/package-lock.json') }}
+          restore-keys: tools-
       - run: .ci/run
       - run: make docs
 
@@ -40,7 +52,8 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install
+      - uses: Swatinem/rust-cache@v2
       - run: cargo build --locked --profile try -p holdfast-node
-      - run: tests/quick-start target/try/holdfast-broker
+      - run: tests/manual/quick-start target/try/holdfast-broker
       - run: cargo test --locked --profile try -p holdfast-os
       - run: cargo run --locked --profile try -p kubectl-holdfast -- --help

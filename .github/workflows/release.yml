@@ -12,6 +12,9 @@ defaults:
     shell: bash
 
 jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
+
   build:
     strategy:
       matrix:
@@ -25,6 +28,9 @@ jobs:
       - uses: actions/checkout@v5
       - name: Check that the tag is the version of Cargo.toml
         run: test "$GITHUB_REF_NAME" = "v$(make --silent version)"
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.architecture }}
       - uses: azure/setup-helm@v4
       - run: apt-get update && apt-get install --yes --no-install-recommends busybox
       - run: make release REGISTRY="ghcr.io/${GITHUB_REPOSITORY,,}" RELEASE=target/dist/release
@@ -35,7 +41,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: build
+    needs: [test, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

@@ -80,7 +80,7 @@ class Run:
 
 def install_broker() -> str:
     """Returns Kafka's version."""
-    subprocess.run([programs.GENERATORS.parents[1] / "tests/clients/install", "kafka-java"], check=True)
+    subprocess.run([programs.GENERATORS.parents[1] / ".ci/install", "kafka-java"], check=True)
     return next(LIBRARIES.glob("kafka-tools-[0-9]*")).stem.rpartition("-")[2]
 
 

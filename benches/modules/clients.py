@@ -10,9 +10,10 @@ from contextlib import AbstractContextManager, contextmanager
 from threading import Event
 from typing import Any, Self
 
-import servers
 from pika import spec
 from pika.frame import Body, Header, Method, decode_frame
+
+import servers
 
 FRAME_MAX = 131_072
 # A frame's type, channel and size. Its content and an end mark follow.

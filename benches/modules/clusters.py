@@ -13,11 +13,12 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from pika import spec
+
 import programs
 import servers
 from clients import DECLARERS, Channel
 from harness.brokers import certificates, until
-from pika import spec
 from programs import process
 
 MEMBERS = 3

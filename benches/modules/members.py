@@ -10,13 +10,14 @@ from base64 import b64encode
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-import disk_limits
-import servers
 import yaml
+
+import disk_limits
+import launch
+import servers
 from clusters import Cluster, Peer, is_healthy, wait_for
 from harness.brokers import certificates
 from meters import process_seconds
-from programs import process
 
 
 class Members:
@@ -24,13 +25,9 @@ class Members:
         """`dev` founds the cluster. Its members then start again with a listener for TLS and the limits of production."""
         self.program, self.log, self.ending = program, folder / "log", ending
         described = folder / "data/dev.json"
-        with process([program, "dev", "--members", str(count), "--port", "0", "--data-dir", described.parent, *dev_options], self.log) as dev:
-            try:
-                wait_for(program, described.exists, [dev], self.log)
-                self.described = json.loads(described.read_text())["members"]
-            finally:
-                dev.terminate()
-                dev.wait()
+        with launch.dev(program, described.parent, self.log, [f"--members={count}", *dev_options]) as dev:
+            launch.wait_until(described.exists, dev, self.log)
+            self.described = json.loads(described.read_text())["members"]
         tls_ports = [servers.free_port() for _ in range(count)]
         for member, tls_port in zip(self.described, tls_ports, strict=True):
             config = yaml.safe_load(Path(member["config"]).read_text())
@@ -51,8 +48,8 @@ class Members:
         """Starts those that do not run."""
         for number, member in enumerate(self.described):
             if number not in self.started:
-                command = [self.program, "run", "--config", member["config"]]
-                self.started[number] = self.ending.enter_context(process(command, self.log, env={"RUST_LOG": "warn", **os.environ}))
+                started = launch.member(self.program, member["config"], self.log, {"RUST_LOG": "warn", **os.environ})
+                self.started[number] = self.ending.enter_context(started)
                 self.cluster.pids[number] = self.started[number].pid
 
     @contextlib.contextmanager

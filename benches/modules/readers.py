@@ -7,8 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 from threading import Condition
 from typing import Any
 
-from clients import ACK_EVERY, FRAME_HEAD, PATIENCE_S, PREFETCH, Channel
 from pika import spec
+
+from clients import ACK_EVERY, FRAME_HEAD, PATIENCE_S, PREFETCH, Channel
 
 
 class Reader:

@@ -8,6 +8,9 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+
 import members
 from clients import Publisher
 from figures import report
@@ -52,9 +55,6 @@ def backups(given: Given, folder: Path) -> None:
 
 
 def written_per_update(keys: int, member: members.Members) -> float:
-    from confluent_kafka import Producer
-    from confluent_kafka.admin import AdminClient, NewTopic
-
     settings = {"bootstrap.servers": member.described[0]["kafka"], "log_level": 0}
     admin, producer, value = AdminClient(settings), Producer(settings), os.urandom(VALUE_BYTES)
     admin.create_topics([NewTopic(TOPIC, 1, config={"cleanup.policy": "compact"})])[TOPIC].result()

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
+import launch
 from meters import cpu_seconds, fetch
 from servers import free_port
 
@@ -141,7 +142,7 @@ class Site:
 
     def cluster(self, name: str, *options: str) -> Cluster:
         folder = self.folder / name
-        return Cluster(folder, self.start(name, [self.broker, "dev", "--port=0", f"--data-dir={folder}", *options]))
+        return Cluster(folder, self.processes.enter_context(launch.dev(self.broker, folder, self.folder / f"{name}.log", options)))
 
     def primary(self) -> Cluster:
         return self.cluster("primary", f"--archive={self.url}", f"--interval-seconds={INTERVAL_S}", *self.options)

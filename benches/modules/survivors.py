@@ -4,12 +4,13 @@ import contextlib
 import time
 from pathlib import Path
 
+from pika import spec
+from pika.frame import Body, Header, Method
+
 import members
 from clients import Channel
 from figures import report
 from meters import metric
-from pika import spec
-from pika.frame import Body, Header, Method
 from suite import Given, Option
 
 MIB = 1 << 20

@@ -1,17 +1,17 @@
-"""Writes and verifies Kafka topics on a plain socket, with little CPU. Creating them needs the libraries of tests/clients."""
+"""Writes and verifies Kafka topics on a plain socket, with little CPU."""
 
 import functools
 import random
 import socket
 import struct
-import sys
 import time
 from collections import deque
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Self
 
-from harness import LIBRARIES
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
+
 from harness.brokers import until
 
 BATCH_BYTES = 16 << 10
@@ -140,8 +140,6 @@ class Topic:
     """Partitions at one address, in as many topics as they need. Each record is a batch of its own, and no two are equal."""
 
     def __init__(self, address: str, partitions: int, size: int = BATCH_BYTES) -> None:
-        from confluent_kafka.admin import AdminClient, NewTopic
-
         self.address, self.partitions, self.size, self.records = address, partitions, size, 0
         self.settings = {"bootstrap.servers": address, "log_level": 0}
         self.topics = split(range(partitions), MAX_TOPIC_PARTITIONS)
@@ -200,16 +198,7 @@ class Topic:
                     offset += 1
 
     def check(self) -> None:
-        from confluent_kafka import TopicPartition
-        from confluent_kafka.admin import AdminClient, OffsetSpec
-
         admin = AdminClient(self.settings)
         places = [TopicPartition(name_of(it), it % MAX_TOPIC_PARTITIONS) for it in range(self.partitions)]
         ends = admin.list_offsets(dict.fromkeys(places, OffsetSpec.latest()), request_timeout=TIMEOUT_S)
         assert {end.result().offset for end in ends.values()} == {self.records}, "a partition lacks records"
-
-
-def find_kafka_client() -> None:
-    if not any(Path(it, "confluent_kafka").exists() for it in LIBRARIES):
-        raise OSError("these parts of `age` need a Kafka client: run make install-clients")
-    sys.path += [it for it in LIBRARIES if it not in sys.path]

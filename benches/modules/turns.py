@@ -9,12 +9,13 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from pika import spec
+
 import loads
 from clients import Channel, Publisher, message, ticking
 from clusters import MEMBERS, Cluster, Peer
 from loads import Client, Load, PerfTest, Running, Tick
 from meters import Reading, cpu_percent, process_seconds, resident_mib
-from pika import spec
 
 LARGE_BYTES = 100 << 20
 # Java compiles PerfTest during its first load, and again some of it for each new one.

@@ -19,7 +19,6 @@ import placement
 import rewrites
 import starts
 import survivors
-import topics
 from clients import Channel, Publisher, consume, message
 from figures import ratios, report
 from members import Members
@@ -141,8 +140,6 @@ def check(given: Given) -> None:
         raise OSError("age.full mounts a small volume: run it as root, with mkfs.ext4 on the PATH")
     if {part.__name__ for part in placement.PARTS} & set(given.parts) and os.geteuid() != 0:
         raise OSError("age.scale, age.alarm and age.removal mount small volumes: run them as root")
-    if {"replay", "memory", "compaction", "checkpoints", "cold", "copy", "large"} & set(given.parts):
-        topics.find_kafka_client()
     if {"replay", "memory", "cold", "copy"} & set(given.parts):
         disk_limits.check()
     if "large" in given.parts:

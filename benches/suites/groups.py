@@ -9,9 +9,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import pika
+
 import members
 import meters
-import pika
 import programs
 import servers
 from figures import ratios, report

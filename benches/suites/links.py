@@ -11,13 +11,14 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from pika import spec
+
 import meters
 from clients import Channel, Publisher, declare_all, ticking
 from figures import report
 from harness import brokers
 from harness.brokers import Broker, Holdfast, new_holdfast, until
 from harness.relay import Relay
-from pika import spec
 from suite import Given, Option, Suite
 
 BODY_BYTES = 1024

@@ -18,7 +18,6 @@ from figures import report
 from loads import Load, Running, Tick
 from members import Members
 from suite import Given, Option, Suite, positive
-
 from suites.mqtt import Fleet, holdfast
 
 TIMES, MOST_TIMES = 10, 12

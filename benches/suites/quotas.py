@@ -2,16 +2,17 @@
 
 import contextlib
 import statistics
-import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import programs
+from cases.promises.protocols import ALL, Client
+from cases.promises.tenant import LISTENERS, Login, Tenant
 from clusters import MEMBERS
 from figures import ratios, report
-from harness import LIBRARIES, brokers
+from harness import brokers
 from loads import Talk, Tick, talking
 from suite import Given, Option, Suite
 
@@ -88,11 +89,6 @@ def members(given: Given, folder: Path) -> None:
 
 def protocols(given: Given, _folder: Path) -> None:
     """the accuracy while each member has a client of each protocol"""
-    # Only this part needs the libraries of tests/clients.
-    sys.path += LIBRARIES
-    from cases.promises.protocols import ALL, Client
-    from cases.promises.tenant import LISTENERS, Login, Tenant
-
     # Each client waits for its confirms, so the quota must be low.
     quota, ending = 60, threading.Event()
     confirmed: list[str] = []

@@ -8,9 +8,12 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import pika
+from pika import spec
+from pika.frame import Body, Header, Method
+
 import clusters
 import members
-import pika
 import readers
 from clients import PATIENCE_S, Channel, Publisher, message, probing
 from clusters import MEMBERS, Cluster
@@ -18,8 +21,6 @@ from figures import ratios, report
 from harness.brokers import until
 from members import Members
 from meters import bytes_from_disk, metric, resident_mib
-from pika import spec
-from pika.frame import Body, Header, Method
 from suite import Given, Option, Suite
 
 KIB, SMALL_BYTES, READERS = 1024, 100, 10

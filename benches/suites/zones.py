@@ -8,7 +8,6 @@ import re
 import shutil
 import socket
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -17,17 +16,18 @@ from functools import partial
 from pathlib import Path
 from unittest import mock
 
+from confluent_kafka import Producer
+from pika import spec
+from pika.frame import Body, Header, Method
+
 import clusters
 import servers
 from clients import DISTINCT_BYTES, Channel
 from clusters import MEMBERS, Cluster
 from documents import documents
 from figures import ratios, report
-from harness import LIBRARIES
 from members import Members
 from meters import process_seconds
-from pika import spec
-from pika.frame import Body, Header, Method
 from suite import Given, Measure, Option, Suite
 
 HOLDFAST, COMPRESSING, OTHER, RABBITMQ = "Holdfast", "Holdfast with zstd", "other", "RabbitMQ"
@@ -179,10 +179,6 @@ class Bench:
             report(f"{what}: CPU with compression", ratios(cpu_us[COMPRESSING], cpu_us[HOLDFAST]), "times", 1.25)
 
     def produce(self, name: str, together: int) -> Cost:
-        # Only this part needs the libraries of tests/clients.
-        sys.path += [it for it in LIBRARIES if it not in sys.path]
-        from confluent_kafka import Producer
-
         cluster, failures = self.cluster(name), []
         batches = self.given.throughput * self.given.seconds // together
         with cluster.running(), cluster.queues(1, kind="stream") as streams:
@@ -219,8 +215,6 @@ def start(given: Given, folder: Path) -> Iterator[Measure]:
 def check(given: Given) -> None:
     if not shutil.which("ss"):
         raise OSError("zones needs the program ss: install iproute2")
-    if "kafka" in given.parts and not any(Path(it, "confluent_kafka").exists() for it in LIBRARIES):
-        raise OSError("zones.kafka needs a Kafka client: run make install-clients")
 
 
 OPTIONS = [

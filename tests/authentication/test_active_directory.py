@@ -1,12 +1,15 @@
 """Logins with a real domain controller, which is Samba's."""
 
 import os
-import unittest
 from base64 import b64encode
 from pathlib import Path
 from typing import Any
 
-from servers import INSTALLED, Process, WithBroker
+import pytest
+
+from identity import INSTALLED, Process, WithBroker
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("root", "samba")]
 
 BASE = "DC=shop,DC=test"
 USERS = f"CN=Users,{BASE}"
@@ -40,7 +43,6 @@ ENTRIES = [
 ]
 
 
-@unittest.skipUnless(os.geteuid() == 0, "Samba needs root")
 class Domain(WithBroker):
     @classmethod
     def setUpClass(cls) -> None:

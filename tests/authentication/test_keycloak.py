@@ -4,7 +4,11 @@ import json
 import shutil
 from urllib.parse import urlencode
 
-from servers import EVERYTHING, INSTALLED, Process, WithBroker, http
+import pytest
+
+from identity import EVERYTHING, INSTALLED, Process, WithBroker, http
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("keycloak")]
 
 AUDIENCE = {
     "name": "audience",

@@ -9,7 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pika
-from servers import INSTALLED, Process, WithBroker, until
+import pytest
+
+from identity import INSTALLED, Process, WithBroker, until
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("slapd")]
 
 SLAPD = INSTALLED / "slapd"
 CONFIGURATION = f"""

@@ -5,7 +5,11 @@ import shutil
 import sys
 from pathlib import Path
 
-from servers import INSTALLED, Process, WithProvider, until
+import pytest
+
+from identity import INSTALLED, Process, WithProvider, until
+
+pytestmark = pytest.mark.slow
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "docs/examples/service-accounts"
 AUDIENCE = "holdfast:shop/orders"
@@ -43,8 +47,10 @@ class Examples(WithProvider):
     def test_node(self) -> None:
         self.check("node", shutil.copy(EXAMPLES / "publish.mjs", self.site.folder))
 
+    @pytest.mark.needs("go-example")
     def test_go(self) -> None:
         self.check(INSTALLED / "publish")
 
+    @pytest.mark.needs("java-example")
     def test_java(self) -> None:
         self.check("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", INSTALLED / "java/*", EXAMPLES / "Publish.java")

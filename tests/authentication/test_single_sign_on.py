@@ -3,8 +3,12 @@
 import os
 import time
 
+import pytest
 from playwright.sync_api import Browser, expect, sync_playwright
-from servers import PATIENCE_S, WithProvider
+
+from identity import PATIENCE_S, WithProvider
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("browser")]
 
 TOKEN = "JSON.parse(sessionStorage['holdfast-tokens']).access"
 

@@ -8,8 +8,12 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import pika
+import pytest
 from pika.exceptions import ChannelClosedByBroker, ConnectionClosedByBroker
-from servers import ALGORITHMS, EVERYTHING, WithProvider, http, until
+
+from identity import ALGORITHMS, EVERYTHING, WithProvider, http, until
+
+pytestmark = pytest.mark.ci
 
 
 class Logins(WithProvider):
@@ -140,6 +144,7 @@ class Logins(WithProvider):
         self.assertTrue('"imported"' in exported and '"ann"' not in exported, exported)
 
 
+@pytest.mark.slow
 class Recipes(WithProvider):
     """The manual's settings for hosted providers, with tokens that have the claims of theirs."""
 
@@ -172,6 +177,7 @@ class Recipes(WithProvider):
         self.assert_refused(self.signed(iss=f"{url}/other", aud="rabbitmq", scp=EVERYTHING), "`url` must be the same")
 
 
+@pytest.mark.slow
 class Keys(WithProvider):
     def setUp(self) -> None:
         self.provider.call("control", {"keys": ["RS256"], "fault": None})

@@ -9,14 +9,14 @@ import re
 import signal
 import time
 import unittest
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
 import pika
-import proxy
-from dev_cluster import MARKUP, DevCluster
+import pytest
 from playwright.sync_api import (
     Browser,
     Locator,
@@ -27,8 +27,15 @@ from playwright.sync_api import (
     sync_playwright,
 )
 
-BROKER = Path(os.environ["HOLDFAST_BROKER"])
-AXE = Path(os.environ["HOLDFAST_AXE"])
+import proxy
+from dev_cluster import MARKUP, DevCluster
+from harness.brokers import RUN
+from servers import CACHE
+
+pytestmark = [pytest.mark.ci, pytest.mark.needs("browser", "console-checks")]
+
+BROKER = Path(RUN.program)
+AXE = CACHE / "console-checks/node_modules/axe-core/axe.min.js"
 BROWSER = os.environ.get("HOLDFAST_BROWSER", "/usr/bin/chromium")
 PICTURES = os.environ.get("HOLDFAST_PICTURES")
 SCREEN = {"width": 1280, "height": 800}
@@ -55,19 +62,17 @@ playwright: Playwright
 browser: Browser
 
 
-def setUpModule() -> None:
+@pytest.fixture(scope="module", autouse=True)
+def cluster_and_browser() -> Iterator[None]:
     global cluster, playwright, browser
     expect.set_options(timeout=PATIENCE_MS)
-    cluster = DevCluster(BROKER)
-    cluster.fill()
-    playwright = sync_playwright().start()
-    browser = playwright.chromium.launch(executable_path=BROWSER, args=["--no-sandbox"])
-
-
-def tearDownModule() -> None:
-    browser.close()
-    playwright.stop()
-    cluster.stop()
+    with ExitStack() as stack:
+        cluster = DevCluster(BROKER)
+        stack.callback(cluster.stop)
+        cluster.fill()
+        playwright = stack.enter_context(sync_playwright())
+        browser = stack.enter_context(playwright.chromium.launch(executable_path=BROWSER, args=["--no-sandbox"]))
+        yield
 
 
 class ConsoleTest(unittest.TestCase):
@@ -171,6 +176,7 @@ class ConsoleTest(unittest.TestCase):
             self.page.screenshot(path=Path(PICTURES) / f"{name}.png", full_page=whole)
 
 
+@pytest.mark.slow
 class BehindAProxy(ConsoleTest):
     def test_changes_can_be_made_below_a_prefix(self) -> None:
         server = proxy.start(cluster.console(0))
@@ -469,6 +475,7 @@ class Pages(ConsoleTest):
         expect(self.page.get_by_role("dialog")).to_have_count(0)
 
 
+@pytest.mark.slow
 class Queues(ConsoleTest):
     def test_a_queue_is_declared_filled_emptied_and_deleted(self) -> None:
         self.go("Queues")
@@ -796,6 +803,7 @@ class Queues(ConsoleTest):
         expect(self.row("orders")).to_be_visible()
 
 
+@pytest.mark.slow
 class Others(ConsoleTest):
     def test_an_exchange_shows_where_a_key_goes(self) -> None:
         self.go("Exchanges")
@@ -1121,6 +1129,7 @@ class Others(ConsoleTest):
         self.complaints = [text for text in self.complaints if "400" not in text]
 
 
+@pytest.mark.slow
 class Streams(ConsoleTest):
     def test_a_stream_is_declared_read_reset_trimmed_and_deleted(self) -> None:
         page = self.page
@@ -1174,6 +1183,7 @@ class Streams(ConsoleTest):
         expect(self.row("events")).to_have_count(0)
 
 
+@pytest.mark.slow
 class Links(ConsoleTest):
     def test_a_shovel_says_what_blocks_it_and_moves_once_that_is_gone(self) -> None:
         with cluster.connect("filler") as connection:
@@ -1228,6 +1238,7 @@ class Links(ConsoleTest):
         expect(row).to_have_count(0)
 
 
+@pytest.mark.slow
 class Failures(ConsoleTest):
     def test_another_member_dies_while_the_page_is_open(self) -> None:
         own = DevCluster(BROKER, respawn=False)

@@ -18,8 +18,8 @@ import stomp
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
+from identity import PATIENCE_S
 from regions import HOST
-from servers import PATIENCE_S
 
 PREFETCH = 2
 

@@ -8,7 +8,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from servers import ADMIN, INSTALLED, PATIENCE_S, Process, Site, http, until
+import launch
+from identity import ADMIN, INSTALLED, PATIENCE_S, Logged, Process, Site, http, until
 
 HOST = "127.0.0.1"
 OPTIONAL = ["kafka", "kafkaTLS", "mqtt", "mqtts", "webMqtt", "webMqttTLS", "stomp", "stomps", "webStomp", "webStompTLS"]
@@ -37,10 +38,11 @@ class Member:
         tls = ssl.create_default_context(cafile=site.ca)
         tls.load_cert_chain(shared["tls"]["cert"], shared["tls"]["key"])
         self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=tls))
-        self.runs: list[Process] = []
+        self.runs: list[Logged] = []
 
     def start(self) -> None:
-        self.runs.append(Process(self.site, self.binary, "run", "--config", self.site.file(f"{self.name}.yaml", json.dumps(self.config))))
+        config = self.site.file(f"{self.name}.yaml", json.dumps(self.config))
+        self.runs.append(Logged(self.site, lambda log: launch.member(self.binary, config, log)))
         until(self.health, lambda: f"{self.name} does not respond")
 
     def kill(self) -> None:

@@ -1,6 +1,5 @@
 """The publishers and the consumer of one queue, and the history of what they were told."""
 
-import os
 import re
 import subprocess
 import threading
@@ -9,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from clients import Client, Delivery, Kafka, Target
+from harness.brokers import RUN
 
 PAUSE_S = 0.5
 # Consumers stay this far behind, so that each fault meets both ready and unacknowledged messages.
@@ -22,7 +22,7 @@ def message_of(body: bytes) -> str:
 
 
 def judge(history: list[str]) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([os.environ["HOLDFAST_LEDGER"]], input="\n".join(history), stdout=subprocess.PIPE, text=True, check=False)
+    return subprocess.run([RUN.binaries / "holdfast-ledger"], input="\n".join(history), stdout=subprocess.PIPE, text=True, check=False)
 
 
 @dataclass

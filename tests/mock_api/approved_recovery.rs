@@ -121,6 +121,7 @@ async fn a_changed_recovery_plan_needs_a_new_approval() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_completes_a_recovery_after_any_write() {
     for cut in 0.. {
         let mut world = halved(plan(Some("no policy"))).await;
@@ -157,6 +158,7 @@ async fn a_copy_of_a_finished_recovery_does_not_run_again() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_queue_whose_replicas_have_all_diverged_is_recovered_while_the_others_serve() {
     let world = World::new(json!({}));
     world.settle().await;

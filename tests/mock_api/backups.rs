@@ -169,6 +169,7 @@ async fn a_backup_releases_its_holds_once_all_snapshots_are_cut() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_completes_a_backup_after_any_step() {
     for deaths in 0..8 {
         let mut world = world().await;

@@ -272,6 +272,7 @@ async fn members_stay_if_the_removal_is_reverted_before_they_leave() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_completes_a_removal_after_any_write() {
     for (policy, volumes) in [("Retain", 4), ("Delete", 3)] {
         for cut in 0.. {

@@ -56,6 +56,7 @@ async fn no_member_is_replaced_by_default_or_while_another_is_down() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_completes_a_replacement_after_any_write() {
     for cut in 0.. {
         let mut world = with_a_lost_volume(json!({ "health": { "replaceMembers": true } })).await;

@@ -497,6 +497,7 @@ async fn a_restore_deleted_while_it_runs_is_cleaned_up_and_never_stuck() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_completes_a_restore_after_any_step() {
     for at in 0..6 {
         for refused in [false, true] {

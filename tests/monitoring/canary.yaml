@@ -1,4 +1,4 @@
-# Tests of the canary's alerts. `tests/monitoring/check` runs them.
+# Tests of the canary's alerts. `tests/monitoring/test_alerts.py` runs them.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:

@@ -12,17 +12,18 @@ Each format of the archive has a folder too. To add one:
 2. Run `holdfast-broker archive backup` meanwhile, so that the archive has both states and entries.
 3. Stop the broker some seconds after `fill.py` has ended, and pack with `tar -cJf archive.tar.xz archive`.
 
-usage: PYTHONPATH=tests/released python tests/released/COMMIT/read.py HOLDFAST-BROKER DATA-DIR
+usage: PYTHONPATH=tests/released:tests/support python tests/released/COMMIT/read.py HOLDFAST-BROKER DATA-DIR
 
 The data contain the broker's ports, so run this in a network namespace.
 """
 import contextlib
 import json
 import pathlib
-import subprocess
+import signal
 import sys
 import time
 
+import launch
 import pika
 
 PATIENCE_SECONDS = 90
@@ -42,11 +43,11 @@ def opened(credentials, vhost, port=0, options=()):
     """Yields a connection to the first member, and the address of that member's management API."""
     program, data_dir = sys.argv[1:]
     description = pathlib.Path(data_dir, "dev.json")
-    broker = subprocess.Popen([program, "dev", "--port", str(port), "--data-dir", data_dir, *options], stdout=subprocess.DEVNULL)
+    log = pathlib.Path(f"{description.parent}.log")
 
     def attempt():
         if broker.poll() is not None:
-            sys.exit(f"the broker ended with code {broker.returncode}")
+            sys.exit(f"the broker ended with code {broker.returncode}:\n{log.read_text()}")
         if not description.exists():
             return None
         member = json.loads(description.read_text())["members"][0]
@@ -56,10 +57,8 @@ def opened(credentials, vhost, port=0, options=()):
         except pika.exceptions.AMQPError:
             return None
 
-    try:
+    with launch.dev(program, description.parent, log, options, port=port) as broker:
         connection, management = wait_for("a connection", attempt)
         yield connection, management
         connection.close()
-    finally:
-        broker.terminate()
-        broker.wait(PATIENCE_SECONDS)
+    assert broker.returncode != -signal.SIGKILL, "the broker did not shut down"

@@ -13,9 +13,9 @@ from dataclasses import replace
 import confluent_kafka as kafka
 
 from clients import Client, Delivery, Mqtt
+from identity import PATIENCE_S
 from regions import Member, Region
 from samples import HISTORIES, Recorder, Series, append
-from servers import PATIENCE_S
 from traffic import Worker
 from workload import LOADS, PROTOCOLS, SMALL, Consumed, Load, PlainKafka
 

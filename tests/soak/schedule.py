@@ -17,10 +17,11 @@ from pathlib import Path
 from urllib.error import HTTPError
 
 from flows import Churn, Flow
+from harness.brokers import RUN
+from identity import PATIENCE_S, Site, until
 from monitor import Monitor, get
 from regions import Member, Region, issue_certificate
 from samples import MIB, VOLUME_MIB, Recorder, Series
-from servers import BROKER, PATIENCE_S, Site, until
 from volumes import volume
 from workload import LOADS, Consumed
 
@@ -33,7 +34,7 @@ MIN_PUBLISHED_SHARE = 0.9
 
 
 def verify(*words: object) -> None:
-    done = subprocess.run([BROKER, *map(str, words)], capture_output=True, text=True, timeout=CYCLE_S, check=False)
+    done = subprocess.run([RUN.program, *map(str, words)], capture_output=True, text=True, timeout=CYCLE_S, check=False)
     assert done.returncode == 0, (done.stdout + done.stderr)[-2000:]
 
 
@@ -47,7 +48,7 @@ def release_memory() -> None:
 class Soak:
     def __init__(self, site: Site, folder: Path, seconds: float) -> None:
         self.site, self.folder = site, folder
-        self.region = Region(site, "soak", BROKER, issue_certificate(site))
+        self.region = Region(site, "soak", Path(RUN.program), issue_certificate(site))
         self.members = self.region.members
         for member in self.members:
             site.enter_context(volume(Path(member.config["dataDir"]), VOLUME_MIB * MIB))

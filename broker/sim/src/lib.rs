@@ -39,7 +39,7 @@
 //! | `replicas` | replication and journal alone, for many more leader changes in the same time |
 //!
 //! Invariant: no code of a run reads a clock, or depends on threads or on the order of a hash map. The same seed and
-//! the same code give the same run, event by event. `tests/regressions.rs` names the bugs that were found.
+//! the same code give the same run, event by event. `tests/scenarios/regressions.rs` names the bugs that were found.
 
 pub mod archive;
 mod assertions;

@@ -2,8 +2,7 @@
 # Checks what the machine must offer, and undoes the changes that Kubernetes makes on it outside of the state root and
 # the network namespace.
 
-NEEDED_PROGRAMS=(containerd ctr runc nft conntrack ip nsenter setsid openssl python3 flock sysctl mountpoint
-  mkfs.btrfs btrfs losetup)
+NEEDED_PROGRAMS=(containerd ctr runc nft conntrack ip nsenter setsid openssl python3 flock sysctl mountpoint losetup)
 # kubelet always changes these settings of the whole machine. `down` restores them.
 KUBELET_SYSCTLS=(vm.overcommit_memory vm.panic_on_oom kernel.panic kernel.panic_on_oops
   kernel.keys.root_maxkeys kernel.keys.root_maxbytes)

@@ -10,6 +10,7 @@ DRIVER_PROGRAM="${HOLDFAST_CSI_DRIVER:-$BIN/holdfast-csi}"
 has_csi() { [[ -d $STORAGE ]]; }
 
 check_csi() {
+  type mkfs.btrfs btrfs &>/dev/null || unable "missing: btrfs-progs. Run .ci/install first, or up --without-csi."
   grep -qw btrfs /proc/filesystems || modprobe btrfs 2>/dev/null ||
     unable "the kernel has no btrfs, which the volumes with snapshots are on. Use a kernel with CONFIG_BTRFS_FS, or up --without-csi."
   losetup --find >/dev/null 2>&1 || unable "no loop device is free. It needs CONFIG_BLK_DEV_LOOP, or up --without-csi."

@@ -93,7 +93,7 @@ impl Prometheus {
             .stderr(std::fs::File::create(&log)?)
             .kill_on_drop(true)
             .spawn()
-            .with_context(|| format!("{} is missing: run make install-console", program.display()))?;
+            .with_context(|| format!("{} is missing: run .ci/install prometheus", program.display()))?;
         let address = eventually("Prometheus starts", STEP, || async { address_in(&log) }).await?;
         let targets = tokio::spawn(renew_targets(kubernetes.clone(), targets));
         Ok(Self { address, targets, _process: process, _folder: folder })

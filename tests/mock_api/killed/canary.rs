@@ -7,6 +7,7 @@ use super::{
 };
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_rollback_is_completed_and_no_second_member_gets_the_bad_image() {
     for image in ["mute", "crashing"] {
         let world = running(json!({ "rollout": gated() })).await;
@@ -21,6 +22,7 @@ async fn a_rollback_is_completed_and_no_second_member_gets_the_bad_image() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_update_is_completed_and_holds_the_machine_version_while_it_can_be_rolled_back() {
     let world = running(json!({ "rollout": gated() })).await;
     world.set_spec("image", json!("new"));

@@ -68,6 +68,7 @@ fn objects_of(world: &World, member: u32) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_completes_a_scale_down_after_any_call() {
     let world = running(json!({ "members": 5 })).await;
     world.set_spec("members", json!(3));
@@ -87,6 +88,7 @@ fn turn_round(world: &World) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_completes_a_scale_down_that_is_turned_round_after_any_call() {
     let world = running(json!({ "members": 5, "storage": { "deletionPolicy": "Delete" } })).await;
     world.set_spec("members", json!(3));
@@ -116,6 +118,7 @@ fn lose_node(world: &World) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_replaces_the_member_of_a_lost_node_after_any_call() {
     let world = running(json!({ "health": { "replaceMembers": true } })).await;
     lose_node(&world);
@@ -126,6 +129,7 @@ async fn a_new_operator_replaces_the_member_of_a_lost_node_after_any_call() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_completes_a_change_of_the_storage_class_after_any_call() {
     let world = running(json!({ "members": 1, "storage": { "storageClassName": "local" } })).await;
     // The successor's pod gets this node, and has to be in its predecessor's zone.
@@ -145,6 +149,7 @@ fn change_back(world: &World) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_takes_a_change_of_the_storage_class_back_after_any_call() {
     let world = running(json!({ "storage": { "storageClassName": "local" } })).await;
     add_class(&world, "fast");

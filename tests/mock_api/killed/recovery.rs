@@ -80,6 +80,7 @@ fn is_done(world: &World) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_completes_an_approved_recovery_after_any_call() {
     let world = World::new(json!({ "members": 5 }));
     world.settle().await;

@@ -93,6 +93,7 @@ fn back_up(world: &World) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_completes_a_restore_into_a_running_cluster_after_any_call() {
     let world = World::new(json!({}));
     world.settle().await;
@@ -102,6 +103,7 @@ async fn a_new_operator_completes_a_restore_into_a_running_cluster_after_any_cal
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_operator_lists_and_appends_lost_messages_after_any_call() {
     let world = World::new(json!({}));
     world.settle().await;

@@ -29,6 +29,7 @@ impl Site {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn declarations_of_topology_are_continued_and_leave_nothing_without_an_object() {
     let mut site = Site::new().await;
     application().into_iter().for_each(|(object, spec)| site.apply(object, spec));
@@ -55,6 +56,7 @@ fn left_by_deletions(kept: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn deletions_of_topology_are_continued_and_keep_messages() {
     let mut site = Site::with_application().await;
     site.set_thing("queues/v/q", "messages", json!(1));

@@ -215,7 +215,7 @@ mod tests {
     fn the_brokers_recovery_plan_is_parsed() {
         // The brokers' tests read the same file, so that both sides agree on the format.
         let plan: RecoveryPlan =
-            serde_json::from_str(include_str!("../../../../tests/recovery-plan.json")).expect("a plan");
+            serde_json::from_str(include_str!("../../../../tests/support/recovery-plan.json")).expect("a plan");
         assert!(plan.needed && plan.plan_hash.len() == 64);
         assert_eq!(plan.person_needed.on_failure, None);
         assert!(plan.person_needed.on_shutdown.is_some_and(|why| why.contains("'orders'")));
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn a_recovery_plan_names_the_metadata_source_and_possible_losses() {
         let plan: RecoveryPlan =
-            serde_json::from_str(include_str!("../../../../tests/recovery-plan.json")).expect("a plan");
+            serde_json::from_str(include_str!("../../../../tests/support/recovery-plan.json")).expect("a plan");
         assert_eq!(plan.metadata_source(), Some("demo-0-0"));
         assert_eq!(plan.may_have_lost().collect::<Vec<_>>(), [("orders in /".to_owned(), 1_795_390_812_999)]);
     }

@@ -1,3 +1,1 @@
 """AMQP 1.0 and JMS clients."""
-
-MODULES = ["proton_cases", "libraries", "failover"]

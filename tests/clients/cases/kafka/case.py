@@ -50,6 +50,7 @@ def balanced() -> tuple[brokers.Holdfast, str]:
     port = balancer.port
     listeners = {"kafka": {"advertisedAddress": "127.0.0.1", "advertisedPort": port}}
     cluster = brokers.holdfast("kafka", 3, environment={"HOLDFAST_LISTENERS": json.dumps(listeners), "HOLDFAST_AUDIT": "Changes"})
+    brokers.at_end(balanced.cache_clear)
     balancer.targets.extend(cluster.listeners(at)["kafka"] for at in range(3))
     return cluster, f"127.0.0.1:{port}"
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Any, ClassVar
 
 import pika
+import pytest
 
 import servers
 from cases.promises.tenant import LISTENERS, Tenant
@@ -18,6 +19,8 @@ MIB = 1 << 20
 AN_EIGHTH = 19 * MIB
 
 
+@pytest.mark.slow
+@pytest.mark.needs("root")
 class Capped(unittest.TestCase):
     """Each test gets a new member, and does its worst in `tenant`. What it has opened is still open in `tearDown`."""
 

@@ -1,3 +1,1 @@
 """Shovels, federation and migration, with a real RabbitMQ at the other end."""
-
-MODULES = ["definitions", "shovels", "federation", "migration"]

@@ -1,3 +1,1 @@
 """The tables of guards and of survival: the same promises in every protocol."""
-
-MODULES = ["backlogs", "guards", "indirect", "survival"]

@@ -1,3 +1,1 @@
 """What Holdfast's queues have beyond RabbitMQ's: message groups, pauses, and the list of unacknowledged messages."""
-
-MODULES = ["groups", "steering"]

@@ -1,3 +1,1 @@
 """STOMP with stomp.py."""
-
-MODULES = ["stomp_cases"]

@@ -11,7 +11,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use super::Context;
 use super::regions::{self, Cluster, slowly};
 use crate::brokers::Brokers;
-use crate::kubernetes::{self, Kubernetes, cached_program};
+use crate::kubernetes::{self, Kubernetes};
 use crate::{install, pika};
 
 const SCRIPT: &str = "tests/clients/cases/kafka/service.py";
@@ -62,16 +62,15 @@ async fn adoption(shop: &Kubernetes) -> Result<()> {
     for (name, key) in [("address", "bootstrapServers"), ("username", "username"), ("password", "password")] {
         given[name] = json!(shop.secret(&secret, key).await?);
     }
-    let libraries = format!("PYTHONPATH={}", cached_program("clients/python").display());
     let python = pika::python().display().to_string();
-    let script = [libraries.as_str(), &python, "tests/clients/cases/kafka/adoption.py"];
-    kubernetes::run("env", &script, Some(&given.to_string())).await?;
+    let script = ["tests/clients/cases/kafka/adoption.py"];
+    kubernetes::run(&python, &script, Some(&given.to_string())).await?;
 
     let topic = json!({ "cluster": { "name": CLUSTER }, "name": "adopted", "partitions": 3 });
     regions::apply(shop, "SuperStream", "adopted", &topic).await?;
     shop.kubectl(&["wait", "mqss/adopted", "--for=condition=Ready", "--timeout=100s"]).await?;
     given["step"] = json!("check");
-    kubernetes::run("env", &script, Some(&given.to_string())).await?;
+    kubernetes::run(&python, &script, Some(&given.to_string())).await?;
     let brokers = Brokers::connect(shop, CLUSTER).await?;
     slowly("the new partition has a leader", || brokers.leader_of("adopted#2")).await?;
     ensure!(brokers.leader_of("adopted-0").await.is_err(), "the topic has a second set of partitions");
@@ -119,7 +118,7 @@ impl Clients {
             "topic": TOPIC, "partitions": PARTITIONS, "config": config,
         });
         let mut command = Command::new(pika::python());
-        command.arg(SCRIPT).env("PYTHONPATH", cached_program("clients/python"));
+        command.arg(SCRIPT);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
         let (mut input, output) = process.stdin.take().zip(process.stdout.take()).context("the pipes")?;
         input.write_all(format!("{settings}\n").as_bytes()).await?;

@@ -2,7 +2,7 @@
 //! the members itself, so that the duration of a start includes that of the process.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -10,14 +10,14 @@ use anyhow::{Context as _, Result, bail};
 use holdfast_admin::AdminClient;
 use holdfast_server::config::TlsFiles;
 use holdfast_server::security::tls::Certificates;
+use holdfast_support::launch::{self, Description, Dev, DevMember};
 use http::Method;
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::clients;
 
 const PATIENCE: Duration = Duration::from_secs(90);
-const POLL: Duration = Duration::from_millis(20);
 
 struct Member {
     config: PathBuf,
@@ -49,22 +49,15 @@ impl Usage {
 impl Cluster {
     /// Founds a cluster in `dir`, which must not exist yet.
     pub async fn found(program: PathBuf, dir: PathBuf) -> Result<Self> {
-        let mut dev = Command::new(&program);
-        dev.args(["dev", "--port", "0", "--data-dir"]).arg(&dir);
-        let mut dev = dev.stdin(Stdio::null()).stdout(Stdio::null()).spawn().context("cannot start dev")?;
-        let described = wait_for_description(&mut dev, &dir).await;
-        signal(&dev, Signal::TERM);
-        dev.wait()?;
-        let described = described?;
-        let mut members = Vec::new();
-        for member in described["members"].as_array().into_iter().flatten() {
-            let text = |key: &str| member[key].as_str().map(str::to_owned).with_context(|| format!("no {key}"));
-            let uri = format!("amqp://guest:guest@{}/%2f", text("amqp")?);
-            let admin = text("admin")?.parse()?;
-            members.push(Member { config: text("config")?.into(), uri, admin, process: None });
-        }
-        let file = |key: &str| described["tls"][key].as_str().map(PathBuf::from).with_context(|| format!("no {key}"));
-        let admin = TlsFiles { ca: file("ca")?, cert: file("cert")?, key: file("key")? };
+        let mut dev = Dev::spawn(Command::new(&program).stdout(Stdio::null()), &dir, &[])?;
+        let Description { members, tls } = dev.ready().await?;
+        drop(dev);
+        let stopped = |member: DevMember| {
+            let uri = format!("amqp://guest:guest@{}/%2f", member.amqp);
+            Member { config: member.config, uri, admin: member.admin, process: None }
+        };
+        let members = members.into_iter().map(stopped).collect();
+        let admin = TlsFiles { ca: tls.ca, cert: tls.cert, key: tls.key };
         let mut cluster = Self { program, members, admin };
         for number in 0..cluster.members.len() {
             cluster.start(number)?;
@@ -82,12 +75,9 @@ impl Cluster {
 
     fn start(&mut self, number: usize) -> Result<()> {
         let member = &mut self.members[number];
-        let mut command = Command::new(&self.program);
-        command.args(["run", "--with-parent", "--config"]).arg(&member.config);
-        if std::env::var_os("RUST_LOG").is_none() {
-            command.env("RUST_LOG", "warn");
-        }
-        member.process = Some(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().context("cannot start")?);
+        let mut command = launch::member(Command::new(&self.program), &member.config);
+        command.envs(std::env::var_os("RUST_LOG").map(|filter| ("RUST_LOG", filter)));
+        member.process = Some(command.stdout(Stdio::null()).spawn().context("cannot start")?);
         Ok(())
     }
 
@@ -169,20 +159,6 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         self.end();
     }
-}
-
-async fn wait_for_description(dev: &mut Child, dir: &Path) -> Result<Value> {
-    let end = Instant::now() + PATIENCE;
-    while Instant::now() < end {
-        if let Ok(text) = std::fs::read_to_string(dir.join("dev.json")) {
-            return Ok(serde_json::from_str(&text)?);
-        }
-        if let Some(status) = dev.try_wait()? {
-            bail!("dev ended while it was starting: {status}");
-        }
-        tokio::time::sleep(POLL).await;
-    }
-    bail!("dev was not ready within {PATIENCE:?}")
 }
 
 fn usage(pid: u32) -> Result<Usage> {

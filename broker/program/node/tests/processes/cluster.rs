@@ -2,13 +2,15 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use holdfast_admin::{AdminClient, CallError};
 use holdfast_e2e::load::Endpoints;
 use holdfast_server::config::TlsFiles;
 use holdfast_server::security::tls::Certificates;
+use holdfast_support::launch::Dev;
+pub use holdfast_support::launch::DevMember;
 use http::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -33,23 +35,9 @@ pub async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, mut attemp
     }
 }
 
-/// One member, as described in `dev.json`.
-#[derive(Clone, Debug)]
-pub struct DevMember {
-    pub name: String,
-    pub pid: Option<i32>,
-    pub amqp: SocketAddr,
-    pub admin: SocketAddr,
-    pub management: SocketAddr,
-    pub http: SocketAddr,
-    pub config: PathBuf,
-    pub data_dir: PathBuf,
-}
-
 /// A running `dev`. Dropping it ends the process and its members.
 pub struct Cluster {
-    dir: PathBuf,
-    child: Child,
+    dev: Dev,
     admin: TlsFiles,
     /// Deleted after the members have ended.
     temporary: Option<tempfile::TempDir>,
@@ -76,8 +64,8 @@ impl Cluster {
     pub async fn start_by(command: Command, args: &[&str]) -> Self {
         let temporary = tempfile::tempdir().unwrap();
         let dir = temporary.path().join("cluster");
-        let child = spawn_dev(command, &dir, args);
-        let mut cluster = Self::wait_for(child, PathBuf::from("/"), &dir).await;
+        let dev = spawn_dev(command, &dir, args);
+        let mut cluster = Self::wait_for(dev, PathBuf::from("/")).await;
         cluster.temporary = Some(temporary);
         cluster
     }
@@ -93,18 +81,18 @@ impl Cluster {
         command.arg(&dir).arg(program().get_program());
         // Only the cluster's processes see the mount. The test reaches it through their root directory in `/proc`.
         let data = dir.join("data");
-        let child = spawn_dev(command, &data, &[]);
-        let root = PathBuf::from(format!("/proc/{}/root", child.id()));
-        let mut cluster = Self::wait_for(child, root, &data).await;
+        let dev = spawn_dev(command, &data, &[]);
+        let root = PathBuf::from(format!("/proc/{}/root", dev.process.id()));
+        let mut cluster = Self::wait_for(dev, root).await;
         cluster.temporary = Some(temporary);
         cluster
     }
 
     /// Fills the small disk until only `left_mib` are free. Deleting the returned file frees the room again.
     pub fn fill_disk(&self, left_mib: u64) -> PathBuf {
-        let path = self.dir.parent().expect("a mount point above the data").join("filler");
+        let path = self.dev.dir.parent().expect("a mount point above the data").join("filler");
         let file = std::fs::File::create(&path).unwrap();
-        let free_mib = || rustix::fs::statvfs(&self.dir).map(|stat| (stat.f_bavail * stat.f_frsize) >> 20).unwrap();
+        let free_mib = || rustix::fs::statvfs(&self.dev.dir).map(|stat| (stat.f_bavail * stat.f_frsize) >> 20).unwrap();
         assert!(free_mib() > left_mib, "more room than is to be left");
         // In steps, because the members take room for their next segments meanwhile.
         while free_mib() > left_mib {
@@ -119,56 +107,24 @@ impl Cluster {
 
     /// As [`Cluster::start`], in `dir`, which is not deleted afterwards.
     pub async fn start_in(dir: &Path) -> Self {
-        let child = spawn_dev(program(), dir, &[]);
-        Self::wait_for(child, PathBuf::from("/"), dir).await
+        let dev = spawn_dev(program(), dir, &[]);
+        Self::wait_for(dev, PathBuf::from("/")).await
     }
 
-    /// Waits until `dev` is ready. `dir` is the cluster's directory as its processes see it, and `root` is the path at
-    /// which the test finds their root directory.
-    async fn wait_for(child: Child, root: PathBuf, dir: &Path) -> Self {
+    /// Waits until `dev` is ready. `root` is the path at which the test finds the root directory of its processes.
+    async fn wait_for(mut dev: Dev, root: PathBuf) -> Self {
         let began = Instant::now();
         let outside = |path: &Path| root.join(path.strip_prefix("/").expect("an absolute path"));
-        let mut cluster = Self {
-            dir: outside(dir),
-            child,
-            admin: TlsFiles { ca: PathBuf::new(), cert: PathBuf::new(), key: PathBuf::new() },
-            temporary: None,
-        };
-        let end = Instant::now() + PATIENCE;
-        let description = loop {
-            if let Some(description) = cluster.description() {
-                break description;
-            }
-            let ended = cluster.child.try_wait().unwrap();
-            assert!(ended.is_none(), "dev ended while it was starting: {ended:?}");
-            assert!(Instant::now() < end, "dev was not ready within {PATIENCE:?}");
-            tokio::time::sleep(POLL).await;
-        };
-        let file = |key: &str| outside(Path::new(description["tls"][key].as_str().unwrap()));
-        cluster.admin = TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key") };
+        dev.dir = outside(&dev.dir);
+        let tls = dev.ready().await.unwrap().tls;
+        let admin = TlsFiles { ca: outside(&tls.ca), cert: outside(&tls.cert), key: outside(&tls.key) };
         println!("cluster ready after {:.1} s", began.elapsed().as_secs_f64());
-        cluster
-    }
-
-    fn description(&self) -> Option<Value> {
-        serde_json::from_str(&std::fs::read_to_string(self.dir.join("dev.json")).ok()?).ok()
+        Self { dev, admin, temporary: None }
     }
 
     /// The members in their present state.
     pub fn members(&self) -> Vec<DevMember> {
-        let description = self.description().expect("dev.json");
-        let text = |member: &Value, key: &str| member[key].as_str().unwrap().to_string();
-        let member = |member: &Value| DevMember {
-            name: text(member, "name"),
-            pid: member["pid"].as_i64().map(|pid| pid as i32),
-            amqp: text(member, "amqp").parse().unwrap(),
-            admin: text(member, "admin").parse().unwrap(),
-            management: text(member, "management").parse().unwrap(),
-            http: text(member, "http").parse().unwrap(),
-            config: text(member, "config").into(),
-            data_dir: text(member, "dataDir").into(),
-        };
-        description["members"].as_array().unwrap().iter().map(member).collect()
+        self.dev.description().unwrap().members
     }
 
     /// The members' AMQP addresses, for the load generator of the end-to-end cases.
@@ -193,7 +149,7 @@ impl Cluster {
     /// What `dev` has printed, once all addresses are there.
     pub async fn printed_addresses(&self) -> String {
         eventually("the addresses of dev", || async {
-            std::fs::read_to_string(self.dir.with_extension("out")).ok().filter(|it| it.contains("Ctrl-C ends all"))
+            std::fs::read_to_string(self.dev.dir.with_extension("out")).ok().filter(|it| it.contains("Ctrl-C ends all"))
         })
         .await
     }
@@ -201,7 +157,7 @@ impl Cluster {
     /// The commands that `dev` has printed for pasting, once the last of them, which contains `last`, is there.
     pub async fn printed_commands(&self, last: &str) -> Vec<String> {
         eventually("the commands of dev", || async {
-            let printed = std::fs::read_to_string(self.dir.with_extension("out")).unwrap();
+            let printed = std::fs::read_to_string(self.dev.dir.with_extension("out")).unwrap();
             let commands: Vec<String> =
                 printed.lines().filter_map(|line| Some(line.strip_prefix("    ")?.into())).collect();
             commands.last()?.contains(last).then_some(commands)
@@ -292,10 +248,10 @@ impl Cluster {
 
     /// Stops the cluster in an orderly way, and returns its exit code.
     pub async fn stop(&mut self) -> Option<i32> {
-        signal(self.child.id() as i32, Signal::TERM);
+        signal(self.dev.process.id() as i32, Signal::TERM);
         let end = Instant::now() + PATIENCE;
         loop {
-            if let Some(status) = self.child.try_wait().unwrap() {
+            if let Some(status) = self.dev.process.try_wait().unwrap() {
                 return status.code();
             }
             assert!(Instant::now() < end, "dev did not end within {PATIENCE:?}");
@@ -304,23 +260,10 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        if matches!(self.child.try_wait(), Ok(None)) {
-            signal(self.child.id() as i32, Signal::TERM);
-            let _ = self.child.wait();
-        }
-    }
-}
-
 /// Starts `dev` on `dir`. `command` has to run the program.
-fn spawn_dev(mut command: Command, dir: &Path, args: &[&str]) -> Child {
-    command.args(["dev", "--respawn", "--data-dir"]).arg(dir).args(args);
-    if !args.contains(&"--port") {
-        command.args(["--port", "0"]);
-    }
+fn spawn_dev(mut command: Command, dir: &Path, args: &[&str]) -> Dev {
     let printed = std::fs::File::create(dir.with_extension("out")).unwrap();
-    command.stdin(Stdio::null()).stdout(printed).spawn().unwrap()
+    Dev::spawn(command.stdout(printed), dir, &[&["--respawn"], args].concat()).unwrap()
 }
 
 fn signal(pid: i32, signal: Signal) {

@@ -2,7 +2,7 @@
 
 use std::fs::{File, read_to_string};
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::Child;
 
 use holdfast_server::config::{Config, Listen, Listeners};
 
@@ -34,8 +34,7 @@ impl SecondProcess {
         let listeners = Listeners { amqp: any(), amqps: off, peer: any(), admin: any(), http: any() };
         let config = Config { data_dir, listeners, management: None, clients: None, ..config_of(members, 2) };
         std::fs::write(&file, config.to_yaml()).unwrap();
-        let mut command = program();
-        command.args(["run", "--with-parent", "--config"]).arg(file).env("RUST_LOG", "warn").stdin(Stdio::null());
+        let mut command = holdfast_support::launch::member(program(), &file);
         Self { process: command.stderr(File::create(&log).unwrap()).spawn().unwrap(), log }
     }
 

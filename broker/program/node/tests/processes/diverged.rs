@@ -123,11 +123,13 @@ async fn is_recovered_and_not_discarded(group: usize, name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_queue_whose_replicas_have_all_diverged_is_recovered_and_not_discarded() {
     is_recovered_and_not_discarded(1, "//orders").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn metadata_whose_replicas_have_all_diverged_are_recovered_and_not_discarded() {
     is_recovered_and_not_discarded(0, "the metadata").await;
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use holdfast_admin::{AdminClient, CallError};
 use holdfast_server::config::TlsFiles;
 use holdfast_server::security::tls::Certificates;
+use holdfast_support::launch::{self, Description, Dev, DevMember};
 use http::Method;
 use lapin::options::{BasicGetOptions, BasicPublishOptions, ConfirmSelectOptions, QueueDeclareOptions};
 use lapin::types::FieldTable;
@@ -40,7 +41,7 @@ enum Running {
 
 /// Members that are started and stopped one by one. Dropping this value ends them all.
 pub(crate) struct Members {
-    dev: Child,
+    _dev: Dev,
     pub(crate) members: Vec<DiskOf>,
     pub(crate) admin: TlsFiles,
     pub(crate) dir: tempfile::TempDir,
@@ -51,33 +52,26 @@ impl Drop for Members {
         for member in 0..self.members.len() {
             self.kill(member);
         }
-        let _ = kill_process(Pid::from_raw(self.dev.id() as i32).expect("a pid"), Signal::TERM);
-        let _ = self.dev.wait();
     }
 }
 
 impl Members {
     pub(crate) async fn found(count: usize) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let mut command = program();
-        command.args(["dev", "--port", "0", "--members", &count.to_string(), "--data-dir"]).arg(dir.path());
-        let mut dev = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
-        let description = dir.path().join("dev.json");
-        let described = || async { serde_json::from_slice::<Value>(&std::fs::read(&description).ok()?).ok() };
-        let described = eventually("dev.json", described).await;
-        assert!(dev.try_wait().unwrap().is_none());
-        let member = |member: &Value| DiskOf {
-            name: member["name"].as_str().unwrap().into(),
-            config: member["config"].as_str().unwrap().into(),
-            dir: member["dataDir"].as_str().unwrap().into(),
-            amqp: member["amqp"].as_str().unwrap().parse().unwrap(),
-            admin: member["admin"].as_str().unwrap().parse().unwrap(),
-            http: member["http"].as_str().unwrap().parse().unwrap(),
-            running: Some(Running::OfDev(member["pid"].as_i64().unwrap() as i32)),
+        let mut dev =
+            Dev::spawn(program().stdout(Stdio::null()), dir.path(), &["--members", &count.to_string()]).unwrap();
+        let Description { members, tls } = dev.ready().await.unwrap();
+        let disk_of = |member: DevMember| DiskOf {
+            name: member.name,
+            config: member.config,
+            dir: member.data_dir,
+            amqp: member.amqp,
+            admin: member.admin,
+            http: member.http,
+            running: Some(Running::OfDev(member.pid.unwrap())),
         };
-        let file = |key: &str| described["tls"][key].as_str().unwrap().into();
-        let admin = TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key") };
-        Self { dev, admin, members: described["members"].as_array().unwrap().iter().map(member).collect(), dir }
+        let admin = TlsFiles { ca: tls.ca, cert: tls.cert, key: tls.key };
+        Self { _dev: dev, admin, members: members.into_iter().map(disk_of).collect(), dir }
     }
 
     /// Kills a member as in a crash, and returns when the process is gone.
@@ -143,9 +137,9 @@ impl Members {
     }
 
     /// Starts a member with this command, which has to run the program.
-    pub(crate) fn start_by(&mut self, mut command: Command, member: usize) {
-        command.args(["run", "--with-parent", "--config"]).arg(&self.members[member].config).env("RUST_LOG", "warn");
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
+    pub(crate) fn start_by(&mut self, command: Command, member: usize) {
+        let mut command = launch::member(command, &self.members[member].config);
+        let child = command.stdout(Stdio::null()).spawn().unwrap();
         self.members[member].running = Some(Running::Own(child));
     }
 
@@ -308,9 +302,8 @@ impl Members {
 
     /// Starts a member that is expected to end by itself. Returns its exit code and its error output.
     pub(crate) async fn ends_by_itself(&mut self, member: usize) -> (Option<i32>, String) {
-        let mut command = program();
-        command.args(["run", "--with-parent", "--config"]).arg(&self.members[member].config).env("RUST_LOG", "warn");
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut command = launch::member(program(), &self.members[member].config);
+        let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         let pid = child.id() as i32;
         let ended = tokio::task::spawn_blocking(move || child.wait_with_output());
         let output = match tokio::time::timeout(PATIENCE, ended).await {

@@ -1,8 +1,5 @@
-//! What some tests need of the machine. Without it, a user other than root is told which test is left out. For root,
-//! who runs `make test`, the test fails.
+//! What some tests need of the machine.
 
-use std::io::Write;
-use std::path::PathBuf;
 use std::process::Command;
 
 use holdfast_e2e::pika;
@@ -28,7 +25,7 @@ impl Need {
     fn is_met(self) -> bool {
         let (program, arguments): (_, &[&str]) = match self {
             Self::Pika => (pika::python(), &["-c", "import pika"]),
-            Self::Clients => return client_packages().iter().all(|folder| folder.is_dir()),
+            Self::Clients => (pika::python(), &["-c", "import confluent_kafka, paho.mqtt, proton, stomp"]),
             Self::Curl => ("curl".into(), &["--version"]),
             Self::Root => return rustix::process::geteuid().is_root(),
             Self::Attaching => {
@@ -52,8 +49,8 @@ impl Need {
 
     fn words(self) -> &'static str {
         match self {
-            Self::Pika => "pika, which `make install` installs",
-            Self::Clients => "the clients that `make install-clients` installs",
+            Self::Pika => "pika, which `.ci/install python` installs",
+            Self::Clients => "the clients that `.ci/install python` installs",
             Self::Curl => "curl",
             Self::Root => "root",
             Self::Attaching => "kernel.yama.ptrace_scope=0",
@@ -64,18 +61,9 @@ impl Need {
     }
 }
 
-/// The folders of [`Need::Clients`], which are beside the Python environment.
-pub fn client_packages() -> [PathBuf; 2] {
-    ["clients/python", "amqp1/python"].map(|name| pika::python().with_file_name("../..").join(name))
-}
-
-/// Whether the calling test must be left out.
+/// Whether the calling test must be skipped.
 pub fn lacks(needs: &[Need]) -> bool {
     let Some(need) = needs.iter().find(|need| !need.is_met()) else { return false };
-    let thread = std::thread::current();
-    let said = format!("{} needs {}", thread.name().unwrap_or("a test"), need.words());
-    assert!(!rustix::process::geteuid().is_root(), "{said}");
-    // The harness would hide what `eprintln!` prints in a test that passes.
-    std::io::stderr().write_all(format!("LEFT OUT: {said}\n").as_bytes()).unwrap();
+    holdfast_support::skip(need.words());
     true
 }

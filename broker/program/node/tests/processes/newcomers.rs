@@ -116,9 +116,7 @@ impl Newcomers {
 
     /// The command that runs a member. Its output is not redirected.
     pub fn command(&self, member: usize) -> Command {
-        let mut command = program();
-        command.args(["run", "--with-parent", "--config"]).arg(&self.members[member].config).env("RUST_LOG", "warn");
-        command
+        holdfast_support::launch::member(program(), &self.members[member].config)
     }
 
     pub fn kill(&mut self, member: usize) {

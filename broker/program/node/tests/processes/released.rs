@@ -10,7 +10,7 @@ use holdfast_server::storage::data_dir::{DEV_CLUSTER_ID, DataDir};
 use serde_json::Value;
 
 use crate::cluster::program;
-use crate::needs::{Need, client_packages, lacks};
+use crate::needs::{Need, lacks};
 
 /// The directories that have this file.
 fn formats(with: &str) -> Vec<PathBuf> {
@@ -35,7 +35,7 @@ fn read(format: &Path, data: &Path) -> Value {
         .args(secluded)
         .args(["sh", "-c", r#"ip link set lo up && exec "$@""#, "sh"])
         .arg(pika::python())
-        .env("PYTHONPATH", std::env::join_paths(client_packages().into_iter().chain([format.join("..")])).unwrap())
+        .env("PYTHONPATH", std::env::join_paths([format.join(".."), format.join("../../support")]).unwrap())
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .arg(format.join("read.py"))
         .arg(program().get_program())

@@ -1,4 +1,4 @@
-//! `holdfast-broker single`, which the image runs. `tests/single-member` tries the image itself.
+//! `holdfast-broker single`, which the image runs. `tests/packaging/test_image.py` tries the image itself.
 
 use std::fs::{File, Permissions};
 use std::io::{Read, Write};

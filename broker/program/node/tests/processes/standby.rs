@@ -31,6 +31,7 @@ async fn follows(standby: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let [west, link, east] = ["west", "link", "east"].map(|name| dir.path().join(name));

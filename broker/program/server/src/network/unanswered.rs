@@ -40,7 +40,6 @@ pub async fn until_unanswered(socket: RawFd, patience: Duration) {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use std::io::Write;
     use std::os::fd::AsRawFd;
 
     use socket2::{SockFilter, SockRef};
@@ -63,14 +62,11 @@ pub(super) mod tests {
     }
 
     /// Drops every packet that arrives at this end, as if the network were cut. Some kernels let only root do that.
-    /// Another user is then told that the test is left out, and gets false.
+    /// Returns false if the test must be skipped.
     pub fn cut(stream: &TcpStream) -> bool {
         const RETURN: u16 = 6;
         let Err(error) = SockRef::from(stream).attach_filter(&[SockFilter::new(RETURN, 0, 0, 0)]) else { return true };
-        assert!(!rustix::process::geteuid().is_root(), "{error}");
-        let test = std::thread::current().name().unwrap_or("a test").to_owned();
-        // The harness would hide what `eprintln!` prints in a test that passes.
-        writeln!(std::io::stderr(), "LEFT OUT: {test} needs the right to filter a socket's packets").unwrap();
+        holdfast_support::skip(&format!("the right to filter a socket's packets: {error}"));
         false
     }
 

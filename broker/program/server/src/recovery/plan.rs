@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     /// A plan as the operator reads it (`src/broker_admin/recovery.rs` tests the same file).
-    const AS_THE_OPERATOR_READS_IT: &str = include_str!("../../../../../tests/recovery-plan.json");
+    const AS_THE_OPERATOR_READS_IT: &str = include_str!("../../../../../tests/support/recovery-plan.json");
 
     /// One of three disks, with a queue whose policy lets the operator recover it.
     fn left_of_three() -> Surveyed {

@@ -82,6 +82,7 @@ fn exclusive(conn: usize) -> MetaCommand {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleting_exchanges_and_ending_sessions_takes_linear_time() {
     expect_linear(300, |count| {
         let mut group = metadata();

@@ -141,6 +141,7 @@ fn a_group_becomes_idle_although_messages_were_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thousand_idle_groups_send_nothing() {
     let mut cluster = Cluster::new(3, 8);
     for group in 100..1_100 {

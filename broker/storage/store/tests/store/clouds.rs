@@ -1,6 +1,5 @@
 //! What differs for Google Cloud Storage and Azure Blob Storage.
 
-use std::io::Write;
 use std::process::Command;
 use std::sync::LazyLock;
 
@@ -15,15 +14,12 @@ use crate::settings::encodings;
 const GOOGLE: &str = "gs://dr/orders";
 const AZURE: &str = "az://acme/backups/orders";
 
-/// Whether the calling test must be left out. For root, who runs `make test`, it fails instead.
+/// Whether the calling test must be skipped.
 fn lacks_openssl() -> bool {
     if Command::new("openssl").arg("version").output().is_ok() {
         return false;
     }
-    let said = format!("{} needs openssl", std::thread::current().name().unwrap_or("a test"));
-    assert!(!rustix::process::geteuid().is_root(), "{said}");
-    // The harness would hide what `eprintln!` prints in a test that passes.
-    std::io::stderr().write_all(format!("LEFT OUT: {said}\n").as_bytes()).unwrap();
+    holdfast_support::skip("openssl");
     true
 }
 

@@ -1,0 +1,7 @@
+//! The journal on real files, whole and damaged.
+
+mod damaged_batches;
+mod damaged_header;
+mod lost_marks;
+mod missing_files;
+mod real_disk;

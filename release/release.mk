@@ -1,0 +1,67 @@
+# Binaries, images and releases. The Makefile includes this.
+
+# The other names of holdfast-broker.
+TOOLS := rabbitmqctl $(addprefix rabbitmq-,diagnostics upgrade streams plugins server)
+IMAGES := target/images
+# The one place of the version is Cargo.toml. `make crds` copies it into the chart.
+VERSION := $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+RELEASE := target/dist/holdfast-$(VERSION)
+IMAGE_PREFIX := holdfast
+
+build image plugin release test-release: BUILD = release
+
+##@ Release
+build: programs
+
+image: shell-image ## the broker's and the operator's images, in target/images; TAG=…
+
+# Without arguments, the broker's image is a single member. The operator's pods give their own command, and would
+# inherit variables, so the image sets none. Its volume is where members mount theirs.
+BROKER_IMAGE := --cmd single --volume /var/lib/holdfast --folder /var/lib/rabbitmq $(addprefix --expose ,5672 15672 15692) \
+  $(addprefix --link ,$(TOOLS)) $(addprefix --health-check ,rabbitmq-diagnostics check_running)
+
+# The tag changes with the program. Otherwise a running cluster would keep the image of an earlier build.
+images: programs
+	mkdir -p $(IMAGES)
+	for name in broker operator; do \
+	  tag="$(or $(TAG),dev-$$(sha256sum $(BIN)/holdfast-$$name | cut -c1-12))"; \
+	  release/image $(BIN)/holdfast-$$name -o $(IMAGES)/$$name.tar -t $(IMAGE_PREFIX)/$$name:$$tag --version $(VERSION) \
+	    $$(test $$name = operator || echo $(BROKER_IMAGE)); \
+	  echo $(IMAGE_PREFIX)/$$name:$$tag >$(IMAGES)/$$name.name; \
+	done
+
+shell-image: images
+	echo "$$(cat $(IMAGES)/broker.name)-shell" >$(IMAGES)/broker-shell.name
+	release/image $(BIN)/holdfast-broker -o $(IMAGES)/broker-shell.tar -t "$$(cat $(IMAGES)/broker-shell.name)" --version $(VERSION) \
+	  $(BROKER_IMAGE) --shell
+
+plugin: ## kubectl holdfast for this machine, in target/dist
+	$(COMPILE) --bin kubectl-holdfast
+	release/archive $(VERSION) $(BIN)/kubectl-holdfast target/dist kubectl_complete-holdfast
+
+# Compile and link the broker and the plugin for macOS on arm64, on Linux (needs micromamba); FLAGS=-j1 goes to Cargo.
+macos:
+	release/macos-build $(FLAGS)
+
+release: export REGISTRY := $(REGISTRY)
+release: ## images, chart and archives in target/dist, for REGISTRY=…
+	@grep -qxE '[a-z0-9][a-z0-9.-]*(:[0-9]+)?(/[a-z0-9][a-z0-9._-]*)*/?' <<<"$$REGISTRY" || { echo "make release needs the place that you will push the images to, in lower case and without https://, such as REGISTRY=registry.example/holdfast"; exit 2; }
+	@command -v busybox >/dev/null || { echo "the image with a shell needs BusyBox: install the package busybox"; exit 2; }
+	$(MAKE) shell-image BUILD=$(BUILD) PROGRAMS="holdfast-broker holdfast-operator kubectl-holdfast" IMAGES=target/dist/images IMAGE_PREFIX=$(REGISTRY:/=) TAG=$(VERSION)
+	release/assemble $(VERSION) $(BIN) target/dist/images $(RELEASE) $(TOOLS)
+
+version:
+	@echo $(VERSION)
+
+# Archives, chart, manifest, SBOM and checksums in target/dist/assets, from the FOLDERS=… of make release, one for each architecture.
+release-assets:
+	release/assets $(VERSION) target/dist/assets $(or $(FOLDERS),$(RELEASE))
+
+# Push the images and the chart of these FOLDERS=… to the registry that they were made for; PLAIN_HTTP=1 without TLS.
+publish:
+	release/publish $(VERSION) $(or $(FOLDERS),$(RELEASE))
+
+# Make a release, and install from its folder with Helm and with kubectl (as root).
+test-release:
+	$(MAKE) release BUILD=$(BUILD) REGISTRY=registry.example/holdfast
+	tests/packaging/install-release $(RELEASE) $(VERSION) registry.example/holdfast

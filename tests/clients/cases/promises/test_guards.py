@@ -1,0 +1,360 @@
+"""The table of guards. Each class here is a column, and each protocol a row. Other ways to log in are rows where the user matters.
+
+A cell tries every way that its protocol has to the guard. It also tries each without the restriction, so that a refusal for
+any other reason cannot pass.
+"""
+
+import contextlib
+import dataclasses
+import re
+import unittest
+import uuid
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pika
+import pytest
+
+from cases.promises.logins import BY_SERVICE, LOGINS
+from cases.promises.protocols import ALL, Client, Kafka, Mqtt
+from cases.promises.tenant import Login
+from harness import TIMEOUT
+from harness.brokers import until
+from harness.relay import Relay
+from harness.table import column
+
+pytestmark = pytest.mark.ci
+
+Way = Callable[[Any], Any]
+# Istio's sidecar forwards other hosts' connections from this address, so it does not count as localhost.
+REMOTE = "127.0.0.6"
+
+
+class Guard(unittest.TestCase):
+    # That of the running cell.
+    row: type[Client] = ALL[0]
+
+    def prepare(self) -> None:
+        """Makes the virtual host that `Client` describes."""
+        self.cluster = self.row.tenant.guarded_cluster()
+        self.tenant = self.row.tenant.create(self.cluster)
+        self.addCleanup(self.tenant.delete)
+        with self.cluster.channel(self.tenant.vhost) as channel:
+            channel.confirm_delivery()
+            for name, kind in ("q", "quorum"), ("other", "quorum"), ("log", "stream"):
+                channel.queue_declare(name, durable=True, arguments={"x-queue-type": kind})
+                channel.basic_publish("", name, b"m")
+            channel.queue_bind("q", "amq.topic", "#")
+
+    def allowed(self, client: Client, way: Way = lambda _: None) -> None:
+        with client:
+            way(client)
+
+    def refused(self, client: Client, way: Way = lambda _: None) -> None:
+        """The client learns of the refusal, and no message is added or removed."""
+        before = [self.tenant.ready(it) for it in (client.queue, "log")]
+        with self.assertRaises(client.refusals):
+            self.allowed(client, way)
+        self.assertEqual([self.tenant.ready(it) for it in (client.queue, "log")], before)
+
+    def denied(self, client: Client, way: Way = lambda _: None) -> None:
+        """The same, with an audit record. The user must be a new one."""
+        self.refused(client, way)
+        self.tenant.audited(user=client.login.user, outcome="denied")
+
+    def await_count(self) -> None:
+        """Waits until the clients' member has counted the stored bytes."""
+        gateway = dataclasses.replace(self.cluster, member=-1)
+        until("the count", lambda: any(it["used"] for it in gateway.api("GET", "holdfast", "quotas") if it.get("vhost") == self.tenant.vhost))
+
+    def from_another_host(self, login: Login) -> Login:
+        return dataclasses.replace(login, ports={name: self.enterContext(Relay(port, source=REMOTE)).port for name, port in login.ports.items()})
+
+
+class EachWay(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        for way in protocol.ways(type(self).__name__):
+            with self.subTest(way.__name__):
+                self.prepare()
+                self.check(protocol, way)
+
+    def check(self, protocol: type[Client], way: Way) -> None:
+        raise NotImplementedError
+
+
+@column(ALL + LOGINS)
+class Password(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        login = self.tenant.user()
+        self.denied(protocol(dataclasses.replace(login, password="wrong")))
+        self.allowed(protocol(login))
+
+
+@column(ALL + LOGINS)
+class Loopback(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        login = self.tenant.user()
+        self.allowed(protocol(self.from_another_host(login)))
+        self.cluster.api("PUT", "global-parameters", "loopback_users", body={"value": [login.user]})
+        self.denied(protocol(self.from_another_host(login)))
+        self.allowed(protocol(login))
+
+
+@column(ALL + LOGINS)
+class Vhost(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        login = self.tenant.user()
+        self.allowed(protocol(login))
+        self.tenant.expel(login.user)
+        self.denied(protocol(login))
+
+
+class Permission(EachWay):
+    def check(self, protocol: type[Client], way: Way) -> None:
+        self.denied(protocol(self.tenant.user(**{type(self).__name__.lower(): "^$"})), way)
+        self.allowed(protocol(self.tenant.user()), way)
+
+
+@column(ALL + LOGINS)
+class Write(Permission):
+    pass
+
+
+@column(ALL + LOGINS)
+class Read(Permission):
+    pass
+
+
+@column(ALL + LOGINS)
+class Configure(Permission):
+    pass
+
+
+class TopicPermission(EachWay):
+    def check(self, protocol: type[Client], way: Way) -> None:
+        """The dot in the user's name is text."""
+        login = self.tenant.user(f"ann.{uuid.uuid4().hex[:8]}")
+        self.tenant.limit_topics(login.user, r"^(own|{username})\.")
+        self.denied(protocol(login, topic=(login.user.replace(".", "y"), "a")), way)
+        self.allowed(protocol(login, topic=(login.user, "a")), way)
+
+
+@column(ALL + LOGINS)
+class TopicWrite(TopicPermission):
+    pass
+
+
+@column(ALL + LOGINS)
+class TopicRead(TopicPermission):
+    pass
+
+
+@column(ALL + BY_SERVICE)
+class InternalQueues(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        """The user may do everything with ordinary queues, but has only its own topics."""
+        self.prepare()
+        login = self.tenant.user()
+        self.tenant.limit_topics(login.user, r"^own\.")
+        self.allowed(Mqtt(login), Mqtt.retain)
+        self.allowed(Kafka(login), Kafka.commit)
+        self.tenant.put("exchanges", "later", {"type": "x-delayed-message", "durable": True, "arguments": {"x-delayed-type": "direct"}})
+        for way in protocol.ways("InternalQueues"):
+            for queue, allows in ("amq.mqtt.retained", []), ("amq.kafka.groups", []), ("amq.delayed.later", ["browse", "purge"]):
+                with self.subTest(way.__name__, queue=queue):
+                    self.assertIsNotNone(self.tenant.ready(queue))
+                    (self.allowed if way.__name__ in allows else self.refused)(protocol(login, queue), way)
+            self.allowed(protocol(login), way)
+
+
+class Revocation(Guard):
+    """It reaches a connection that is open, on another member."""
+
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        with protocol(self.tenant.user()) as client:
+            client.publish()
+            self.revoke(client.login.user)
+            self.assertRaises(client.refusals, client.publish)
+
+    def revoke(self, user: str) -> None:
+        raise NotImplementedError
+
+
+@column(ALL + LOGINS)
+class Revoked(Revocation):
+    def revoke(self, user: str) -> None:
+        self.tenant.permit(user, write="^$")
+
+
+@column(ALL + LOGINS)
+class DeletedUser(Revocation):
+    def revoke(self, user: str) -> None:
+        """Somebody else gets the name."""
+        self.tenant.remove(user)
+        self.cluster.api("PUT", "users", user, body={"password": "another", "tags": "management"})
+        self.tenant.permit(user)
+
+
+@column(ALL + LOGINS)
+class MaxConnections(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        login = self.tenant.user()
+        for limit in self.tenant.connection_limits(login.user):
+            self.cluster.api("PUT", *limit, body={"value": 0})
+            self.assertRaises(protocol.refusals, self.allowed, protocol(login))
+            self.cluster.api("PUT", *limit, body={"value": 10})
+            self.allowed(protocol(login))
+
+
+@column(ALL)
+class MaxQueues(EachWay):
+    def check(self, protocol: type[Client], way: Way) -> None:
+        self.tenant.put("vhost-limits", "max-queues", {"value": 3})
+        self.refused(protocol(self.tenant.user()), way)
+        self.assertEqual(len(self.tenant.get("queues")), 3)
+        self.tenant.put("vhost-limits", "max-queues", {"value": 10})
+        self.allowed(protocol(self.tenant.user()), way)
+
+
+@column(ALL)
+class FullQueue(EachWay):
+    def check(self, protocol: type[Client], way: Way) -> None:
+        self.tenant.declare("full", {"x-max-length": 0, "x-overflow": "reject-publish"})
+        self.tenant.bind("full", "amq.topic", "full")
+        self.refused(protocol(self.tenant.user(), "full", ("full",)), way)
+        self.allowed(protocol(self.tenant.user()), way)
+
+
+class Quota(Guard):
+    """A quota of 0 lets nothing in. What waits for it is stored once it is raised."""
+
+    name: str
+    is_of_user = False
+    may_reject = False
+
+    def cell(self, protocol: type[Client]) -> None:
+        for way in protocol.ways("Quota"):
+            with self.subTest(way.__name__):
+                self.prepare()
+                self.check(protocol, way)
+
+    def await_effect(self) -> None:
+        pass
+
+    def stored(self) -> int:
+        return sum(self.tenant.ready(it) or 0 for it in ("q", "log", "amq.mqtt.retained"))
+
+    def check(self, protocol: type[Client], way: Way) -> None:
+        login, before = self.tenant.user(), self.stored()
+        kind, owner = ("user", login.user) if self.is_of_user else ("vhost", login.vhost)
+        self.cluster.api("PUT", f"{kind}-limits", owner, self.name, body={"value": 0})
+        self.await_effect()
+        warning = re.compile(f"{kind} '{owner}' .* its quota {self.name}")
+        with ThreadPoolExecutor() as pool:
+            attempt = pool.submit(self.allowed, protocol(login), way)
+            try:
+                until("the warning", lambda: any(warning.search(log.read_text()) for log in self.cluster.logs()))
+                self.assertEqual(self.stored(), before)
+            finally:
+                self.cluster.api("PUT", f"{kind}-limits", owner, self.name, body={"value": 1_000_000})
+        if self.may_reject and isinstance(attempt.exception(), protocol.refusals):
+            self.allowed(protocol(login), way)
+        else:
+            attempt.result()
+        self.assertGreater(self.stored(), before)
+
+
+@column(ALL)
+class StorageQuota(Quota):
+    name, may_reject = "max-stored-bytes", True
+
+    def await_effect(self) -> None:
+        """A transaction that begins before the first count is under way, and goes on."""
+        self.await_count()
+
+
+@column(ALL)
+class VhostRate(Quota):
+    name = "max-publish-messages-per-second"
+
+
+@column(ALL)
+class UserRate(Quota):
+    name, is_of_user = "max-publish-bytes-per-second", True
+
+
+class Worker(Guard):
+    """A worker handles one job in a full virtual host, and leaves."""
+
+    quota: int
+    is_done: bool
+
+    def fill(self) -> None:
+        self.tenant.put("vhost-limits", "max-stored-bytes", {"value": self.quota})
+        self.await_count()
+
+    def cell(self, protocol: type[Client]) -> None:
+        for way in protocol.ways("Work"):
+            with self.subTest(way.__name__):
+                self.prepare()
+                self.check(protocol, way)
+
+    def check(self, protocol: type[Client], way: Way) -> None:
+        self.tenant.declare("jobs")
+        self.tenant.bind("jobs", "amq.topic", "job")
+        with protocol(self.tenant.user()) as client, self.cluster.channel(self.tenant.vhost) as channel:
+            jobs = client.job_queue()
+            channel.confirm_delivery()
+            channel.basic_publish("amq.topic", "job", b"x" * 1000, pika.BasicProperties(delivery_mode=2))
+            channel.queue_purge("q")
+            self.fill()
+            with contextlib.suppress(*protocol.refusals):
+                way(client)
+
+        def counts() -> list[int]:
+            return [self.tenant.get("queues", name)[count] for name in (jobs, "q") for count in ("messages_ready", "messages_unacknowledged")]
+
+        until("the result, or else the job", lambda: counts() == ([0, 0, 1, 0] if self.is_done else [1, 0, 0, 0]), TIMEOUT)
+
+
+@column(ALL)
+class JobKept(Worker):
+    """The result is not stored, so the acknowledgement after it has no effect."""
+
+    quota, is_done = 0, False
+
+    def cell(self, protocol: type[Client]) -> None:
+        if protocol is not Kafka:
+            super().cell(protocol)
+            return
+        self.prepare()
+        self.fill()
+        with Kafka(self.tenant.user()) as client:
+            self.assertRaises(client.refusals, client.work, timeout=1)
+            self.assertTrue(client.has_job())
+            self.tenant.put("vhost-limits", "max-stored-bytes", {"value": 1_000_000})
+            client.work(TIMEOUT)
+            self.assertFalse(client.has_job())
+
+
+@column(ALL)
+class Headroom(Worker):
+    """The result is no larger than the job."""
+
+    quota, is_done = 1000, True
+
+
+@column(ALL + LOGINS)
+class Audit(EachWay):
+    """Changes are recorded. The other columns check the records of refusals."""
+
+    def check(self, protocol: type[Client], way: Way) -> None:
+        login = self.tenant.user()
+        self.allowed(protocol(login), way)
+        self.tenant.audited(user=login.user, vhost=login.vhost, outcome="success")

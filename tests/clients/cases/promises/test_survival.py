@@ -1,0 +1,170 @@
+"""The table of survival. Each class here is a column: something that happens to a cluster. Each state is a row."""
+
+import functools
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+from typing import ClassVar
+
+import pytest
+
+import servers
+from cases.promises.states import ALL, State
+from cases.promises.tenant import LISTENERS, SCRAM, Tenant
+from harness import brokers
+from harness.brokers import PATIENCE, until
+from harness.table import column
+
+pytestmark = pytest.mark.ci
+
+
+def command(*words: str, to: Path | None = None) -> None:
+    """Runs `holdfast-broker`, with the options that reach the cluster of the file `dev.json`."""
+    if to:
+        words += tuple(brokers.admin_options(to))
+    result = subprocess.run([brokers.RUN.program, *words], check=False, timeout=PATIENCE, capture_output=True, text=True)
+    assert result.returncode == 0, result
+
+
+class Event(unittest.TestCase):
+    """Fills a new cluster with all states, each in its own virtual host."""
+
+    members = 1
+    folder: ClassVar[Path]
+    archive: ClassVar[str]
+    cluster: ClassVar[brokers.Holdfast]
+    tenants: ClassVar[dict[type[State], Tenant]]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.folder = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        cls.archive = str(cls.folder / "archive")
+        cls.cluster = cls.enterClassContext(brokers.new_holdfast("original", cls.members, ["--archive", cls.archive, *LISTENERS], SCRAM))
+        cls.tenants = {state: Tenant.create(cls.cluster) for state in ALL if cls.__name__ not in state.lacks}
+        for state, tenant in cls.tenants.items():
+            state(tenant).prepare()
+            state(tenant).fill()
+        cls.happen()
+
+    @classmethod
+    def happen(cls) -> None:
+        """What happens once, to all states."""
+
+    def cell(self, state: type[State]) -> None:
+        state(self.tenants[state]).check()
+
+
+@column(ALL)
+@pytest.mark.slow
+class LeaderDeath(Event):
+    members = 3
+
+    @classmethod
+    def happen(cls) -> None:
+        """Each member dies in turn, and so every leader."""
+
+        def has_returned(pid: int) -> bool:
+            if any(it["pid"] in (pid, None) for it in cls.cluster.members()) or not all(map(servers.answers, cls.cluster.ports)):
+                return False
+            return cls.cluster.ask("GET", "health", "checks", "node-is-quorum-critical")[0] == 200
+
+        for member in cls.cluster.members():
+            cls.cluster.kill(member["name"])
+            until("the member's return", functools.partial(has_returned, member["pid"]))
+
+
+class FromBackup(Event):
+    @classmethod
+    def happen(cls) -> None:
+        command("archive", "backup", "last", to=cls.cluster.described)
+
+    def restore(self, kind: str, tenant: Tenant, *options: str) -> None:
+        command("restore", kind, f"--archive={self.archive}", "--backup=last", f"--vhost={tenant.vhost}", *options, to=self.cluster.described)
+
+
+class NewCluster(FromBackup):
+    @classmethod
+    def start(cls, *options: str, data: Path | None = None) -> servers.Server:
+        return cls.enterClassContext(servers.holdfast(brokers.RUN.program, 1, [*options, *LISTENERS], SCRAM, data))
+
+    @classmethod
+    def go_on_with(cls, server: servers.Server) -> None:
+        cls.cluster = brokers.Holdfast.of("copy", server)
+
+    def cell(self, state: type[State]) -> None:
+        state(Tenant(self.cluster, self.tenants[state].vhost), is_recovered=True).check()
+
+
+@column(ALL)
+@pytest.mark.slow
+class Restore(NewCluster):
+    @classmethod
+    def happen(cls) -> None:
+        super().happen()
+        data = cls.folder / "data"
+        member = "--name=dev-0", "--address=127.0.0.1:1", f"--data-dir={data}/dev-0"
+        command("restore", "build", f"--archive={cls.archive}", "--cluster-id=restored", *member)
+        # With these two files, `dev` takes the directory for its own. It corrects the address.
+        shutil.copy(data / "dev-0/HOLDFAST", data)
+        (data / "cluster-id").write_text("restored")
+        cls.go_on_with(cls.start(data=data))
+
+
+@column(ALL)
+@pytest.mark.slow
+class Failover(NewCluster):
+    @classmethod
+    def happen(cls) -> None:
+        super().happen()
+        standby = cls.start("--standby-of", cls.archive)
+        command("standby", "promote", "--failover", *brokers.printed_options("promote", standby.log))
+        cls.go_on_with(standby)
+
+
+@column(ALL)
+class RestoreVhost(FromBackup):
+    def cell(self, state: type[State]) -> None:
+        copy = Tenant(self.cluster, f"copy-of-{self.tenants[state].vhost}")
+        self.restore("vhost", self.tenants[state], f"--new-name={copy.vhost}")
+        state(copy, is_recovered=True).check()
+
+
+@column(ALL)
+class Move(FromBackup):
+    def cell(self, state: type[State]) -> None:
+        """The manual's steps after a purge by mistake."""
+        tenant = self.tenants[state]
+        self.cluster.api("DELETE", "queues", tenant.vhost, state.queue, "contents")
+        self.restore("queue", tenant, f"--queue={state.queue}", "--new-name=back")
+        self.cluster.api("POST", "holdfast", "queues", tenant.vhost, "back", "move", body={"to_queue": state.queue})
+        super().cell(state)
+
+
+@column(ALL)
+class Shovel(Event):
+    def cell(self, state: type[State]) -> None:
+        source, target = self.tenants[state], Tenant.create(self.cluster)
+        state(target).prepare()
+        shovel = {"src-uri": f"amqp:///{source.vhost}", "src-queue": state.queue, "dest-uri": self.cluster.uri(target.vhost)}
+        self.cluster.set_parameter("shovel", source.vhost, "s", shovel | (state.shovel or {"dest-queue": state.queue}))
+        state(target).check()
+
+
+@column(ALL)
+class Policy(Event):
+    def cell(self, state: type[State]) -> None:
+        tenant, upstream = self.tenants[state], Tenant.create(self.cluster)
+        self.cluster.set_parameter("federation-upstream", tenant.vhost, "u", {"uri": f"amqp:///{upstream.vhost}"})
+        limit = 1 if state.ignores_limits else 3_600_000
+        definition = {"federation-upstream-set": "all", "max-length": limit, "message-ttl": limit, "ha-mode": "all"}
+        tenant.declare("ordinary")
+        tenant.put("policies", "all", {"pattern": ".*", "apply-to": "queues", "definition": definition})
+
+        def federated() -> list[str]:
+            return [it["queue"] for it in tenant.get("federation-links")]
+
+        until("the policy's effect", lambda: "ordinary" in federated())
+        self.assertEqual([it for it in federated() if it.startswith(("amq.", "mqtt-"))], [])
+        super().cell(state)

@@ -1,0 +1,50 @@
+"""The responses of three members against those that `make compat-rabbitmq` has recorded of RabbitMQ."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import servers
+from judge import FOLLOWED, Judge, recorded
+from session import Session
+from transcripts import Cleaner, declared, load_cases
+from wire import typed_fields
+
+with typed_fields():
+    CASES = load_cases([], transient=False)
+
+
+@pytest.fixture(scope="module")
+def cluster(broker: Path) -> Iterator[servers.Server]:
+    with typed_fields(), servers.holdfast(str(broker), members=3) as server:
+        server.ready()
+        yield server
+
+
+@pytest.fixture(scope="module")
+def cleaner(cluster: servers.Server) -> Cleaner:
+    return Cleaner(cluster.ports(), cluster.management())
+
+
+@pytest.fixture(scope="module")
+def judge() -> Judge:
+    judge = Judge(lenient=True)
+    judge.transcripts = recorded()
+    return judge
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_as_in_rabbitmq(case: str, cluster: servers.Server, cleaner: Cleaner, judge: Judge) -> None:
+    assert case in judge.transcripts[FOLLOWED], "RabbitMQ was never asked: run make compat-rabbitmq"
+    try:
+        lines = Session(cluster.ports(), cluster.management(), hopeful=case not in judge.listed).run(CASES[case])
+    finally:
+        cleaner.clean(declared(CASES[case]))
+    judge.transcripts["holdfast"], judge.wrong = {case: lines}, 0
+    judge.judge(case, everything=False)
+    assert not judge.wrong, "the output shows the difference"
+
+
+def test_each_listed_difference_names_a_case(judge: Judge) -> None:
+    assert set(judge.listed) <= set(CASES)

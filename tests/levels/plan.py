@@ -1,0 +1,99 @@
+"""The stages of each level. Lists of cases come from the binaries and from pytest, so that a new case needs no entry here."""
+
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+
+from stages import CACHE, ROOT, Kind, Stage
+
+# Upgrades start from this commit.
+LAST_RELEASE = "a93be347"
+COMPILE = Stage("cargo build --locked --workspace --bins --tests", Kind.REQUIRED)
+# Ignored tests in Rust that need more than time, by a part of their name.
+SPECIAL_RUST = {
+    "a_real_server_keeps_the_contract": "make test-store",
+    "hundreds_of_clusters": "make test-fleet CLUSTERS=100",
+    "mutants::": "cargo test --locked --profile sim -p holdfast-sim --features mutants --test scenarios mutants:: -- --include-ignored",
+}
+# Files of slow tests in Python that need another build.
+SPECIAL_PYTHON = {"tests/manual/test_tutorials.py": "make test-tutorials", "tests/packaging/test_image.py": "make test-packaging CASE=image"}
+SPECIAL_E2E = {"operator-upgrade": "make e2e-upgrade"}
+# The other profiles of the simulator get 20 seeds.
+SEEDS = dict.fromkeys(["mixed", "dialects", "amqp1", "shovels", "streams", "kafka", "transactions"], 200) | {"slow": 120, "clients": 50}
+
+
+def listed(pattern: str, *command: str) -> list[str]:
+    """The names that a command prints, each once."""
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    names = list(dict.fromkeys(re.findall(pattern, done.stdout, re.MULTILINE)))
+    if done.returncode or not names:
+        sys.exit(f"{' '.join(command)} has failed to list its cases:\n{done.stdout[-3000:]}")
+    return names
+
+
+def binary(name: str) -> str:
+    return f"target/debug/{name}"
+
+
+def without_root() -> Iterator[Stage]:
+    yield Stage("make sim SEEDS=10", in_background=True)
+    yield Stage("make test-rust")
+    yield Stage("""make test-python FLAGS='-m "not ci and not slow"'""")
+
+
+def test() -> Iterator[Stage]:
+    yield Stage(".ci/install python", Kind.REQUIRED)
+    yield COMPILE
+    yield from without_root()
+
+
+def ci() -> Iterator[Stage]:
+    yield Stage(".ci/install ci", Kind.REQUIRED)
+    yield COMPILE
+    yield Stage("tests/cluster/build etcd kubernetes coredns crds pause storage", Kind.SETUP, in_background=True)
+    yield from without_root()
+    yield Stage("""make test-python FLAGS='-m "ci and not slow"'""")
+    yield Stage("make cluster-images", Kind.SETUP)
+    # Clippy holds Cargo's lock, so the stage beside it must not compile.
+    yield Stage("make lint", in_background=True)
+    yield Stage("make e2e-again STRIKES=3 CASE=main")
+
+
+def slow_python() -> Iterator[Stage]:
+    for file in listed(r"^(\S+?\.py)::", f"{CACHE}/python/bin/pytest", "--collect-only", "--quiet", "-m", "slow"):
+        yield Stage(SPECIAL_PYTHON.get(file, f"make test-python FLAGS='-m slow {file}'"))
+    yield Stage("make test-links FLAGS=--rabbitmq=3.13")
+
+
+def simulator() -> Iterator[Stage]:
+    for profile in listed(r"^ +- ([\w-]+):", binary("holdfast-sim"), "--help"):
+        yield Stage(f"make sim BUILD=sim PROFILE={profile} SEEDS={SEEDS.get(profile, 20)}")
+    yield Stage("make sim-faults BUILD=sim SEEDS=4")
+
+
+def sim_all() -> Iterator[Stage]:
+    yield Stage("make programs PROGRAMS=holdfast-sim", Kind.REQUIRED)
+    yield from simulator()
+
+
+def everything() -> Iterator[Stage]:
+    yield from ci()
+    yield Stage(f"make previous PREVIOUS={LAST_RELEASE}")
+    for case in listed(r"^\S+", binary("holdfast-e2e"), "list"):
+        yield Stage(SPECIAL_E2E.get(case, f"make e2e CASE={case}"))
+    yield Stage("make demo")
+    yield Stage("make cluster-down", Kind.SETUP)
+    yield Stage(f"make test-rust FLAGS='--ignored --skip {' --skip '.join(SPECIAL_RUST)}'")
+    yield from map(Stage, SPECIAL_RUST.values())
+    yield Stage("cargo test --locked --workspace --doc")
+    yield Stage(".ci/install frameworks", Kind.SETUP)
+    yield from slow_python()
+    for fault in listed(r"^\S+", binary("holdfast-drill"), "--broker=none", "--list"):
+        yield Stage(f"make drill FAULT={fault}")
+    yield from simulator()
+    yield from map(Stage, ["make compat-rabbitmq", "make docs", "make test-csi", "tests/cluster/selftest", "make macos", "make test-release"])
+    yield Stage("make soak MINUTES=3")
+
+
+LEVELS = {"test": test, "ci": ci, "test-all": everything, "sim-all": sim_all}
