@@ -397,7 +397,8 @@ class HttpPause(State):
     lacks: ClassVar = NO_MESSAGES
 
     def steer(self, action: str) -> None:
-        self.tenant.cluster.api("POST", "holdfast", "queues", self.tenant.vhost, "q", action)
+        # A queue that was just declared may have no leader yet.
+        until(f"the queue to {action}", lambda: self.tenant.cluster.ask("POST", "holdfast", "queues", self.tenant.vhost, "q", action)[0] < 300)
 
     def fill(self) -> None:
         self.steer("pause")
