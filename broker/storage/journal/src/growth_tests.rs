@@ -91,3 +91,24 @@ fn a_start_replays_ten_times_the_compactions_in_ten_times_the_steps() {
     let (few, many) = (steps_to_replay(40), steps_to_replay(400));
     assert!(many <= 11 * few, "{few} steps became {many}");
 }
+
+#[test]
+fn a_few_chores_store_the_checkpoints_of_many_groups_and_writes_wait_for_late_ones() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut journal, _) = Journal::open(RealFileSystem::new(root.path()).unwrap(), JournalConfig::default()).unwrap();
+    let machine = Bytes::from(vec![7; 2_000]);
+    let checkpoint = |group| Op::CheckpointAside {
+        key: test_key(group),
+        id: 1,
+        index: 1,
+        term: 1,
+        conf: Bytes::new(),
+        machine: machine.clone(),
+    };
+    journal.write(&Batch { id: BatchId(0), ops: (1..=100).map(checkpoint).collect() }).unwrap();
+    assert!(!journal.are_checkpoints_behind());
+    journal.keeper.aside.written_bytes += 1 << 30;
+    assert!(journal.are_checkpoints_behind());
+    assert_eq!((0..100).position(|_| !run_chore(&mut journal)), Some(2));
+    assert!(!journal.are_checkpoints_behind());
+}

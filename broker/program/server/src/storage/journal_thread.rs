@@ -36,7 +36,7 @@ const FIRST_SCRUB: Duration = Duration::from_secs(3600);
 const UPKEEP_EVERY: Duration = Duration::from_millis(10);
 const SMALL_BYTES: u64 = 64 << 10;
 
-/// While space is running out, the next write waits for relocation to catch up. It waits at most as long as the last
+/// While background work is behind, the next write waits for it to catch up. It waits at most as long as the last
 /// write took, within these limits.
 const MIN_CATCH_UP: Duration = Duration::from_millis(100);
 const MAX_CATCH_UP: Duration = Duration::from_millis(300);
@@ -375,9 +375,9 @@ impl<F: HoldingFileSystem> Writer<F> {
         Ok(())
     }
 
-    /// Does only background work while relocation is behind, until the deadline. Returns false if the core has ended.
+    /// Does only background work while relocation or checkpoints are behind, until the deadline. Returns false if the core has ended.
     fn catch_up(&mut self, deadline: Instant) -> Result<bool, JournalError> {
-        while self.journal.is_relocation_behind()
+        while (self.journal.is_relocation_behind() || self.journal.are_checkpoints_behind())
             && let Some(left) = deadline.checked_duration_since(Instant::now())
         {
             if self.busy > 0 {

@@ -12,10 +12,17 @@ use crate::format::checkpoint::{checkpoint_name, mark_for};
 use crate::format::record::{Mark, Record};
 use crate::format::segment::segment_name;
 use crate::types::{Batch, Checkpoint, CheckpointStored, GroupKey, JournalError, Op};
-use crate::upkeep::chore::Task;
+use crate::upkeep::chore::{CheckpointFile, Task};
 use crate::upkeep::unnamed::Unnamed;
 use crate::writing::writer::{Journal, added_bytes};
 use std::collections::{BTreeSet, VecDeque};
+
+/// One chore stores up to this many checkpoints, and takes no further one from this size on. The journal hands out only
+/// one chore for each write, and thousands of busy groups need several checkpoints for each.
+const MAX_FILES_AT_ONCE: usize = 64;
+const MAX_BYTES_AT_ONCE: usize = 1 << 20;
+/// The caller should not write more than this while a checkpoint waits, since a start would have to replay it.
+const MAX_LAG_BYTES: u64 = 128 << 20;
 
 /// A checkpoint that is not valid yet.
 pub(crate) struct Pending {
@@ -24,6 +31,8 @@ pub(crate) struct Pending {
     id: u64,
     term: u64,
     mark: Mark,
+    /// [`Aside::written_bytes`] when it was requested.
+    requested_at: u64,
 }
 
 /// Unfinished checkpoints, and files to remove.
@@ -31,8 +40,10 @@ pub(crate) struct Pending {
 pub(crate) struct Aside {
     /// Checkpoints to store, oldest first.
     waiting: VecDeque<(Pending, String, Checkpoint)>,
-    /// The checkpoint that a chore is storing.
-    storing: Option<(Pending, String)>,
+    /// The checkpoints that a chore is storing.
+    storing: Vec<(Pending, String)>,
+    /// What the caller has written since the journal was opened.
+    pub written_bytes: u64,
     /// Stored checkpoints whose marks are written with the next batch.
     stored: Vec<Pending>,
     /// True if `stored` was not empty at the last call of `upkeep`, and no batch has been written since then.
@@ -61,7 +72,7 @@ impl Aside {
             stays
         });
         // A chore is still writing this checkpoint's file. The file is removed when the chore is done.
-        self.storing.take_if(|(pending, _)| pending.key == key);
+        self.storing.retain(|(pending, _)| pending.key != key);
     }
 
     fn is_under_way(&self, key: GroupKey) -> bool {
@@ -119,7 +130,14 @@ impl<F: FileSystem> Journal<F> {
     /// Whether a checkpoint of [`Op::CheckpointAside`] is not valid yet.
     pub fn has_pending_checkpoints(&self) -> bool {
         let aside = &self.keeper.aside;
-        !aside.waiting.is_empty() || aside.storing.is_some() || aside.has_stored()
+        !aside.waiting.is_empty() || !aside.storing.is_empty() || aside.has_stored()
+    }
+
+    /// Whether checkpoints have not kept pace with the writes. The caller should then act as for
+    /// [`Journal::is_relocation_behind`].
+    pub fn are_checkpoints_behind(&self) -> bool {
+        let aside = &self.keeper.aside;
+        aside.waiting.front().is_some_and(|(oldest, ..)| aside.written_bytes - oldest.requested_at > MAX_LAG_BYTES)
     }
 
     /// Before [`Journal::close`], stores pending checkpoints on this thread for as long as `has_time` allows. No chore
@@ -161,8 +179,8 @@ impl<F: FileSystem> Journal<F> {
                     number += 1;
                     let mark = mark_for(*key, &checkpoint, sequence, self.small_checkpoint_bytes());
                     let name = checkpoint_name(*key, &mark);
-                    let pending = Pending { key: *key, id: *id, term: *term, mark };
                     let aside = &mut self.keeper.aside;
+                    let pending = Pending { key: *key, id: *id, term: *term, mark, requested_at: aside.written_bytes };
                     match name {
                         Some(name) => aside.waiting.push_back((pending, name, checkpoint)),
                         None => aside.stored.push(pending),
@@ -188,17 +206,23 @@ impl<F: FileSystem> Journal<F> {
         {
             return Some(Task::ReadBack { key, mark: self.accounting().mark(key).cloned() });
         }
-        let (pending, name, checkpoint) = aside.waiting.pop_front()?;
-        let key = pending.key;
-        aside.storing = Some((pending, name.clone()));
-        Some(Task::Store { name, key, checkpoint })
+        let (mut files, mut bytes) = (Vec::new(), 0);
+        while files.len() < MAX_FILES_AT_ONCE
+            && bytes < MAX_BYTES_AT_ONCE
+            && let Some((pending, name, checkpoint)) = aside.waiting.pop_front()
+        {
+            bytes += checkpoint.machine.len();
+            files.push(CheckpointFile { name: name.clone(), key: pending.key, checkpoint });
+            aside.storing.push((pending, name));
+        }
+        (!files.is_empty()).then_some(Task::Store(files))
     }
 
     /// Called when a chore has stored a checkpoint, or found the disk full. On a full disk, the previous checkpoint
     /// stays valid.
     pub(crate) fn aside_stored(&mut self, name: String, stored: Result<(), JournalError>) -> Result<(), JournalError> {
         let aside = &mut self.keeper.aside;
-        let Some((pending, _)) = aside.storing.take_if(|(_, storing)| *storing == name) else {
+        let Some((pending, _)) = aside.storing.extract_if(.., |(_, storing)| *storing == name).next() else {
             aside.gone.extend([format!("{name}.tmp"), name]);
             return match stored {
                 Err(JournalError::NoSpace { .. }) | Ok(()) => Ok(()),

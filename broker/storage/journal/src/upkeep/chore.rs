@@ -40,6 +40,18 @@ pub(crate) struct Sealing<F: FileSystem> {
     pub segment: Segment<F>,
 }
 
+pub(crate) struct CheckpointFile {
+    pub name: String,
+    pub key: GroupKey,
+    pub checkpoint: Checkpoint,
+}
+
+/// The outcome for one [`CheckpointFile`].
+pub(crate) struct FileStored {
+    pub name: String,
+    pub stored: Result<(), JournalError>,
+}
+
 pub(crate) enum Task<F: FileSystem> {
     /// Create the file of the next segment.
     Spare { number: u32, size_bytes: u64 },
@@ -53,8 +65,8 @@ pub(crate) enum Task<F: FileSystem> {
     Seal(Sealing<F>),
     /// Create the file [`crate::disk::space::RESERVE`] again, which was removed when the disk was full.
     Reserve { size_bytes: u64 },
-    /// Store a checkpoint file.
-    Store { name: String, key: GroupKey, checkpoint: Checkpoint },
+    /// Store checkpoint files.
+    Store(Vec<CheckpointFile>),
     /// Read the group's checkpoint, if it has one.
     ReadBack { key: GroupKey, mark: Option<Mark> },
     /// Remove files that are no longer needed.
@@ -91,10 +103,7 @@ pub(crate) enum Outcome<F: FileSystem> {
         footer_bytes: Result<u32, JournalError>,
     },
     Reserve(Result<(), JournalError>),
-    Stored {
-        name: String,
-        stored: Result<(), JournalError>,
-    },
+    Stored(Result<Vec<FileStored>, JournalError>),
     ReadBack {
         key: GroupKey,
         mark: Option<Mark>,
@@ -118,12 +127,12 @@ pub(crate) enum Outcome<F: FileSystem> {
 impl<F: FileSystem> Outcome<F> {
     /// Whether a footer, a checkpoint or a copy found the disk full. With a quota, the free space does not show that.
     pub(crate) fn lacked_space(&self) -> bool {
-        matches!(
-            self,
-            Self::Sealed { footer_bytes: Ok(0), .. }
-                | Self::Copied(Copied { batch: Err(JournalError::NoSpace { .. }), .. })
-                | Self::Stored { stored: Err(JournalError::NoSpace { .. }), .. }
-        )
+        match self {
+            Self::Sealed { footer_bytes, .. } => matches!(footer_bytes, Ok(0)),
+            Self::Copied(copied) => matches!(copied.batch, Err(JournalError::NoSpace { .. })),
+            Self::Stored(Ok(files)) => files.iter().any(|it| matches!(it.stored, Err(JournalError::NoSpace { .. }))),
+            _ => false,
+        }
     }
 }
 
@@ -146,10 +155,7 @@ impl<F: FileSystem> Chore<F> {
                 Outcome::Sealed { sealing, footer_bytes }
             }
             Task::Reserve { size_bytes } => Outcome::Reserve(make_reserve(&fs, size_bytes)),
-            Task::Store { name, key, checkpoint } => {
-                let stored = checkpoint::store(&fs, &name, key, &checkpoint).and_then(|()| sync_dir(&fs));
-                Outcome::Stored { name, stored }
-            }
+            Task::Store(files) => Outcome::Stored(store_all(&fs, files)),
             Task::ReadBack { key, mark } => {
                 let checkpoint = mark.as_ref().and_then(|mark| checkpoint::load(&fs, key, mark));
                 Outcome::ReadBack { key, mark, checkpoint }
@@ -175,6 +181,18 @@ impl<F: FileSystem> Chore<F> {
             }
         })
     }
+}
+
+/// A full disk fails only the files that do not fit.
+fn store_all<F: FileSystem>(fs: &F, files: Vec<CheckpointFile>) -> Result<Vec<FileStored>, JournalError> {
+    let mut outcomes = Vec::new();
+    for CheckpointFile { name, key, checkpoint } in files {
+        match checkpoint::store(fs, &name, key, &checkpoint) {
+            stored @ (Ok(()) | Err(JournalError::NoSpace { .. })) => outcomes.push(FileStored { name, stored }),
+            Err(error) => return Err(error),
+        }
+    }
+    sync_dir(fs).map(|()| outcomes)
 }
 
 pub(crate) fn sync_dir<F: FileSystem>(fs: &F) -> Result<(), JournalError> {

@@ -256,7 +256,7 @@ impl<F: FileSystem> Journal<F> {
                 0 => self.keeper.refused.push(sealing),
                 footer_bytes => self.accounting_mut().set_footer(sealing.number, footer_bytes),
             },
-            Outcome::Stored { name, stored } => self.aside_stored(name, stored)?,
+            Outcome::Stored(files) => files?.into_iter().try_for_each(|it| self.aside_stored(it.name, it.stored))?,
             Outcome::ReadBack { key, mark, checkpoint } => self.was_read_back(key, mark, checkpoint),
             Outcome::Removed(findings) => {
                 self.keeper.news.findings.extend(findings);

@@ -280,6 +280,7 @@ impl<F: FileSystem> Journal<F> {
         // never end.
         self.keeper.relocation.earn(asked_bytes, self.pace());
         self.keeper.pressure.note_written(asked_bytes);
+        self.keeper.aside.written_bytes += asked_bytes;
         self.keeper.locality.written_bytes += asked_bytes;
         for number in going {
             let segment = self.reader.remove(number);
