@@ -92,8 +92,7 @@ fn a_start_replays_ten_times_the_compactions_in_ten_times_the_steps() {
     assert!(many <= 11 * few, "{few} steps became {many}");
 }
 
-#[test]
-fn a_few_chores_store_the_checkpoints_of_many_groups_and_writes_wait_for_late_ones() {
+fn with_100_waiting_checkpoints() -> (tempfile::TempDir, Journal<RealFileSystem>) {
     let root = tempfile::tempdir().unwrap();
     let (mut journal, _) = Journal::open(RealFileSystem::new(root.path()).unwrap(), JournalConfig::default()).unwrap();
     let machine = Bytes::from(vec![7; 2_000]);
@@ -106,6 +105,23 @@ fn a_few_chores_store_the_checkpoints_of_many_groups_and_writes_wait_for_late_on
         machine: machine.clone(),
     };
     journal.write(&Batch { id: BatchId(0), ops: (1..=100).map(checkpoint).collect() }).unwrap();
+    (root, journal)
+}
+
+#[test]
+fn a_shutdown_stores_many_checkpoints_without_a_chore() {
+    let (root, mut journal) = with_100_waiting_checkpoints();
+    journal.finish_checkpoints(|| false).unwrap();
+    journal.close().unwrap();
+    let config = JournalConfig { nonce: 1, ..JournalConfig::default() };
+    let (_, recovered) = Journal::open(RealFileSystem::new(root.path()).unwrap(), config).unwrap();
+    let sizes: Vec<usize> = recovered.groups.iter().flat_map(|it| &it.checkpoint).map(|it| it.machine.len()).collect();
+    assert_eq!(sizes, [2_000; 100]);
+}
+
+#[test]
+fn a_few_chores_store_the_checkpoints_of_many_groups_and_writes_wait_for_late_ones() {
+    let (_root, mut journal) = with_100_waiting_checkpoints();
     assert!(!journal.are_checkpoints_behind());
     journal.keeper.aside.written_bytes += 1 << 30;
     assert!(journal.are_checkpoints_behind());

@@ -23,6 +23,9 @@ const MAX_FILES_AT_ONCE: usize = 64;
 const MAX_BYTES_AT_ONCE: usize = 1 << 20;
 /// The caller should not write more than this while a checkpoint waits, since a start would have to replay it.
 const MAX_LAG_BYTES: u64 = 128 << 20;
+/// At a shutdown, checkpoints up to this size go into the log, since thousands of files would take too long. Together they
+/// take at most a quarter of a segment, because the next start keeps them in memory.
+const MAX_IN_LOG_AT_SHUTDOWN: usize = 32 << 10;
 
 /// A checkpoint that is not valid yet.
 pub(crate) struct Pending {
@@ -73,6 +76,18 @@ impl Aside {
         });
         // A chore is still writing this checkpoint's file. The file is removed when the chore is done.
         self.storing.retain(|(pending, _)| pending.key != key);
+    }
+
+    /// Puts waiting checkpoints into their marks, in order, until `left_bytes` are used.
+    fn move_to_log(&mut self, mut left_bytes: usize) {
+        for (pending, name, checkpoint) in std::mem::take(&mut self.waiting) {
+            if checkpoint.machine.len() > MAX_IN_LOG_AT_SHUTDOWN.min(left_bytes) {
+                self.waiting.push_back((pending, name, checkpoint));
+                continue;
+            }
+            left_bytes -= checkpoint.machine.len();
+            self.stored.push(Pending { mark: mark_for(pending.key, &checkpoint, 0, usize::MAX), ..pending });
+        }
     }
 
     fn is_under_way(&self, key: GroupKey) -> bool {
@@ -143,6 +158,9 @@ impl<F: FileSystem> Journal<F> {
     /// Before [`Journal::close`], stores pending checkpoints on this thread for as long as `has_time` allows. No chore
     /// may be under way.
     pub fn finish_checkpoints(&mut self, mut has_time: impl FnMut() -> bool) -> Result<(), JournalError> {
+        if self.keeper.aside.waiting.len() > MAX_FILES_AT_ONCE {
+            self.keeper.aside.move_to_log(self.segment_bytes() as usize / 4);
+        }
         while !self.keeper.aside.waiting.is_empty()
             && has_time()
             && let Some(chore) = self.next_chore()
