@@ -130,10 +130,10 @@ mod tests {
             assert_eq!(sum(files[0].held()).as_deref(), Some("sum"));
             assert_eq!(sum(files[1].held()), None);
             assert_eq!(sum(HeldFile { length: 10_001, ..files[0].held() }), None);
-            let mut bytes = std::fs::read(dir.path().join(changed)).unwrap();
-            let at = bytes.len() - from_end;
-            bytes[at] ^= 1;
-            std::fs::write(dir.path().join(changed), bytes).unwrap();
+            let (file, mut byte) = (fs.open(changed).unwrap(), [0]);
+            let at = file.len().unwrap() - from_end;
+            file.read_at(at, &mut byte).unwrap();
+            file.write_at(at, &[byte[0] ^ 1]).unwrap();
             assert_eq!(sum(files[0].held()), None, "{changed} at {at}");
         }
     }
