@@ -12,6 +12,7 @@ from harness.brokers import Broker, until
 from harness.volumes import MOVES, SmallVolumes
 from suite import Given, Option
 
+RECLAIMED_WITHIN_S = 80
 PARTITIONS = [f"topic-{number}" for number in range(12)]
 MESSAGES_PER_MIB = 4
 # A publisher is blocked if it has no confirm after this time, and a disk alarm is on.
@@ -71,6 +72,8 @@ def scale(given: Given, folder: Path) -> None:
         began = time.monotonic()
         until("the moves to end", lambda: has_moved_data(members) or is_balanced(members), MOVES)
         report("the data has moved after", [time.monotonic() - began], "s")
+        # Their former space is freed in the background.
+        time.sleep(RECLAIMED_WITHIN_S)
         # Earlier releases do not report their data.
         held = members.data_mib() or members.used_mib()
         print(f"  the members hold {held} MiB, and their disks {members.used_mib()} MiB with garbage")

@@ -173,6 +173,20 @@ fn old_partitions_are_written_once_more_and_then_lie_together() {
 }
 
 #[test]
+fn the_space_of_a_destroyed_partition_is_freed_although_the_disk_has_plenty() {
+    let mut topic = Topic::with_segments(20);
+    topic.age();
+    topic.settle().unwrap();
+    let before = topic.journal.used_bytes();
+    topic.places.retain(|message, _| message.partition > 2);
+    topic.write([1, 2].map(|partition| Op::Destroy { key: test_key(partition) }).into()).unwrap();
+    topic.age();
+    topic.settle().unwrap();
+    assert!(topic.journal.used_bytes() < before / 4 * 3, "{} of {before} bytes", topic.journal.used_bytes());
+    assert_eq!(topic.restart(1), Ok(()));
+}
+
+#[test]
 fn sorting_gives_way_to_readers_and_holds() {
     let mut topic = Topic::with_segments(3);
     topic.journal.hold("backup").unwrap();

@@ -1,8 +1,8 @@
 //! Sorts long-lived messages by group, so that a partition is read with few large reads.
 //!
 //! Groups that are written at the same time interleave in the log. A segment in which they do so in small pieces is
-//! *scattered*. If it stays live for a while, a [pass](crate::upkeep::pass) writes it once more, group by group. That frees
-//! no space, so it only gets the bandwidth that the caller's reads and writes leave.
+//! *scattered*. If it stays live for a while, a [pass](crate::upkeep::pass) writes it once more, group by group. The same
+//! closes the gaps of destroyed groups. Neither is urgent, so it only gets the bandwidth that the caller leaves.
 
 use crate::disk::filesystem::FileSystem;
 use crate::types::GroupKey;

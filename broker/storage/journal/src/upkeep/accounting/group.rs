@@ -273,6 +273,11 @@ impl GroupAccount {
         }
     }
 
+    /// The segments of its entries and bodies. Some may be repeated, or have none left.
+    pub fn segments(&self) -> impl Iterator<Item = u32> {
+        self.log.runs.values().chain(self.bodies.runs.values()).copied()
+    }
+
     pub fn summary(&self) -> Summary {
         Summary {
             hard_state: self.hard_state,

@@ -47,6 +47,9 @@ pub(crate) const JOURNAL_KEY: GroupKey =
 /// segments, so more segments would make it too large.
 const MAX_REMOVALS_PER_BATCH: usize = 4;
 
+/// A segment counts as scattered if a destroyed group leaves it with a smaller live part, in thousandths.
+const WITH_GAPS: u64 = 850;
+
 #[derive(Debug, Default)]
 pub(crate) struct Accounting {
     groups: LargeMap<GroupKey, GroupAccount>,
@@ -126,6 +129,10 @@ impl Accounting {
         self.note_presence(key, segment);
         if let Some(group) = self.groups.remove(&key) {
             group.release_all(&mut self.segments);
+            // Otherwise a member would keep the space of replicas that have left, until it runs short.
+            for number in group.segments() {
+                self.segments.update(number, |used| used.is_scattered |= used.live_part() < WITH_GAPS);
+            }
             if let Some(start) = group.log_start {
                 self.log_starts.remove(&(start, key));
             }
