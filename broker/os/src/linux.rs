@@ -40,10 +40,10 @@ pub fn read_without_waiting(file: &File, offset: u64, buffer: &mut [u8]) -> Resu
     rustix::io::preadv2(file, &mut [IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT)
 }
 
-/// Announces that everything from `offset` on will be read soon.
-pub fn read_ahead(file: &File, offset: u64) {
+/// Announces that these bytes will be read soon. A `len` of 0 means the rest of the file.
+pub fn read_ahead(file: &File, offset: u64, len: u64) {
     // An error is ignored, since this is only advice to the file system.
-    let _ = fs::fadvise(file, offset, None, Advice::WillNeed);
+    let _ = fs::fadvise(file, offset, std::num::NonZeroU64::new(len), Advice::WillNeed);
 }
 
 pub fn random_bytes() -> io::Result<[u8; 16]> {

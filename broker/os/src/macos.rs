@@ -32,7 +32,7 @@ pub fn read_without_waiting(_file: &File, _offset: u64, _buffer: &mut [u8]) -> R
 }
 
 /// The system's own read-ahead has to do.
-pub fn read_ahead(_file: &File, _offset: u64) {}
+pub fn read_ahead(_file: &File, _offset: u64, _len: u64) {}
 
 pub fn random_bytes() -> io::Result<[u8; 16]> {
     let mut bytes = [0u8; 16];

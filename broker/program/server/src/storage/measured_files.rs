@@ -179,8 +179,8 @@ impl StoredFile for MeasuredFile {
         self.file.read_cached(offset, buffer)
     }
 
-    fn will_be_read(&self, offset: u64) {
-        self.file.will_be_read(offset);
+    fn will_be_read(&self, offset: u64, len: u64) {
+        self.file.will_be_read(offset, len);
     }
 
     fn len(&self) -> io::Result<u64> {

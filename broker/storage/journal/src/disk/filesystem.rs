@@ -77,8 +77,8 @@ pub trait StoredFile: Send + Sync + 'static {
     fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         self.read_at(offset, buffer).map(Some)
     }
-    /// Announces that everything from `offset` on will be read soon, so that the disk can read ahead.
-    fn will_be_read(&self, _offset: u64) {}
+    /// Announces that these bytes will be read soon, so that the disk can read ahead. A `len` of 0 means all the rest.
+    fn will_be_read(&self, _offset: u64, _len: u64) {}
     fn len(&self) -> io::Result<u64>;
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
@@ -384,8 +384,8 @@ impl StoredFile for File {
         Ok(Some(filled))
     }
 
-    fn will_be_read(&self, offset: u64) {
-        holdfast_os::read_ahead(self, offset);
+    fn will_be_read(&self, offset: u64, len: u64) {
+        holdfast_os::read_ahead(self, offset, len);
     }
 
     fn len(&self) -> io::Result<u64> {

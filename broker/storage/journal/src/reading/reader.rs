@@ -6,7 +6,8 @@ use crate::types::Location;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 /// Clones are cheap and see the same segments.
@@ -45,6 +46,8 @@ const MOST_BYTES_BETWEEN: u64 = 4 << 10;
 const MOST_BYTES_AT_ONCE: u64 = 256 << 10;
 /// A larger payload is read on its own, since a system call is cheaper than copying it out of a shared buffer.
 const MOST_COPIED_BYTES: u32 = 32 << 10;
+/// Reads of this size are announced to the kernel; see [`JournalReader::announce`].
+const ANNOUNCED_BYTES: RangeInclusive<u64> = 128 << 10..=4 << 20;
 /// The size of each read of [`ReadableSegment::prefetch`].
 const PREFETCH_BYTES: usize = 2 << 20;
 
@@ -59,6 +62,7 @@ fn buffer_of(len: usize) -> Vec<u8> {
 pub(crate) struct ReadableSegment<F> {
     pub file: F,
     pub epoch: u64,
+    is_sorted: AtomicBool,
 }
 
 /// The outcome of [`ReadableSegment::prefetch`].
@@ -69,6 +73,14 @@ pub(crate) struct Prefetched {
 }
 
 impl<F: StoredFile> ReadableSegment<F> {
+    pub(crate) fn new(file: F, epoch: u64) -> Self {
+        Self { file, epoch, is_sorted: AtomicBool::new(false) }
+    }
+
+    pub(crate) fn set_sorted(&self, is_sorted: bool) {
+        self.is_sorted.store(is_sorted, Ordering::Relaxed);
+    }
+
     /// Loads the first piece from `offset` on that is not in the page cache.
     pub(crate) fn prefetch(&self, mut offset: u64) -> Prefetched {
         let mut buffer = buffer_of(PREFETCH_BYTES.min(self.file.len().unwrap_or(0) as usize));
@@ -186,6 +198,24 @@ impl<F: FileSystem> JournalReader<F> {
         Self { segments: Arc::new(RwLock::new(segments)), read_bytes: Arc::default() }
     }
 
+    /// Tells the kernel exactly what is needed of sorted segments. Its own readahead would go on into the next group.
+    fn announce(&self, mut locations: &[Location]) {
+        if !ANNOUNCED_BYTES.contains(&locations.iter().map(|location| u64::from(location.len)).sum()) {
+            return;
+        }
+        let mut segment = None;
+        while let Some(span) = Span::first_of(locations) {
+            let number = locations[0].segment;
+            if segment.as_ref().is_none_or(|(known, _)| *known != number) {
+                segment = self.segment(number).map(|found| (number, found));
+            }
+            if let Some((_, segment)) = segment.as_ref().filter(|(_, it)| it.is_sorted.load(Ordering::Relaxed)) {
+                segment.file.will_be_read(span.start, span.end - span.start);
+            }
+            locations = &locations[span.locations.len()..];
+        }
+    }
+
     /// What all clones have read since the last call.
     pub(crate) fn take_read_bytes(&self) -> u64 {
         self.read_bytes.swap(0, Ordering::Relaxed)
@@ -219,6 +249,7 @@ impl<F: FileSystem> EntryReader for JournalReader<F> {
     }
 
     fn read_all<'a>(&'a self, locations: &'a [Location]) -> impl Iterator<Item = Result<Bytes, ReadError>> {
+        self.announce(locations);
         let (mut left, mut read) = (locations, VecDeque::new());
         std::iter::from_fn(move || {
             if read.is_empty() {

@@ -316,7 +316,7 @@ impl<F: FileSystem> Recovery<F> {
     /// footer is read.
     fn read_ahead(&self, sealed: &SealedSegment) {
         if let Ok(file) = self.fs.open(&segment_name(sealed.number)) {
-            file.will_be_read(u64::from(sealed.end));
+            file.will_be_read(u64::from(sealed.end), 0);
         }
     }
 
@@ -353,7 +353,7 @@ impl<F: FileSystem> Recovery<F> {
         let (mut scanned, found) = CondensedScan::of(&plan, &bytes);
         scanned.complete_footer(&bytes, sealed.proven, found.cut);
         drop(bytes);
-        let segment = Arc::new(ReadableSegment { file, epoch: sealed.epoch });
+        let segment = Arc::new(ReadableSegment::new(file, sealed.epoch));
         let has_batches = scanned.found.iter().any(|found| matches!(found, Scanned::Batch(_)));
         let rest = self.take_condensed(number, scanned);
         if let Some(footer) = rest.footer.filter(|_| header.is_some()) {
@@ -403,7 +403,7 @@ impl<F: FileSystem> Recovery<F> {
         if looks_closely && self.matches_footer(&footer, &file, &name) {
             return Ok(false);
         }
-        let segment = Arc::new(ReadableSegment { file, epoch: sealed.epoch });
+        let segment = Arc::new(ReadableSegment::new(file, sealed.epoch));
         let mut records = footer.records();
         let mut run = EntryRun::default();
         for (record, location) in records.by_ref() {
@@ -541,6 +541,9 @@ impl<F: FileSystem> Recovery<F> {
     fn keep(&mut self, sealed: SealedSegment) {
         self.accounting.sealed(&sealed);
         self.accounting.set_footer(sealed.number, self.footers.get(&sealed.number).copied().unwrap_or(0));
+        if let Some(segment) = self.segments.get(&sealed.number) {
+            segment.set_sorted(self.accounting.is_sorted(sealed.number));
+        }
         self.kept.insert(sealed.number, sealed);
     }
 

@@ -88,7 +88,7 @@ impl<F: FileSystem> Recovery<F> {
             }
             let was_sealed =
                 Footer::load(&file, end.cut as u32).is_some_and(|found| (found.number, found.epoch) == (number, epoch));
-            self.segments.insert(number, Arc::new(ReadableSegment { file, epoch }));
+            self.segments.insert(number, Arc::new(ReadableSegment::new(file, epoch)));
             let made_bytes = header.as_ref().map_or(0, |header| header.file_bytes);
             let is_torn = is_torn(&bytes, end.cut, epoch, header.as_ref().is_none_or(|header| header.is_reused));
             let older = header.map(|header| header.older);

@@ -197,7 +197,7 @@ mod tests {
     }
 
     fn readable(journal: &Real, number: u32, file: File) -> Arc<ReadableSegment<File>> {
-        Arc::new(ReadableSegment { file, epoch: journal.open_segment(number).unwrap().epoch })
+        Arc::new(ReadableSegment::new(file, journal.open_segment(number).unwrap().epoch))
     }
 
     #[test]

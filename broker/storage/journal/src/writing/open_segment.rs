@@ -106,7 +106,7 @@ pub(crate) fn begin_segment<F: FileSystem>(
         sync_dir(fs)?;
     }
     let direct = if config.block_bytes as usize >= DIRECT_ALIGNMENT { fs.open_direct(&name) } else { None };
-    let segment = Arc::new(ReadableSegment { file, epoch });
+    let segment = Arc::new(ReadableSegment::new(file, epoch));
     reader.insert(number, Arc::clone(&segment));
     let mut footer = FooterBuilder::default();
     footer.content(&bytes);

@@ -402,6 +402,7 @@ impl<F: FileSystem> Journal<F> {
             self.keeper.aside.let_go(segment_name(sealed.number));
         } else {
             self.accounting.sealed(&sealed);
+            segment.set_sorted(self.accounting.is_sorted(sealed.number));
             self.keeper.unsealed.push_back(Unsealed { sealed, segment, footer });
         }
         Ok(())

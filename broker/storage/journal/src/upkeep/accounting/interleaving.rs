@@ -5,7 +5,7 @@ use crate::types::GroupKey;
 /// Runs of this size use a network disk's bandwidth before its IOPS run out.
 const LONG_RUN_BYTES: u64 = 128 << 10;
 /// With fewer groups, the kernel's readahead does well enough.
-const MIN_GROUPS: u64 = 4;
+pub(super) const MIN_GROUPS: u64 = 4;
 /// Sorting must make the runs at least this many times as long.
 const MIN_GAIN: u64 = 3;
 

@@ -23,7 +23,7 @@ mod segment_table;
 pub(crate) use self::segment_table::Candidates;
 
 use self::group::GroupAccount;
-use self::interleaving::Interleaving;
+use self::interleaving::{Interleaving, MIN_GROUPS};
 use self::presence::Presence;
 use self::segment_table::{SegmentTable, SegmentUse};
 use crate::format::record::{
@@ -90,6 +90,11 @@ impl Accounting {
         let is_scattered = self.interleaving.is_scattered(sealed.number, u64::from(sealed.end), groups);
         self.segments
             .update(sealed.number, |used| (used.content_bytes, used.is_scattered) = (sealed.end, is_scattered));
+    }
+
+    /// Whether the segment has the bodies of several groups, in runs.
+    pub(crate) fn is_sorted(&self, segment: u32) -> bool {
+        self.usage(segment).is_cold && self.presence.groups_in(segment).count() as u64 >= MIN_GROUPS
     }
 
     pub(crate) fn set_footer(&mut self, segment: u32, footer_bytes: u32) {
