@@ -113,6 +113,10 @@ impl Volumes {
         self.members.iter().filter_map(|(member, known)| Some((*member, known.volume?))).collect()
     }
 
+    pub(crate) fn has_report_of(&self, member: MemberId) -> bool {
+        self.members.contains_key(&member)
+    }
+
     pub(crate) fn has_large_replicas(&self) -> bool {
         !self.low_marks.is_empty()
     }

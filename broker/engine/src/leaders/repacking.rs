@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use holdfast_queue::ids::{GroupId, MessageRef};
+use holdfast_queue::meta::Volume;
 use holdfast_queue::queue::{QueueMachine, Repack, SURVIVOR_OVERHEAD_BYTES, Survey, SurveyedEntry};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
@@ -30,8 +31,10 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 const SPARSE_PERCENT: u64 = 175;
 /// The same during a disk alarm. Repacking may be what ends it, but takes space before it frees any.
 const SPARSE_PERCENT_IN_ALARM: u64 = 400;
-/// Nothing is repacked while less than this fraction of the disk alarm's limit is free.
-const MIN_FREE_FRACTION: u64 = 4;
+/// In each interval, a leader takes at most this fraction of a replica's spare space. Other leaders take some too, and
+/// the members' reports are about one interval old.
+const SPACE_FRACTION: u64 = 8;
+const SPACE_INTERVAL: Duration = Duration::from_secs(1);
 /// See [`crate::RepackSettings::is_eager`].
 const EAGER_ONE_IN: u64 = 4;
 
@@ -90,14 +93,34 @@ pub(crate) struct Repacking {
     next_turn: Instant,
     watched: BTreeMap<GroupId, Watched>,
     pass: Option<Pass>,
+    /// What was proposed in the present [`SPACE_INTERVAL`], and when that ends.
+    proposed_bytes: u64,
+    interval_end: Instant,
 }
 
 /// The machine of a group that may be repacked now.
 fn repackable<'a>(group: GroupId, cluster: &'a Cluster, cx: &Cx) -> Option<&'a QueueMachine> {
     let machine = cluster.replicas.hosts()?.machine(group)?.queue()?;
-    let has_space = cluster.alarms.space().is_none_or(|it| it.free_bytes >= it.limit_bytes / MIN_FREE_FRACTION);
-    (machine.version() >= MachineVersion::REPACKING && !machine.has_stream() && has_space && !cluster.is_at_rest(cx))
+    (machine.version() >= MachineVersion::REPACKING && !machine.has_stream() && !cluster.is_at_rest(cx))
         .then_some(machine)
+}
+
+/// Repacking must not raise the disk alarm, which also ends backups. During an alarm, it may use half of the limit.
+fn spare_bytes(volume: Volume) -> u64 {
+    let floor = if volume.has_alarm { volume.limit_bytes / 2 } else { volume.limit_bytes / 2 * 3 };
+    volume.free_bytes.saturating_sub(floor)
+}
+
+/// What may be proposed in one [`SPACE_INTERVAL`], by the group's fullest replica. Nothing if a live one has not reported.
+fn allowed_bytes(group: GroupId, cluster: &Cluster) -> u64 {
+    let (live, volumes) = (cluster.roster().live_members(), cluster.volumes.by_member());
+    let replicas = cluster.metadata().and_then(|meta| meta.group(group)).into_iter().flat_map(|info| info.replicas());
+    let spare = replicas.map(|replica| match volumes.get(&replica.member) {
+        Some(volume) => spare_bytes(*volume),
+        None if live.contains(&replica.member) && !cluster.volumes.has_report_of(replica.member) => 0,
+        None => u64::MAX,
+    });
+    spare.min().unwrap_or(0) / SPACE_FRACTION
 }
 
 fn is_worth_repacking(entry: &SurveyedEntry, usage: Usage, cx: &Cx) -> bool {
@@ -169,6 +192,9 @@ impl Pass {
 
 impl Leaders {
     pub(crate) fn tick_repacking(&mut self, cluster: &Cluster, cx: &mut Cx) {
+        if cx.now >= self.repacking.interval_end {
+            (self.repacking.proposed_bytes, self.repacking.interval_end) = (0, cx.now + SPACE_INTERVAL);
+        }
         let pass = self.repacking.pass.take().or_else(|| self.next_pass(cluster, cx));
         self.repacking.pass = pass.and_then(|pass| self.advance_pass(pass, cluster, cx));
     }
@@ -199,6 +225,10 @@ impl Leaders {
         if let Some(awaited) = pass.awaited.as_ref().filter(|awaited| is_live(awaited.index, machine)) {
             return (cx.now < awaited.until).then_some(pass);
         }
+        let allowed_bytes = allowed_bytes(pass.group, cluster);
+        if self.repacking.proposed_bytes >= allowed_bytes {
+            return (allowed_bytes > 0).then_some(pass);
+        }
         let has_more = !pass.sparse.is_empty() || pass.search(machine, cluster, cx);
         if !pass.sparse.is_empty() {
             let entries = pass.sparse.iter().map(|entry| MessageRef { index: entry.index, sub: 0 });
@@ -213,8 +243,8 @@ impl Leaders {
     /// Proposes the survivors of the entries that were read. Damage ends the pass, and a later one tries again.
     pub(super) fn sparse_entries_read(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(mut pass) = self.repacking.pass.take_if(|pass| pass.group == group) else { return };
-        let mut next = Repack::default();
-        loop {
+        let (mut next, allowed_bytes) = (Repack::default(), allowed_bytes(group, cluster));
+        while self.repacking.proposed_bytes + next.bytes() < allowed_bytes {
             match self.take_survivors(&mut pass, cluster, cx) {
                 Ok(survivors) => next.append(survivors),
                 Err(Unread::OnDisk) => break,
@@ -250,6 +280,7 @@ impl Leaders {
 
     fn propose_repack(&mut self, group: GroupId, repack: Repack, cluster: &mut Cluster, cx: &mut Cx) {
         if repack.bytes() > 0 {
+            self.repacking.proposed_bytes += repack.bytes();
             cx.metrics.repacked_bytes += repack.bytes();
             self.propose_apart(group, repack.into_commands(), cluster, cx);
         }

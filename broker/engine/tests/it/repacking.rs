@@ -1,5 +1,7 @@
 //! What a queue keeps on disk does not grow with what has passed through it.
 
+use holdfast_engine::Input;
+use holdfast_journal::{Space, Upkeep};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::GroupId;
 
@@ -93,5 +95,19 @@ fn small_messages_with_long_keys_are_read_once_and_not_rewritten() {
         cluster.run_s(35);
         assert_eq!((cluster.member(0).metrics().repacked_bytes, cluster.waiting_readings()), (0, 0));
         cluster.slow_reader = Some((0, Vec::new()));
+    }
+}
+
+#[test]
+fn repacking_neither_fills_the_disk_of_a_follower_nor_raises_its_alarm() {
+    let mut cluster = Cluster::ready(3);
+    leave_survivors(&mut cluster, 0..3);
+    let follower = (cluster.leader_of(QUEUE).expect("led") + 1) % 3;
+    for (free_mib, low, repacks) in [(5, false, false), (2, true, false), (3, true, true)] {
+        let space =
+            Space { total_bytes: 1 << 30, free_bytes: free_mib << 20, limit_bytes: 4 << 20, reserve_bytes: 0, low };
+        cluster.input(follower, Input::Upkeep(Upkeep { space: Some(space), ..Upkeep::default() }));
+        cluster.run_s(35);
+        assert_eq!((0..3).any(|at| cluster.member(at).metrics().repacked_bytes > 0), repacks, "{space:?}");
     }
 }
