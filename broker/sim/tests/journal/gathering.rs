@@ -82,7 +82,7 @@ fn run(kept: u64, low_space_bytes: u64) -> Outcome {
 /// Without space for a cold segment, bodies trickle into the open one, which gives the figure to compare with.
 #[test]
 fn a_stream_with_a_tenth_of_the_writes_is_moved_about_once() {
-    let (trickled, growing, limited) = (run(u64::MAX, FREE_BYTES), run(u64::MAX, 0), run(700, 0));
+    let (trickled, growing, limited) = (run(u64::MAX, 2 * FREE_BYTES), run(u64::MAX, 0), run(700, 0));
     let all = format!("{trickled:.3?}\n{growing:.3?}\n{limited:.3?}");
     println!("{all}");
     assert!(trickled.moved > 4.0 && growing.moved < 1.1 && limited.moved < 1.6, "{all}");
