@@ -15,6 +15,7 @@ pub mod meta;
 #[cfg(feature = "mutants")]
 pub mod mutants;
 pub mod packed;
+mod planted_bug;
 pub mod queue;
 mod router;
 pub mod sequences;
