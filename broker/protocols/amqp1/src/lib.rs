@@ -47,6 +47,14 @@
 //! | `inbound`, `outbound` | transfers from the client; transfers to it, with credit, drains and outcomes |
 //! | `requests`, `management`, `transactions` | messages to the broker itself, and their two kinds |
 
+/// Forwards to `holdfast_queue::planted_bug!`. This crate depends on that one only with the feature `mutants`.
+macro_rules! planted_bug {
+    ($($bug:tt)*) => {
+        #[cfg(feature = "mutants")]
+        holdfast_queue::planted_bug!($($bug)*);
+    };
+}
+
 mod address;
 pub mod codec;
 mod connection;

@@ -155,10 +155,7 @@ impl Outbound {
     /// Qpid JMS says that what it leaves unsettled has failed, and releases its prefetched messages only after the
     /// response to its `detach`. Other clients expect their messages to be back in the queue by then.
     pub fn expects_late_outcomes(&self) -> bool {
-        #[cfg(feature = "mutants")]
-        if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::LateReleaseCounted) {
-            return false;
-        }
+        planted_bug!(LateReleaseCounted => return false);
         self.feed == Some(Feed::Queue) && self.default_outcome == Some(Outcome::Requeue) && self.unsettled > 0
     }
 

@@ -104,9 +104,7 @@ impl Once {
     pub fn publishing(&self, ticket: &mut Ticket, properties: &Properties) -> Properties {
         // Publishes of one channel reach a queue in order. That of an earlier channel may still be under way.
         let is_again = *ticket.first_channel.get_or_insert(self.channel) != self.channel;
-        #[cfg(feature = "mutants")]
-        let is_again =
-            is_again && !holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::RepeatNotMarked);
+        planted_bug!(RepeatNotMarked => let is_again = false);
         match ticket.mark {
             _ if !self.destination_reads => properties.clone(),
             Some(mark) => Mark { is_repeated: mark.is_repeated || is_again, ..mark }.put(properties, self.frame_max),

@@ -20,7 +20,7 @@
 
 use crate::codec::{Codec, DecodeError, Origin, Reader, Writer};
 use crate::ids::BootId;
-use crate::invariant;
+use crate::{invariant, planted_bug};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Number of ended boots that a group remembers.
@@ -83,10 +83,7 @@ impl<R: Clone> Sequences<R> {
         let end = origin.first.saturating_add(count as u64).saturating_sub(1);
         sequence.last = sequence.last.max(end);
         let skip = usize::try_from((last + 1).saturating_sub(origin.first)).unwrap_or(usize::MAX);
-        #[cfg(feature = "mutants")]
-        if crate::mutants::is_planted(crate::mutants::Mutant::ResendNotDeduplicated) {
-            return Admission::Apply { skip: 0 };
-        }
+        planted_bug!(ResendNotDeduplicated => let skip = 0);
         Admission::Apply { skip: skip.min(count) }
     }
 

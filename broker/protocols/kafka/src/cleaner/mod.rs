@@ -30,8 +30,7 @@ use bytes::Bytes;
 use holdfast_queue::codec::{DecodeError, Message};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::TopicSettings;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{ClosedChunk, Hidden, Pack, Payload, QueueCommand, Stream, StreamMessage, stored_size};
 
 use crate::records::amqp::AsRecord;
@@ -279,10 +278,7 @@ impl Pass {
 
     /// Whether a batch neither survives nor replaces anything.
     fn is_void(&self, one: &StreamMessage) -> bool {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::AbortedCompacted) && self.phase == Phase::Mapping {
-            return false;
-        }
+        planted_bug!(AbortedCompacted if self.phase == Phase::Mapping => return false);
         one.message.is_marker() || self.aborted.has(one)
     }
 
@@ -306,10 +302,7 @@ impl Pass {
     /// Marks the records of a chunk that this round's keys replace. Without memory for more, this round is the last.
     fn mark(&mut self, chunk: ClosedChunk, messages: &[StreamMessage]) -> Result<(), PassError> {
         let (mut replaced, mut number) = (self.marks.take(chunk)?, 0);
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::MarksShifted) {
-            number += 1;
-        }
+        planted_bug!(MarksShifted => number += 1);
         visit_keys(messages, &self.topic, |key, offset| {
             if self.last_offsets.replaces(key, offset) {
                 replaced.set(number);
@@ -333,12 +326,8 @@ impl Pass {
         marks: &mut impl Iterator<Item = bool>,
     ) -> bool {
         let Some(key) = key else { return true };
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::SurvivorLost) && offset.is_multiple_of(7) {
-            return false;
-        } else if is_planted(Mutant::TombstoneIgnored) {
-            return !is_tombstone;
-        }
+        planted_bug!(SurvivorLost if offset.is_multiple_of(7) => return false);
+        planted_bug!(TombstoneIgnored => return !is_tombstone);
         let is_replaced = marks.next() == Some(true) || self.last_offsets.replaces(key, offset);
         if is_replaced || (is_tombstone && offset < self.horizon) {
             return false;

@@ -10,6 +10,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_queue::planted_bug;
+
 use super::assignors::{self, RANGE, UNIFORM};
 use super::{Access, Caller, MOST_ID_BYTES, Surroundings};
 use crate::codec::{Nullable, structures};
@@ -277,10 +279,7 @@ impl Consumers {
     /// Moves a member one step towards its target. Returns true if its assignment has changed.
     fn reconcile(&mut self, id: &str, now_ms: u64) -> bool {
         let is_free = |share: &&Share| {
-            #[cfg(feature = "mutants")]
-            if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::AssignedBeforeRevoked) {
-                return true;
-            }
+            planted_bug!(AssignedBeforeRevoked => return true);
             self.members.values().all(|other| !other.assigned.contains(share) && !other.revoking.contains(share))
         };
         let Member { target, assigned, .. } = &self.members[id];

@@ -4,8 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::ids::QueueId;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::GroupChange;
 
 use super::classic::Rebalance;
@@ -51,8 +50,7 @@ impl Caller<'_> {
     pub(super) fn check_not_overtaken(&self, stored: &Offset, around: &Surroundings<'_>) -> Result<(), Code> {
         let is_overtaken =
             self.is_older_than(stored.committed_ms, around) && stored.connection != self.access.guards.connection;
-        #[cfg(feature = "mutants")]
-        let is_overtaken = is_overtaken && !is_planted(Mutant::LateCommitStored);
+        planted_bug!(LateCommitStored => return Ok(()));
         if is_overtaken { Err(Code::COORDINATOR_NOT_AVAILABLE) } else { Ok(()) }
     }
 }
@@ -116,10 +114,7 @@ impl Coordinator {
                 return self.growing(caller, &request.group, 0).map(drop).map_err(|_| Code::INVALID_COMMIT_OFFSET_SIZE);
             }
         };
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::StaleCommit) {
-            return Ok(());
-        }
+        planted_bug!(StaleCommit => return Ok(()));
         if request.generation < 0 && group.members() == 0 {
             return Ok(());
         }
@@ -181,8 +176,7 @@ impl Coordinator {
                 });
             PartitionResult { index, code: code_of(stored) }
         });
-        #[cfg(feature = "mutants")]
-        changes.retain(|_, _| !is_planted(Mutant::CommitNotStored));
+        planted_bug!(CommitNotStored => changes.clear());
         self.output.changes.extend(changes.into_values());
         OffsetCommitResponse { throttle_ms: 0, topics }
     }

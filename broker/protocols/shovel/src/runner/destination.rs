@@ -1,8 +1,6 @@
 //! The publisher: what it sends, what the answers mean, and when it tries again.
 
 use holdfast_amqp_codec::Method;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 
 use super::connections::Loss;
 use super::end::MESSAGES;
@@ -249,11 +247,7 @@ impl Runner {
         } else if mandatory {
             self.destination.published += 1;
             self.held.published(number, self.destination.published);
-            #[cfg(feature = "mutants")]
-            if let Some(message) = self.held.get(number).filter(|_| is_planted(Mutant::AckedBeforeConfirm)) {
-                let origin = std::mem::replace(&mut message.origin, super::held::Origin::Forgotten);
-                self.settle(origin);
-            }
+            planted_bug!(AckedBeforeConfirm => self.ack_before_confirm(number));
         } else {
             self.counts.forwarded += 1;
             self.arrived(number);

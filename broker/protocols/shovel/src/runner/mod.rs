@@ -16,6 +16,8 @@ mod destination;
 mod end;
 mod ending;
 mod held;
+#[cfg(feature = "mutants")]
+mod planted_bugs;
 mod quota;
 mod seam;
 mod source;

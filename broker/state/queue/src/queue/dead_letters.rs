@@ -20,6 +20,7 @@ use super::tallies::{Tallies, Tally};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum};
 use crate::ids::{GroupId, MessageRef, QueueId};
 use crate::packed::{Packed, PackedMap, Record, difference, follow, put_varint};
+use crate::planted_bug;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Added to the number of a parked dead letter, so that parked ones sort behind all others.
@@ -453,10 +454,7 @@ impl Arrivals {
         source.heard_ms = now_ms;
         let is_new = source.takes(number);
         source.note_stored(stored);
-        #[cfg(feature = "mutants")]
-        if crate::mutants::is_planted(crate::mutants::Mutant::DeadLetterTwice) {
-            return true;
-        }
+        planted_bug!(DeadLetterTwice => return true);
         is_new
     }
 

@@ -1,16 +1,13 @@
 //! Queues with `x-message-deduplication`: they take no second message with the same `x-deduplication-header` while the
 //! first one is in the queue or unacknowledged. The publisher of such a duplicate gets a confirm.
 
-#[cfg(feature = "mutants")]
-use super::dead_letters::DeathReason;
 use super::held::Held;
 use super::properties::header;
 use super::restoring::Restore;
 use super::state::Queue;
 use crate::codec::Message;
 use crate::ids::MessageRef;
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
+use crate::planted_bug;
 use bytes::Bytes;
 use holdfast_amqp_codec::FieldValue;
 use std::collections::BTreeMap;
@@ -86,23 +83,9 @@ impl Queue {
 
     /// True if the queue has a message with the same value.
     pub(super) fn is_duplicate(&self, message: &Message) -> bool {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::DuplicateStored) {
-            return false;
-        }
+        planted_bug!(DuplicateStored => return false);
         self.limits.deduplicates
             && self.value_of(message).is_some_and(|value| self.known_values.places.contains_key(&value))
-    }
-
-    /// True if a planted bug keeps the value of a message that leaves the queue for this reason.
-    #[cfg(feature = "mutants")]
-    pub(super) fn is_still_known(&self, reason: DeathReason) -> bool {
-        match reason {
-            DeathReason::Rejected => is_planted(Mutant::RejectedStillKnown),
-            DeathReason::Expired => is_planted(Mutant::ExpiredStillKnown),
-            DeathReason::MaxLength => is_planted(Mutant::DroppedStillKnown),
-            _ => false,
-        }
     }
 
     /// Stores a message that is no duplicate.

@@ -7,6 +7,7 @@ use super::effect::{QueueEffect, QueueReply};
 use super::machine::QueueMachine;
 use crate::codec::{Message, codec_struct};
 use crate::ids::{MessageRef, QueueId};
+use crate::planted_bug;
 
 /// A queue that remembers more forgets the eighth of its publishers that were silent longest.
 pub const MOST_MARKS: u64 = 250_000;
@@ -141,16 +142,9 @@ impl Marks {
     }
 
     fn has(&self, Mark { session, exchange, .. }: &Mark) -> bool {
-        #[cfg(feature = "mutants")]
-        if crate::mutants::is_planted(crate::mutants::Mutant::ExchangeStoredTwice) {
-            return false;
-        }
+        planted_bug!(ExchangeStoredTwice => return false);
         let run = self.publishers.get(session).and_then(|it| it.runs.iter().find(|run| run.id == exchange.run));
-        #[cfg(feature = "mutants")]
-        let run = match crate::mutants::is_planted(crate::mutants::Mutant::ExchangesConfused) {
-            true => run.or_else(|| self.publishers.get(session)?.runs.last()),
-            false => run,
-        };
+        planted_bug!(ExchangesConfused => let run = run.or_else(|| self.publishers.get(session)?.runs.last()));
         run.is_some_and(|run| exchange.number < run.done_below || run.stored.binary_search(&exchange.number).is_ok())
     }
 

@@ -8,8 +8,7 @@ use super::effect::{QueueEffect, QueueReply};
 use super::machine::QueueMachine;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_struct};
 use crate::ids::{MessageRef, QueueId};
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
+use crate::planted_bug;
 use std::collections::{BTreeMap, VecDeque};
 
 /// How long an id is kept at least, unless its message is known to be acknowledged.
@@ -73,14 +72,12 @@ impl Source {
         // The source is new if it had no ids.
         (self.run, self.used_ms) = (from.run, now_ms);
         let is_kept = from.is_repeated || self.kept.contains_key(&from.message);
-        #[cfg(feature = "mutants")]
-        let is_kept = is_kept && !is_planted(Mutant::OldRunAccepted);
+        planted_bug!(OldRunAccepted => let is_kept = false);
         if is_kept {
             self.kept.insert(from.message, now_ms);
         } else if let Err(at) = self.open.binary_search(&(from.number, from.message)) {
             self.open.insert(at, (from.number, from.message));
-            #[cfg(feature = "mutants")]
-            self.kept.remove(&from.message);
+            planted_bug!(OldRunAccepted => self.kept.remove(&from.message));
         }
     }
 

@@ -64,17 +64,6 @@ impl Held {
         self.due_ms > 0 && self.due_ms < now_ms
     }
 
-    /// Applies the planted bug, if it is one that changes messages when they return to their queue.
-    #[cfg(feature = "mutants")]
-    pub(super) fn with_planted_bugs(self) -> Self {
-        use crate::mutants::{Mutant, is_planted};
-        match self.redelivered {
-            true if is_planted(Mutant::ReturnNeverExpires) => Held { due_ms: 0, ..self },
-            true if is_planted(Mutant::PriorityLost) => Held { priority: 0, ..self },
-            _ => self,
-        }
-    }
-
     fn is_extended(&self, before: &Self) -> bool {
         let has_other_properties = self.properties_bytes != before.properties_bytes;
         self.due_ms > 0

@@ -10,8 +10,7 @@ use super::tallies::Amount;
 use crate::codec::{Message, codec_struct};
 use crate::ids::{MessageRef, QueueId};
 use crate::machine::Machine;
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
+use crate::planted_bug;
 
 /// How much a queue takes before it refuses a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,10 +46,9 @@ impl Queue {
     }
 
     /// `besides` is what counts towards the limit apart from the ready messages.
-    fn has_room_for(&self, message: &Held, besides: Amount) -> bool {
+    pub(super) fn has_room_for(&self, message: &Held, besides: Amount) -> bool {
         let Amount { messages, bytes } = self.counted().plus(besides).plus(Amount::of(message));
-        #[cfg(feature = "mutants")]
-        let messages = messages - u64::from(is_planted(Mutant::LimitExceeded));
+        planted_bug!(LimitExceeded => let messages = messages - 1);
         !self.limits.refuses_publishes() || !self.limits.exceeded_by(messages, bytes)
     }
 
@@ -131,8 +129,7 @@ impl QueueMachine {
     /// Makes the queue refuse all messages of the present transaction if it has no room for them together. Before that,
     /// the queue delivers as many messages as its consumers can take.
     pub(super) fn check_room(&mut self, id: QueueId, messages: u64, bytes: u64, effects: &mut Vec<QueueEffect>) {
-        #[cfg(feature = "mutants")]
-        let messages = if is_planted(Mutant::PartlyCommitted) { 0 } else { messages };
+        planted_bug!(PartlyCommitted => let messages = 0);
         let (now_ms, has_gap) = (self.time_ms(), self.has_gap);
         let letters = self.letters_that_count(id);
         let Some(queue) = self.touch(id).filter(|queue| queue.limits.refuses_publishes() && !has_gap) else { return };
@@ -181,12 +178,7 @@ impl QueueMachine {
         let letters = self.letters_that_count(id);
         let Some(queue) = self.touch(id) else { return Ok(QueueReply::NoSuchQueue) };
         if queue.is_duplicate(message) {
-            #[cfg(feature = "mutants")]
-            if is_planted(Mutant::DuplicateRefused)
-                && !queue.has_room_for(&queue.held(at, message, now_ms, version), letters)
-            {
-                return Ok(QueueReply::Full);
-            }
+            planted_bug!(DuplicateRefused if self.is_full(id, at, message, letters) => return Ok(QueueReply::Full));
             return Ok(QueueReply::Taken);
         }
         let held = queue.held(at, message, now_ms, version);

@@ -19,8 +19,8 @@ use super::properties::{Wishes, delay_ms};
 use super::state::Queue;
 use crate::codec::{Message, codec_struct};
 use crate::ids::{ConsumerId, MessageRef, QueueId};
-use crate::invariant;
 use crate::version::MachineVersion;
+use crate::{invariant, planted_bug};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -193,10 +193,9 @@ impl QueueMachine {
     }
 
     pub(super) fn renew_leases(&mut self) {
+        planted_bug!(LeaseNotRenewed => return);
         let now_ms = self.time_ms();
         let leased = self.queues.iter_mut().filter(|(_, queue)| queue.limits.expires_ms.is_some());
-        #[cfg(feature = "mutants")]
-        let leased = leased.filter(|_| !crate::mutants::is_planted(crate::mutants::Mutant::LeaseNotRenewed));
         let renewed: Vec<QueueId> = leased.map(|(id, queue)| (queue.renew_lease(now_ms), *id).1).collect();
         renewed.into_iter().for_each(|id| self.note_deadline(id));
     }

@@ -28,6 +28,8 @@ mod machine;
 mod memory;
 mod message_groups;
 pub mod mqtt;
+#[cfg(feature = "mutants")]
+mod planted_bugs;
 mod properties;
 mod ready;
 mod repacking;

@@ -15,6 +15,7 @@ use super::state::{EndedBy, Queue};
 use crate::codec::{Message, codec_enum, codec_struct};
 use crate::ids::{ConsumerId, MessageRef, QueueId, SessionId};
 use crate::meta::InternalQueue;
+use crate::planted_bug;
 use crate::version::MachineVersion;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -164,13 +165,9 @@ impl QueueMachine {
     /// For a group that continues from an older state. Its clients may have completed the exchanges that are open here,
     /// and use their packet ids for new messages.
     pub fn forget_mqtt_publishers(&mut self) {
-        #[cfg(feature = "mutants")]
-        if crate::mutants::is_planted(crate::mutants::Mutant::PacketIdsRecovered) {
-            // With its opening, the digest would still tell a new message from the old one.
-            return self.mqtt.openings.clear();
-        }
-        self.mqtt.sessions.values_mut().for_each(|open| open.received.clear());
         self.mqtt.openings.clear();
+        planted_bug!(PacketIdsRecovered => return);
+        self.mqtt.sessions.values_mut().for_each(|open| open.received.clear());
         self.mqtt.marks.clear();
     }
 
@@ -301,10 +298,7 @@ impl QueueMachine {
         let Some(queue) = self.queues.get(&id) else { return QueueReply::NoSuchQueue };
         let open = self.mqtt.sessions.entry(id).or_default();
         open.holder = holder;
-        #[cfg(feature = "mutants")]
-        if crate::mutants::is_planted(crate::mutants::Mutant::PacketIdsForgotten) {
-            open.sent.clear();
-        }
+        planted_bug!(PacketIdsForgotten => open.sent.clear());
         let sent =
             open.sent.iter().map(|(&id, at)| PacketId::Sent { id, message: at.filter(|at| queue.ready.contains(at)) });
         let openings = self.mqtt.openings.range((id, 0)..=(id, u16::MAX));

@@ -8,10 +8,8 @@ use super::message_groups::{GroupedLine, Taker};
 use super::repacking::ToSurvey;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::MessageRef;
-use crate::invariant;
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
 use crate::packed::{Packed, PackedMap, Record, difference, follow, put_varint};
+use crate::{invariant, planted_bug};
 use std::collections::BTreeMap;
 
 /// An index entry for a message that expires: the time at which it does (it is then *due*), and its place.
@@ -102,8 +100,8 @@ fn merged(one: impl Iterator<Item = Held>, other: impl Iterator<Item = Held>) ->
 impl ReadyLine {
     /// Adds a new message, or returns one to its place.
     pub(super) fn put_back(&mut self, message: Held) {
-        #[cfg(feature = "mutants")]
-        let message = message.with_planted_bugs();
+        planted_bug!(ReturnNeverExpires if message.redelivered => let message = Held { due_ms: 0, ..message });
+        planted_bug!(PriorityLost if message.redelivered => let message = Held { priority: 0, ..message });
         self.bytes += u64::from(message.size);
         self.body_bytes += message.body_bytes();
         if let Some(grouped) = self.grouped.as_mut().filter(|_| message.message_group.is_some()) {
@@ -341,12 +339,7 @@ impl ReadyLine {
     fn pop_of(&mut self, priority: u8) -> Option<Held> {
         if priority == 0 {
             let message = self.line.pop_first()?;
-            #[cfg(feature = "mutants")]
-            if let Some(next) = self.line.first().filter(|_| message.redelivered && is_planted(Mutant::ReturnOvertaken))
-            {
-                self.line.insert(message);
-                return self.line.remove(&next.at);
-            }
+            planted_bug!(ReturnOvertaken => return super::planted_bugs::overtake(&mut self.line, message));
             return Some(message);
         }
         let line = self.higher.get_mut(&priority)?;

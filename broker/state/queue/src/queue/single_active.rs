@@ -3,8 +3,7 @@
 use super::effect::QueueEffect;
 use super::state::Queue;
 use crate::ids::ConsumerId;
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
+use crate::planted_bug;
 
 impl Queue {
     /// Delivers ready messages to the active consumer, as far as it has room.
@@ -44,14 +43,12 @@ impl Queue {
     fn choose_active(&mut self) -> Option<ConsumerId> {
         let present =
             self.active_consumer.and_then(|id| self.consumers.get(&id)).filter(|consumer| !consumer.cancelled);
-        #[cfg(feature = "mutants")]
-        let present = present.filter(|consumer| consumer.has_room() || !is_planted(Mutant::SecondActive));
+        planted_bug!(SecondActive => let present = present.filter(|consumer| consumer.has_room()));
         let first = self.rotation.first();
         match (present, first) {
             (Some(present), Some((priority, id))) if priority > present.priority => {
                 let is_busy = !present.unacked.is_empty();
-                #[cfg(feature = "mutants")]
-                let is_busy = is_busy && !is_planted(Mutant::TakenOverTooEarly);
+                planted_bug!(TakenOverTooEarly => let is_busy = false);
                 if is_busy {
                     return None;
                 }

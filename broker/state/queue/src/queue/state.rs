@@ -19,9 +19,7 @@ use super::stream::Stream;
 use super::usage::Usage;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::{ConsumerId, GroupId, MessageRef, QueueId};
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
-use crate::{impossible, invariant};
+use crate::{impossible, invariant, planted_bug};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -195,11 +193,8 @@ impl Queue {
         let outcome = if taker == Taker::Mover && outcome == Outcome::Requeue { Outcome::Return } else { outcome };
         for span in spans {
             while let Some(message) = self.take_unacked(id, span) {
+                planted_bug!(AckedReturns => let outcome = super::planted_bugs::requeue_some_acks(outcome, &message));
                 match outcome {
-                    #[cfg(feature = "mutants")]
-                    Outcome::Ack if is_planted(Mutant::AckedReturns) && message.at.index % 64 == 0 => {
-                        self.put_back(message, now_ms, departed);
-                    }
                     Outcome::Ack => {
                         self.activity.acknowledged.count(now_ms);
                         self.known_values.forget(&message.at);
@@ -218,7 +213,7 @@ impl Queue {
         self.offer(*id);
     }
 
-    fn take_unacked(&mut self, id: &ConsumerId, span: &Span) -> Option<Held> {
+    pub(super) fn take_unacked(&mut self, id: &ConsumerId, span: &Span) -> Option<Held> {
         let consumer = self.consumers.get_mut(id)?;
         let message = match span.first >= span.last {
             true => consumer.unacked.remove(&span.first)?.message,
@@ -247,26 +242,20 @@ impl Queue {
     /// only until it expires.
     fn rests_until_ms(&self, message: &Held, now_ms: u64) -> u64 {
         let Some(retry) = self.limits.retry else { return 0 };
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::RetriedAtOnce) {
-            return 0;
-        }
+        planted_bug!(RetriedAtOnce => return 0);
         let ready_ms = now_ms.saturating_add(retry.pause_ms(message.returns));
         if message.due_ms > 0 { ready_ms.min(message.due_ms + 1) } else { ready_ms }
     }
 
     pub(super) fn give_up(&mut self, message: Held, reason: DeathReason, departed: &mut Departed) {
-        #[cfg(feature = "mutants")]
-        let known_values = self.is_still_known(reason).then(|| self.known_values.clone());
-        self.known_values.forget(&message.at);
-        #[cfg(feature = "mutants")]
-        if let Some(known_values) = known_values {
-            self.known_values = known_values;
-        }
         match self.settings.dead_letters {
             true => departed.dead.push(Dead { message, reason }),
             false => departed.gone.push(message.at.index),
         }
+        planted_bug!(RejectedStillKnown if reason == DeathReason::Rejected => return);
+        planted_bug!(ExpiredStillKnown if reason == DeathReason::Expired => return);
+        planted_bug!(DroppedStillKnown if reason == DeathReason::MaxLength => return);
+        self.known_values.forget(&message.at);
     }
 
     pub(super) fn set_prefetch(&mut self, id: &ConsumerId, prefetch: u32) {
@@ -341,11 +330,7 @@ impl Queue {
         let mut ended = false;
         for id in self.ids(range.clone()) {
             ended |= self.cancel(&id).is_some();
-            #[cfg(feature = "mutants")]
-            if is_planted(Mutant::UnackedDropped) {
-                let all = Span { first: 0, last: u64::MAX };
-                while self.take_unacked(&id, &all).is_some() {}
-            }
+            planted_bug!(UnackedDropped => self.drop_unacked(&id));
         }
         match ended_by {
             EndedBy::Client => self.recover(range.clone(), now_ms, departed),
@@ -441,10 +426,7 @@ impl Queue {
     /// Drops all ready messages, and returns their number. Adds the index of the log entry of each message to `gone`.
     pub(super) fn purge(&mut self, gone: &mut Vec<u64>) -> u64 {
         let messages = self.ready.len() as u64;
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::PurgeTakesAll) {
-            self.forget_unsettled(gone);
-        }
+        planted_bug!(PurgeTakesAll => self.forget_unsettled(gone));
         gone.reserve(self.ready.len());
         for message in self.ready.iter() {
             self.known_values.forget(&message.at);
@@ -452,15 +434,6 @@ impl Queue {
         }
         self.ready.purge();
         messages
-    }
-
-    #[cfg(feature = "mutants")]
-    fn forget_unsettled(&mut self, gone: &mut Vec<u64>) {
-        for id in self.consumers.keys().copied().collect::<Vec<_>>() {
-            while let Some(message) = self.take_unacked(&id, &Span { first: 0, last: u64::MAX }) {
-                gone.push(message.at.index);
-            }
-        }
     }
 
     /// Deletes the queue and cancels its consumers. Adds the index of the log entry of each message to `gone`.

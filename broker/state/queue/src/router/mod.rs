@@ -13,8 +13,7 @@ pub(crate) use targets::Target;
 use crate::arguments::Arguments;
 use crate::ids::QueueId;
 use crate::meta::{Binding, Destination, ExchangeInfo, ExchangeKind, QueueOperation, Refusal, Vhost, queue_names};
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
+use crate::planted_bug;
 use crate::version::MachineVersion;
 use bytes::Bytes;
 use downstream::{Downstream, gets_copies};
@@ -361,10 +360,7 @@ impl<'a> Walk<'a, '_> {
 
     /// True if the message has to wait. After the wait, its `x-delay` header is negative, so it does not wait again.
     fn is_delayed(&mut self) -> bool {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::DelayIgnored) {
-            return false;
-        }
+        planted_bug!(DelayIgnored => return false);
         let headers = self.headers.take().unwrap_or_else(self.publication.headers);
         let delay =
             headers.get("x-delay").and_then(|value| value.as_integer().or_else(|| value.as_text()?.parse().ok()));

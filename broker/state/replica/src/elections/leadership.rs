@@ -2,10 +2,8 @@
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::ids::{MemberId, ReplicaId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, invariant};
+use holdfast_queue::{Machine, invariant, planted_bug};
 use raft::ProgressState;
 use tracing::info;
 
@@ -32,8 +30,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if !self.is_leading() || is_handed_over {
             return false;
         }
-        #[cfg(feature = "mutants")]
-        let timeout = if is_planted(Mutant::LeaderLeaseTooLong) { timeout + cx.config.tick } else { timeout };
+        planted_bug!(LeaderLeaseTooLong => let timeout = timeout + cx.config.tick);
         let recent =
             |id: &u64| *id == self.me.raft_id() || self.heard.get(id).is_some_and(|at| now.since(*at) < timeout);
         let majority = |half: &Vec<u64>| half.iter().filter(|id| recent(id)).count() > half.len() / 2;
@@ -50,10 +47,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Passes an output to the caller, or withholds it until the lease is proven. The order is kept.
     pub fn emit(&mut self, output: HostOutput<M::Effect>, cx: &mut Context<M::Effect>) {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::EffectsWithoutLease) {
-            return cx.outbox.push_back(output);
-        }
+        planted_bug!(EffectsWithoutLease => return cx.outbox.push_back(output));
         if self.announced.me_leading && !(self.withheld.is_empty() && self.has_lease(cx.now, cx)) {
             self.withheld.push_back(output);
         } else {

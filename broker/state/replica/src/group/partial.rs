@@ -13,8 +13,8 @@
 //! - A forced recovery may continue from it, without the missing messages.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
 use holdfast_queue::ids::GroupId;
+use holdfast_queue::{Machine, planted_bug};
 
 use crate::envelope::SnapshotOffer;
 use crate::group::Group;
@@ -33,11 +33,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 impl<M: Machine, R: EntryReader> Group<M, R> {
     /// As [`Host::missing_up_to`].
     pub fn lacks_up_to(&self) -> u64 {
-        #[cfg(feature = "mutants")]
-        if self.applied > 0 && holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::PartialReplicaVotes)
-        {
-            return 0;
-        }
+        planted_bug!(PartialReplicaVotes if self.applied > 0 => return 0);
         if self.missing_up_to == 0 {
             return 0;
         }

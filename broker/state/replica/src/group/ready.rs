@@ -10,9 +10,7 @@
 
 use holdfast_journal::{BatchId, EntryReader, Op};
 use holdfast_queue::ids::{GroupId, ReplicaId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
-use holdfast_queue::{ApplyMeta, Machine, invariant};
+use holdfast_queue::{ApplyMeta, Machine, invariant, planted_bug};
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{GetEntriesContext, ProgressState, Ready, StateRole};
 use tracing::{debug, error, info};
@@ -63,10 +61,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if self.durable_vote.0 != self.term() {
             later.append(&mut now);
         }
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::RepliesBeforePersisted) {
-            now.append(&mut later);
-        }
+        planted_bug!(RepliesBeforePersisted => now.append(&mut later));
         for message in now {
             self.send_message(message, cx);
         }
@@ -300,8 +295,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             }
         }
         invariant!(self.machine.version() >= version, "no entry lowers a machine's version");
-        #[cfg(feature = "mutants")]
-        cx.maybe_panic(self);
+        planted_bug!(CodePanics => cx.maybe_panic(self));
         if index < self.started_commit && self.id != GroupId::META && !cx.config.reports_replayed_entries {
             return;
         }

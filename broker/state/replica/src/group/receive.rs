@@ -1,11 +1,9 @@
 //! Handles envelopes from peers in a running group.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
 use holdfast_queue::ids::{MemberId, ReplicaId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::Instant;
+use holdfast_queue::{Machine, planted_bug};
 use raft::eraftpb::{Message, MessageType};
 use tracing::trace;
 
@@ -60,8 +58,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             self.floor = floor;
         }
         if self.is_leader() {
-            #[cfg(feature = "mutants")]
-            let echo = if is_planted(Mutant::LeaderLeaseFromAnswer) && echo > Instant(0) { cx.now } else { echo };
+            planted_bug!(LeaderLeaseFromAnswer if echo > Instant(0) => let echo = cx.now);
             self.note_heard(from, echo);
             self.release_withheld(cx);
             // By its next tick, the lease may have ended again.
@@ -100,10 +97,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if !self.is_overtaken(from, &message, sent_at) {
             self.wake_for(&message, cx);
         }
-        #[cfg(feature = "mutants")]
-        if kind == MessageType::MsgRequestVote && is_planted(Mutant::VoteReused) {
-            self.raw.raft.vote = 0;
-        }
+        planted_bug!(VoteReused if kind == MessageType::MsgRequestVote => self.raw.raft.vote = 0);
         match kind {
             // Only the leader may name its successor. A replica whose log is being replaced cannot campaign.
             MessageType::MsgTimeoutNow if self.leader() != Some(from) || self.installing => return,

@@ -12,8 +12,8 @@
 //! state.
 
 use holdfast_journal::{Checkpoint, EntryReader, GroupKey, Op, RecoveredGroup};
-use holdfast_queue::Machine;
 use holdfast_queue::ids::{GroupId, MemberId, ReplicaId};
+use holdfast_queue::{Machine, planted_bug};
 use raft::eraftpb::{ConfState, HardState};
 use tracing::info;
 
@@ -362,10 +362,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         if self.replicas.get(&id).is_none_or(|replica| replica.key() != key) || self.diverged(id).is_some() {
             return;
         }
-        #[cfg(feature = "mutants")]
-        if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::DeletedGroupKept) {
-            return;
-        }
+        planted_bug!(DeletedGroupKept => return);
         info!(group = %id, "destroyed");
         if let Some(Replica::Succeeding(succession)) = self.replicas.remove(&id) {
             // The old incarnation's copy was to become the first replica of this incarnation. It is destroyed too.

@@ -5,8 +5,8 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
 use holdfast_queue::ids::GroupId;
+use holdfast_queue::{Machine, planted_bug};
 use tracing::error;
 
 use crate::api::HostOutput;
@@ -60,8 +60,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         group.log().reads_left.set(cx.reads_left);
         let outcome = guarded(|| {
             let result = call(group, cx);
-            #[cfg(feature = "mutants")]
-            cx.maybe_panic(group);
+            planted_bug!(CodePanics => cx.maybe_panic(group));
             group.set_election_timeout(cx);
             group.read_missed_entries(cx);
             if group.raw.has_ready() {
@@ -116,20 +115,6 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.cx.dirty.remove(&id);
         self.cx.campaigns.retain(|(_, _, group)| *group != id);
         self.cx.checkpoint_retries.retain(|(_, group)| *group != id);
-    }
-}
-
-#[cfg(feature = "mutants")]
-impl<E> Context<E> {
-    /// Panics at random, once for each replica, while an entry is applied or after a call. The simulator tests the
-    /// recovery from panics with this method.
-    pub fn maybe_panic<M: Machine, R: EntryReader>(&self, group: &Group<M, R>) {
-        use holdfast_queue::mutants::{Mutant, is_planted};
-        let is_possible = group.id != GroupId::META && !group.installing && group.install.is_none();
-        if is_planted(Mutant::CodePanics) && is_possible && !self.rebuilt.contains(&group.key) {
-            let draw = crate::host::context::mix(&[self.seed, group.key.group, group.applied, self.now.0]);
-            assert!(!draw.is_multiple_of(200), "planted");
-        }
     }
 }
 

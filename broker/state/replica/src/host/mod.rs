@@ -12,6 +12,7 @@
 //! | `parking` | envelopes for groups that are not known yet |
 //! | `upkeep` | the journal's reports: moved bodies, logs to shorten, lost payloads and checkpoints |
 //! | `raft_warnings` | passes raft-rs' warnings on to the log |
+//! | `planted_bugs` | panics that the simulator injects |
 
 pub(crate) mod birth;
 mod catching_up;
@@ -19,6 +20,8 @@ pub(crate) mod context;
 mod deliveries;
 pub(crate) mod guard;
 pub(crate) mod parking;
+#[cfg(feature = "mutants")]
+mod planted_bugs;
 pub(crate) mod raft_warnings;
 pub(crate) mod replica;
 pub(crate) mod sharing;

@@ -29,7 +29,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use holdfast_journal::{BatchId, EntryReader, Location, ReadError};
-use holdfast_queue::{impossible, invariant};
+use holdfast_queue::{impossible, invariant, planted_bug};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{RaftState, Storage};
 
@@ -274,11 +274,7 @@ impl<R: EntryReader> GroupLog<R> {
     /// the reported entry was truncated since.
     pub fn durable(&mut self, index: u64, write: BatchId, location: Location) -> bool {
         let Ok(at) = self.writing.binary_search_by_key(&index, |(index, _)| *index) else { return false };
-        #[cfg(feature = "mutants")]
-        let write = match holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::LateReportAccepted) {
-            true => self.writing[at].1,
-            false => write,
-        };
+        planted_bug!(LateReportAccepted => let write = self.writing[at].1);
         if self.writing[at].1 != write {
             return false;
         }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use holdfast_journal::{EntryReader, GroupKey};
 use holdfast_queue::ids::{GroupId, MemberId, ReplicaId};
 use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_queue::{Machine, MachineVersion, planted_bug};
 use raft::Storage;
 use raft::eraftpb::{Entry, Message, MessageType};
 use tracing::warn;
@@ -223,10 +223,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     fn differs_from_history(&self, theirs: &History) -> Option<String> {
-        #[cfg(feature = "mutants")]
-        if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::HistoriesNotCompared) {
-            return None;
-        }
+        planted_bug!(HistoriesNotCompared => return None);
         let in_log = theirs.starts().iter().find_map(|start| {
             // The history here lacks the last entries of the disk, if they are not known to be committed.
             let is_unapplied = |index: u64| {

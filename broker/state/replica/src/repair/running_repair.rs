@@ -28,7 +28,7 @@ use bytes::Bytes;
 use holdfast_journal::{EntryReader, Op};
 use holdfast_queue::ids::{GroupId, ReplicaId};
 use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, invariant};
+use holdfast_queue::{Machine, invariant, planted_bug};
 use raft::Storage;
 use raft::eraftpb::HardState;
 use tracing::{info, warn};
@@ -99,10 +99,7 @@ impl<M: Machine, R: EntryReader> RunningRepair<M, R> {
             if is_body && live.binary_search(&index).is_err() {
                 continue;
             }
-            #[cfg(feature = "mutants")]
-            if is_body && holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::RepairedWithHoles) {
-                continue;
-            }
+            planted_bug!(RepairedWithHoles if is_body => continue);
             let term = if is_body { 0 } else { log.term(index).unwrap_or(0) };
             match log.cached(index) {
                 Some(payload) => drop(self.found.insert(index, (term, payload))),

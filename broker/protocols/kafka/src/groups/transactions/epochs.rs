@@ -1,7 +1,6 @@
 //! InitProducerId and EndTxn: who owns a transactional id, and what becomes of its transaction.
 
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::Decision;
 use siphasher::sip::SipHasher13;
 
@@ -53,10 +52,7 @@ impl Transactional {
     /// client has left that connection. So a connection that is new to this transaction must send the request twice,
     /// to the same coordinator: its gateway sends it once to each.
     fn doubts(&mut self, connection: u64) -> bool {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::LateEndAccepted) {
-            return false;
-        }
+        planted_bug!(LateEndAccepted => return false);
         let shares_epoch = self.shares_epoch();
         let open = self.open.0.as_mut().filter(|open| shares_epoch && !open.connections.contains(&connection));
         open.is_some_and(|open| open.doubted.replace(connection) != Some(connection))

@@ -1,8 +1,7 @@
 //! Aborts transactions at their timeouts, and forgets idle transactional ids.
 
 use holdfast_queue::ids::QueueId;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::Decision;
 
 use super::Transactions;
@@ -26,10 +25,7 @@ impl Transactions {
 
 impl Transactional {
     fn has_timed_out(&mut self, around: &Surroundings<'_>) -> bool {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::TimeoutIgnored) {
-            return false;
-        }
+        planted_bug!(TimeoutIgnored => return false);
         let Some(open) = &mut self.open.0 else { return false };
         let left_ms = (self.timeout_ms as u64).saturating_sub(around.wall_ms.saturating_sub(self.began_ms as u64));
         around.now_ms >= *open.deadline_ms.get_or_insert(around.now_ms + left_ms)

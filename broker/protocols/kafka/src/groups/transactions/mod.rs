@@ -25,8 +25,7 @@ mod tools;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 
 use super::room::{Claimant, Part};
 use super::{Caller, Coordinator, Surroundings, code_of};
@@ -68,10 +67,7 @@ impl Transactions {
     /// The record of an id, if this is its present producer.
     fn owned_by(&mut self, id: &str, claimed: Identity) -> Result<&mut Transactional, Code> {
         let state = self.get_mut(id)?;
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::FencedProducerAccepted) && claimed.producer == state.identity.producer {
-            return Ok(state);
-        }
+        planted_bug!(FencedProducerAccepted if claimed.producer == state.identity.producer => return Ok(state));
         let was_its_producer = state.previous.0.is_some_and(|it| it.producer == claimed.producer);
         match state.is_retired {
             false if claimed == state.identity => Ok(state),

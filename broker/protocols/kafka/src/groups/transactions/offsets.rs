@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 
 use super::Transactions;
 use super::record::{Identity, Pending, Transaction};
@@ -142,8 +141,7 @@ impl Coordinator {
             for Pending { partition, offset } in pending {
                 let offset = Offset { committed_ms: around.wall_ms, ..offset };
                 self.output.changes.push(records::of_offset(&id, &partition, Some(&offset)));
-                #[cfg(feature = "mutants")]
-                self.output.changes.pop_if(|_| is_planted(Mutant::OffsetsNotInDecision));
+                planted_bug!(OffsetsNotInDecision => self.output.changes.pop());
                 group.offsets.insert(&partition, offset);
             }
             self.settle(&id, Some(&caller.access.guards.user), around);

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_queue::ids::QueueId;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{Decision, GroupChange, TRANSACTIONS_KEY, TransactionId};
 
 use super::Transactions;
@@ -183,12 +182,10 @@ impl Coordinator {
     /// retires all producers: one that had begun a transaction since could otherwise commit its second half.
     pub(in crate::groups) fn resume_transactions(&mut self) {
         let is_intact = self.transactions.is_intact;
-        #[cfg(feature = "mutants")]
-        let is_intact = is_intact || is_planted(Mutant::NotFencedByRestore);
+        planted_bug!(NotFencedByRestore => let is_intact = true);
         for id in self.transactions.ids.keys().cloned().collect::<Vec<_>>() {
             let Ok(state) = self.transactions.get_mut(&id) else { continue };
-            #[cfg(feature = "mutants")]
-            state.decided.retain(|_| !is_planted(Mutant::MarkersNotResent));
+            planted_bug!(MarkersNotResent => state.decided.clear());
             for decided in &mut state.decided {
                 decided.send_markers(&id, &state.user, &mut self.output);
             }

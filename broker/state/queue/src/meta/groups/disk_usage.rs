@@ -4,8 +4,7 @@
 use crate::codec::codec_struct;
 use crate::ids::{GroupId, MemberId};
 use crate::meta::state::GroupInfo;
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
+use crate::planted_bug;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A replica up to this size is placed by count alone.
@@ -42,8 +41,7 @@ impl Volume {
 
     /// How much larger the volume would have to be to store `bytes` more.
     pub fn missing_for(self, bytes: u64) -> u64 {
-        #[cfg(feature = "mutants")]
-        let bytes = if is_planted(Mutant::ReplicaSizeIgnored) { 0 } else { bytes };
+        planted_bug!(ReplicaSizeIgnored => let bytes = 0);
         self.floor_bytes().saturating_add(bytes).saturating_sub(self.available_bytes())
     }
 

@@ -5,6 +5,7 @@ use super::line::{GroupedLine, Taker};
 use super::naming::Grouping;
 use super::numbered::GroupNumber;
 use crate::ids::{ConsumerId, QueueId};
+use crate::planted_bug;
 use crate::queue::consumer::Consumer;
 use crate::queue::effect::QueueEffect;
 use crate::queue::held::Held;
@@ -60,8 +61,7 @@ impl Queue {
         let group = line.pop_turn()?;
         line.is_turn_of_ungrouped = true;
         let holder = line.holders.get(&group);
-        #[cfg(feature = "mutants")]
-        let holder = holder.filter(|_| !crate::mutants::is_planted(crate::mutants::Mutant::GroupShared));
+        planted_bug!(GroupShared => let holder = None);
         Some(holder.map_or(Turn::Free(group), |holder| Turn::Held(group, *holder)))
     }
 

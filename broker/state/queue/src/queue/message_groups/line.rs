@@ -6,9 +6,9 @@ use super::numbered::GroupNumber;
 use super::turns::Turns;
 use crate::codec::Message;
 use crate::ids::{ConsumerId, MessageRef};
-use crate::impossible;
 use crate::packed::PackedMap;
 use crate::queue::held::Held;
+use crate::{impossible, planted_bug};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Who has taken a message.
@@ -191,11 +191,7 @@ impl GroupedLine {
     /// The position of the message that a group delivers next.
     pub(super) fn next_of(&self, number: GroupNumber) -> Option<MessageRef> {
         let first = self.directory.get(number)?.waiting.first()?;
-        #[cfg(feature = "mutants")]
-        if crate::mutants::is_planted(crate::mutants::Mutant::GroupOvertaken) {
-            let fresh = self.messages.from(first).find(|it| it.message_group == Some(number) && !it.redelivered);
-            return Some(fresh.map_or(first, |message| message.at));
-        }
+        planted_bug!(GroupOvertaken => let first = self.first_undelivered(number, first).unwrap_or(first));
         Some(first)
     }
 

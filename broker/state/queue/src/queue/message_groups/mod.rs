@@ -21,6 +21,8 @@ mod invariants;
 mod line;
 mod naming;
 mod numbered;
+#[cfg(feature = "mutants")]
+mod planted_bugs;
 mod positions;
 mod reports;
 mod snapshots;

@@ -3,8 +3,7 @@
 use super::survey::SurveyedEntry;
 use crate::codec::{DecodeError, Message, entry_time_ms, message_at};
 use crate::ids::MessageRef;
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
+use crate::planted_bug;
 use crate::queue::{QueueCommand, QueueMachine, stored_size};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -58,10 +57,7 @@ impl Repack {
     /// They need an entry of their own.
     pub fn into_commands(mut self) -> Vec<QueueCommand> {
         self.survivors.sort_unstable_by_key(|(id, _)| *id);
-        #[cfg(feature = "mutants")]
-        if let Some((_, first)) = self.survivors.first().filter(|_| is_planted(Mutant::RepackMixesContents)).cloned() {
-            self.survivors.iter_mut().for_each(|(_, message)| *message = first.clone());
-        }
+        planted_bug!(RepackMixesContents => crate::queue::planted_bugs::repeat_first_content(&mut self.survivors));
         let survivors = self.survivors.into_iter().map(|(id, message)| QueueCommand::Survivor { id, message });
         survivors.chain([QueueCommand::Repack { times_ms: self.times_ms }]).collect()
     }

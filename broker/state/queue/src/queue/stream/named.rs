@@ -11,11 +11,9 @@ use super::state::Stream;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::ids::{ConsumerId, QueueId};
 use crate::invariant::Inconsistency;
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
 use crate::queue::incarnations::last_number_before;
 use crate::queue::{QueueEffect, QueueReply};
-use crate::{impossible, invariant};
+use crate::{impossible, invariant, planted_bug};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -124,10 +122,7 @@ impl Stream {
             names.entry(name.to_owned()).or_insert_with(|| Name { stored: start.min(self.next), ..Name::default() });
         let is_new = of.consumers.insert(consumer);
         invariant!(is_new, "each consumer of a name is in the index of consumers");
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::TwoActiveOfName) {
-            of.turn = None;
-        }
+        planted_bug!(TwoActiveOfName => of.turn = None);
         self.choose(queue, name, effects);
         QueueReply::Subscribed
     }

@@ -5,10 +5,8 @@
 use super::payload::{Payload, StreamMessage};
 use super::state::{Arrival, Stream};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
-use crate::invariant;
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
 use crate::packed::{difference, follow};
+use crate::{invariant, planted_bug};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
@@ -95,11 +93,7 @@ impl Packer {
     pub fn add(&mut self, entry: &Bytes) -> Result<(), DecodeError> {
         let Some(payload) = self.missing.pop_front() else { return Ok(()) };
         let messages = payload.messages(entry)?;
-        #[cfg(feature = "mutants")]
-        let messages = match is_planted(Mutant::PackLacksMessage) && self.missing.is_empty() {
-            true => vec![StreamMessage::default(); messages.len()],
-            false => messages,
-        };
+        planted_bug!(PackLacksMessage => let messages = crate::queue::planted_bugs::blank(messages, &self.missing));
         messages.iter().for_each(|one| one.message.encode(&mut self.contents));
         self.arrivals.push((payload.count, difference(self.last_ms, payload.arrived_ms)));
         self.last_ms = payload.arrived_ms;
@@ -135,8 +129,7 @@ impl Stream {
         let is_same = pack.runs().eq(old.iter().map(|payload| (payload.count, payload.arrived_ms)))
             && pack.contents.len() == chunk.bytes as usize
             && Some(crc32c::crc32c(&pack.contents)) == chunk.crc;
-        #[cfg(feature = "mutants")]
-        let is_same = is_same || is_planted(Mutant::PackLacksMessage);
+        planted_bug!(PackLacksMessage => let is_same = true);
         if !is_same {
             return None;
         }

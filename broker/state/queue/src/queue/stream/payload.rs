@@ -1,9 +1,8 @@
 //! Where the messages of a stream are in the log, and how they are read from there.
 
 use crate::codec::{DecodeError, Entry, Message};
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
 use crate::packed::{Packed, Record, difference, follow, put_varint};
+use crate::planted_bug;
 use crate::queue::QueueCommand;
 use bytes::Bytes;
 
@@ -60,8 +59,7 @@ impl Payload {
     /// The bytes are not those of this entry.
     pub fn messages(&self, entry: &Bytes) -> Result<Vec<StreamMessage>, DecodeError> {
         let skip = self.skip as usize;
-        #[cfg(feature = "mutants")]
-        let skip = if is_planted(Mutant::SkippedCommandsRead) { 0 } else { skip };
+        planted_bug!(SkippedCommandsRead => let skip = 0);
         let commands = Entry::<QueueCommand>::from_bytes(entry)?.batches.into_iter().flat_map(|batch| batch.commands);
         let mut carriers = commands.map(|one| one.command).filter(carries_messages).skip(skip).peekable();
         let messages = match carriers.peek() {

@@ -4,11 +4,11 @@
 use super::batch::BatchHeader;
 use super::producer::{LastUse, Producer, Stored, UseTime};
 use super::transactions::TransactionalSender;
-use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::dense::DenseMap;
 use crate::packed::Packed;
 use crate::queue::QueueReply;
+use crate::{MachineVersion, planted_bug};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Before [`MachineVersion::OWNED_PRODUCERS`], each write forgets the producers beyond these limits.
@@ -172,10 +172,7 @@ impl Producers {
         offset: u64,
         now_ms: u64,
     ) -> Result<(), QueueReply> {
-        #[cfg(feature = "mutants")]
-        if crate::mutants::is_planted(crate::mutants::Mutant::ProducerForgotten) {
-            return Ok(());
-        }
+        planted_bug!(ProducerForgotten => return Ok(()));
         if batch.producer < 0 {
             return Ok(());
         }

@@ -5,10 +5,8 @@
 
 use super::chunk::Chunk;
 use super::state::Stream;
-use crate::invariant;
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
 use crate::packed::PackedMap;
+use crate::{invariant, planted_bug};
 
 /// The least jump.
 pub(super) const JUMP: u64 = 1 << 32;
@@ -36,10 +34,7 @@ impl Stream {
         if !std::mem::take(&mut self.must_jump) {
             return;
         }
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::NoJumpAfterRecovery) {
-            return;
-        }
+        planted_bug!(NoJumpAfterRecovery => return);
         self.close_chunk();
         let by_time = now_ms.saturating_sub(EPOCH_MS).min(LATEST_MS) * OFFSETS_PER_MS;
         self.next = (self.next + JUMP).max(by_time + setbacks * JUMP);

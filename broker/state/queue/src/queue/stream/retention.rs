@@ -12,10 +12,8 @@
 use super::chunk::Chunk;
 use super::reading::StreamStart;
 use super::state::Stream;
-use crate::MachineVersion;
 use crate::invariant;
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
+use crate::{MachineVersion, planted_bug};
 
 /// The earliest deadline, since 0 stands for none.
 const AT_ONCE: u64 = 1;
@@ -51,8 +49,7 @@ impl Stream {
 
     /// When a chunk exceeds the limits, if the later ones have `rest` bytes.
     fn due_ms(&self, chunk: &Chunk, rest: u64) -> Option<u64> {
-        #[cfg(feature = "mutants")]
-        let rest = if is_planted(Mutant::RetentionEarly) { self.bytes } else { rest };
+        planted_bug!(RetentionEarly => let rest = self.bytes);
         let is_excess = self.rules.max_bytes.is_some_and(|most| rest >= most) && chunk.end() <= self.last_entry.1;
         if is_excess {
             return Some(AT_ONCE);

@@ -5,12 +5,10 @@ use super::aborted::{Aborted, Run};
 use super::batch::BatchHeader;
 use super::producers::BatchSender;
 use super::state::Stream;
-use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::{MessageRef, QueueId};
-#[cfg(feature = "mutants")]
-use crate::mutants::{Mutant, is_planted};
 use crate::queue::{QueueEffect, QueueMachine, QueueReply};
+use crate::{MachineVersion, planted_bug};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// About what an open transaction takes besides its runs and its user's name.
@@ -91,10 +89,7 @@ impl Transactions {
 impl Stream {
     /// Kafka's last stable offset: all transactions with records below it have ended.
     pub fn stable_offset(&self) -> u64 {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::UndecidedRead) {
-            return self.next;
-        }
+        planted_bug!(UndecidedRead => return self.next);
         self.transactions.first_offsets.first().map_or(self.next, |first| self.first_offset().max(*first))
     }
 
@@ -166,10 +161,7 @@ impl Stream {
             self.keep_released(held_from, now_ms);
         }
         self.tail.note_decision(&open, decision);
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::AbortedRead) {
-            return;
-        }
+        planted_bug!(AbortedRead => return);
         if decision == Decision::Commit {
             return;
         }
