@@ -90,13 +90,11 @@ impl SimStandby {
                 self.is_up_to_date = !standby.follow(&archive, |_| Ok(()))?;
                 standby.restore.keep_up()?;
             }
-            Some(promotion) => {
-                match standby.claim(&archive, (&self.name, &self.name), (promotion, true), store.salt())? {
-                    Claiming::Claimed(claim) => self.won = Some(claim),
-                    Claiming::ByAnother(_) => self.has_lost = true,
-                    Claiming::NotYet | Claiming::WaitsForHandOver | Claiming::NeedsAllowPartial => {}
-                }
-            }
+            Some(promotion) => match standby.claim(&archive, &self.name, &self.name, promotion, true, store.salt())? {
+                Claiming::Claimed(claim) => self.won = Some(claim),
+                Claiming::ByAnother(_) => self.has_lost = true,
+                Claiming::NotYet | Claiming::WaitsForHandOver | Claiming::NeedsAllowPartial => {}
+            },
         }
         Ok(())
     }

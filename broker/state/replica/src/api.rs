@@ -28,6 +28,13 @@ pub struct GroupBirth<M> {
     pub machine: M,
 }
 
+/// Identifies an entry of a Raft log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EntryId {
+    pub index: u64,
+    pub term: u64,
+}
+
 /// The position of a proposed entry. Another entry may be applied at `index` instead. It then has another `term`, and
 /// the proposal is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -56,7 +56,7 @@ mod repair;
 mod snapshot;
 
 pub use api::{
-    CompactedLog, CreateError, GroupBirth, GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError,
+    CompactedLog, CreateError, EntryId, GroupBirth, GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError,
     PeerStatus, ProposalId, ProposeError, Role, TransferError, group_key, is_machine_payload,
 };
 pub use archive::floor::Kept;

@@ -253,7 +253,7 @@ impl<'a, E: From<Error>> Pass<'a, E> {
         let (have, wanted) = (index_in(self.places, range), index_in(&self.plan.places, range));
         if self.is_due(range) && range.after <= have && (have > 0 || range.is_whole()) {
             unpacker.read_shared(range, have, |piece| (self.take)(Item { group, incarnation, piece }))?;
-            unpacker.read(range, (have, wanted), |piece| {
+            unpacker.read(range, have, wanted, |piece| {
                 let reached = match piece {
                     Piece::Entry { index, .. } | Piece::Machine { index, .. } => Some(index),
                     Piece::Payload { .. } => None,

@@ -51,7 +51,8 @@ impl<'a, 'b> Unpacker<'a, 'b> {
     pub fn read<E: From<Error>>(
         &mut self,
         range: &Range,
-        (above, up_to): (u64, u64),
+        above: u64,
+        up_to: u64,
         mut take: impl FnMut(Piece) -> Result<(), E>,
     ) -> Result<(), E> {
         let (mut at, end) = (range.offset, range.offset.saturating_add(range.bytes));

@@ -75,7 +75,7 @@ impl Archive {
         for (page, shipment) in shipments() {
             let mut unpacker = Unpacker::new(&mut fetcher, shipment, page);
             for range in &shipment.ranges {
-                if verified.note(unpacker.read(range, (0, range.to), |_| Ok(())))?.is_some() {
+                if verified.note(unpacker.read(range, 0, range.to, |_| Ok(())))?.is_some() {
                     verified.ranges += 1;
                     verified.bytes += range.bytes;
                 }

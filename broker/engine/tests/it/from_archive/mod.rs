@@ -304,7 +304,7 @@ fn queues_that_are_behind_or_missing_are_named_and_lose_no_later_dead_letter() {
     primary.page();
 
     let (files, mut standby) = following(&primary);
-    let mut claim = |allow| standby.claim(&primary.archive, ("c2", "two"), (Promotion::Failover, allow), Salt([0; 32]));
+    let mut claim = |allow| standby.claim(&primary.archive, "c2", "two", Promotion::Failover, allow, Salt([0; 32]));
     assert_eq!(claim(false).unwrap(), Claiming::NeedsAllowPartial);
     assert!(matches!(claim(true).unwrap(), Claiming::Claimed(_)));
     let restored = standby.restore.finish(&new_cluster(1), Some(Promotion::Failover)).unwrap();
@@ -322,9 +322,8 @@ fn one_standby_claims_the_last_point_and_knows_its_claim_again() {
     primary.page();
     let ((files, mut standby), (_, mut other)) = (following(&primary), following(&primary));
     let archive = primary.archive.clone();
-    let claim = |standby: &mut Standby<Files>, id, promotion| {
-        standby.claim(&archive, (id, id), (promotion, false), Salt([0; 32]))
-    };
+    let claim =
+        |standby: &mut Standby<Files>, id, promotion| standby.claim(&archive, id, id, promotion, false, Salt([0; 32]));
     assert_eq!(claim(&mut standby, "c2", Promotion::Switchover).unwrap(), Claiming::WaitsForHandOver);
     primary.publish("a", ["last"]);
     primary.page_with(Draft { turn: Turn::HandOver, ..Draft::default() });

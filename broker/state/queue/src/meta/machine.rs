@@ -11,7 +11,7 @@ use super::protocols::mqtt::MqttSessions;
 use super::protocols::topics::TopicSettings;
 use super::safekeeping::archiving::ArchiveRecord;
 use super::safekeeping::first_copies::FirstCopies;
-use super::safekeeping::in_place::Restoring;
+use super::safekeeping::in_place::{QueueToRestore, Restoring};
 use super::safekeeping::streams_in_place::StreamRestore;
 use super::settings::policies::EffectivePolicy;
 use super::state::{ClusterInfo, ExchangeInfo, GroupInfo, MemberInfo, Owner, Placement, QueueInfo, UserInfo, Vhost};
@@ -245,7 +245,7 @@ impl MetaMachine {
             MetaCommand::ClearPermissions { vhost, user } => self.clear_permissions(&vhost, &user, changes),
             MetaCommand::DeclareExchange { vhost, name, kind, durable, auto_delete, internal, arguments } => {
                 let info = ExchangeInfo { durable, auto_delete, internal, arguments, ..ExchangeInfo::default() };
-                self.declare_exchange(meta, (&vhost, &name), &kind, info, changes)
+                self.declare_exchange(meta, &vhost, &name, &kind, info, changes)
             }
             MetaCommand::DeleteExchange { vhost, name, if_unused } => self.delete_exchange(&vhost, &name, if_unused),
             MetaCommand::DropTransientExchanges => self.drop_transient_exchanges(changes),
@@ -286,7 +286,7 @@ impl MetaMachine {
             MetaCommand::BeginNextIncarnations { incarnations } => self.begin_next_incarnations(&incarnations, changes),
             MetaCommand::SetTopicPermission { permission } => self.set_topic_permission(permission, changes),
             MetaCommand::ClearTopicPermissions { vhost, user, exchange } => {
-                self.clear_topic_permissions((&vhost, &user, &exchange), changes)
+                self.clear_topic_permissions(&vhost, &user, &exchange, changes)
             }
             MetaCommand::SetVhostLimits { vhost, limits } => self.set_vhost_limits(&vhost, limits, changes),
             MetaCommand::SetUserLimits { user, limits } => self.set_user_limits(&user, limits, changes),
@@ -317,7 +317,7 @@ impl MetaMachine {
                 self.begin_vhost_restore(vhost, id, content, changes)
             }
             MetaCommand::BeginQueueRestore { vhost, name, id, auto_delete, arguments } => {
-                self.begin_queue_restore(meta, (vhost, name, id), auto_delete, arguments, changes)
+                self.begin_queue_restore(meta, QueueToRestore { vhost, name, id, auto_delete, arguments }, changes)
             }
             MetaCommand::CompleteQueueRestore { vhost, name, id } => {
                 self.complete_queue_restore(&vhost, &name, &id, changes)

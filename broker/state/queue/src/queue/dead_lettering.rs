@@ -1,12 +1,12 @@
 //! Dead letters in a group's machine: those that leave its queues, and those that arrive from other groups.
 
 use super::command::{IfFull, Span};
-use super::dead_letters::{Dead, DeadLetter};
+use super::dead_letters::{Dead, DeadLetter, DeadLetterOrigin};
 use super::effect::{QueueEffect, QueueReply};
 use super::held::Held;
 use super::machine::QueueMachine;
 use crate::codec::Message;
-use crate::ids::{GroupId, MessageRef, QueueId};
+use crate::ids::{MessageRef, QueueId};
 use crate::machine::Machine;
 use crate::version::MachineVersion;
 
@@ -79,7 +79,7 @@ impl QueueMachine {
         &mut self,
         at: MessageRef,
         id: QueueId,
-        letter @ (from, number, _): (GroupId, u64, Span),
+        origin: DeadLetterOrigin,
         if_full: IfFull,
         message: &Message,
         effects: &mut Vec<QueueEffect>,
@@ -87,35 +87,34 @@ impl QueueMachine {
         let (now_ms, has_gap, version) = (self.time_ms(), self.has_gap, self.version());
         let Some(queue) = self.touch(id) else { return QueueReply::NoSuchQueue };
         // After a gap in the log, the queue refuses nothing: its group may have been told that the letter is stored.
-        if has_gap || queue.has_had(from, number) || queue.is_duplicate(message) {
-            return self.take_dead_letter(at, id, letter, message, effects);
+        if has_gap || queue.has_had(origin.from, origin.number) || queue.is_duplicate(message) {
+            return self.take_dead_letter(at, id, origin, message, effects);
         }
         let held = queue.held(at, message, now_ms, version);
-        let overtakes = matches!(if_full, IfFull::Wait { after } if after > 0 && !queue.has_had(from, after));
+        let overtakes = matches!(if_full, IfFull::Wait { after } if after > 0 && !queue.has_had(origin.from, after));
         if !overtakes && queue.makes_room_for_letter(&held, now_ms, effects) {
-            return self.take_dead_letter(at, id, letter, message, effects);
+            return self.take_dead_letter(at, id, origin, message, effects);
         }
         if if_full != IfFull::GiveUp {
             return QueueReply::Full;
         }
-        queue.admit(letter, now_ms);
+        queue.admit(origin, now_ms);
         self.turn_away(id, held);
         QueueReply::Taken
     }
 
-    /// Stores a dead letter unless the queue has had it before. `letter` holds the sending group and the dead letter's
-    /// number there. It also holds a range of that group's dead letters that are stored in all their target queues.
+    /// Stores a dead letter unless the queue has had it before.
     pub(super) fn take_dead_letter(
         &mut self,
         at: MessageRef,
         id: QueueId,
-        letter: (GroupId, u64, Span),
+        origin: DeadLetterOrigin,
         message: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {
         let now_ms = self.time_ms();
         let Some(queue) = self.queues.get_mut(&id) else { return QueueReply::NoSuchQueue };
-        if queue.admit(letter, now_ms) {
+        if queue.admit(origin, now_ms) {
             self.publish(at, id, message, effects);
         }
         QueueReply::Taken

@@ -436,14 +436,24 @@ impl Source {
     }
 }
 
+/// Where a dead letter comes from. Its target queue deduplicates by this.
+#[derive(Clone, Copy)]
+pub(super) struct DeadLetterOrigin {
+    /// The Raft group that sends it.
+    pub from: GroupId,
+    /// Its sequence number in that group.
+    pub number: u64,
+    /// A range of that group's dead letters that are stored in all their target queues.
+    pub stored: Span,
+}
+
 impl Arrivals {
     pub(super) fn has_had(&self, from: GroupId, number: u64) -> bool {
         self.sources.get(&from).is_some_and(|source| source.has_had(number))
     }
 
-    /// Records a dead letter, and returns true if this queue has not stored it before. `stored` is a range of the same
-    /// group's dead letters that are stored in all their target queues.
-    pub(super) fn admit(&mut self, (from, number, stored): (GroupId, u64, Span), now_ms: u64) -> bool {
+    /// Records a dead letter, and returns true if this queue has not stored it before.
+    pub(super) fn admit(&mut self, DeadLetterOrigin { from, number, stored }: DeadLetterOrigin, now_ms: u64) -> bool {
         let known = self.sources.len();
         // Forgetting looks at all groups. It is therefore tried only when their number reaches a multiple of the limit.
         let is_full = known >= SOURCES_KEPT && known.is_multiple_of(SOURCES_KEPT);
@@ -491,6 +501,10 @@ mod tests {
 
     const FROM: GroupId = GroupId(7);
 
+    fn origin(from: GroupId, number: u64, stored: Span) -> DeadLetterOrigin {
+        DeadLetterOrigin { from, number, stored }
+    }
+
     fn through(last: u64) -> Span {
         Span { first: 0, last }
     }
@@ -498,17 +512,17 @@ mod tests {
     #[test]
     fn a_dead_letter_sent_again_is_not_stored_twice() {
         let mut arrivals = Arrivals::default();
-        assert!(arrivals.admit((FROM, 3, through(0)), 1));
-        assert!(arrivals.admit((FROM, 2, through(0)), 1), "another leader may have sent them in another order");
-        assert!(!arrivals.admit((FROM, 3, through(0)), 1));
-        assert!(arrivals.admit((GroupId(8), 3, through(0)), 1), "numbers are those of a group");
-        assert!(arrivals.admit((FROM, 5, through(4)), 1));
+        assert!(arrivals.admit(origin(FROM, 3, through(0)), 1));
+        assert!(arrivals.admit(origin(FROM, 2, through(0)), 1), "another leader may have sent them in another order");
+        assert!(!arrivals.admit(origin(FROM, 3, through(0)), 1));
+        assert!(arrivals.admit(origin(GroupId(8), 3, through(0)), 1), "numbers are those of a group");
+        assert!(arrivals.admit(origin(FROM, 5, through(4)), 1));
         assert!(
-            !arrivals.admit((FROM, 2, through(0)), 1),
+            !arrivals.admit(origin(FROM, 2, through(0)), 1),
             "it was stored before: a leader that was deposed still sends it"
         );
         assert!(
-            !arrivals.admit((FROM, 4, through(4)), 1),
+            !arrivals.admit(origin(FROM, 4, through(4)), 1),
             "it is stored elsewhere only, and none that was stored is new"
         );
         assert_eq!(arrivals.sources[&FROM].here, [5].into(), "what is never sent again is not remembered one by one");
@@ -520,10 +534,10 @@ mod tests {
     fn only_dead_letter_sources_silent_for_minutes_are_forgotten() {
         let (mut arrivals, kept) = (Arrivals::default(), SOURCES_KEPT as u64);
         for group in 0..2 * kept {
-            assert!(arrivals.admit((GroupId(group), 1, through(0)), 10 + group));
+            assert!(arrivals.admit(origin(GroupId(group), 1, through(0)), 10 + group));
         }
-        assert!(!arrivals.admit((GroupId(0), 1, through(0)), 3 * kept));
-        assert!(arrivals.admit((GroupId(999_999), 1, through(0)), 3 * kept + REMEMBERED_FOR_MS - 1));
+        assert!(!arrivals.admit(origin(GroupId(0), 1, through(0)), 3 * kept));
+        assert!(arrivals.admit(origin(GroupId(999_999), 1, through(0)), 3 * kept + REMEMBERED_FOR_MS - 1));
         assert_eq!(arrivals.sources.keys().copied().collect::<Vec<_>>(), [GroupId(0), GroupId(999_999)]);
     }
 
@@ -532,11 +546,11 @@ mod tests {
     #[test]
     fn a_silent_dead_letter_source_is_remembered_among_thousands() {
         let mut arrivals = Arrivals::default();
-        assert!(arrivals.admit((FROM, 1, through(0)), 1));
+        assert!(arrivals.admit(origin(FROM, 1, through(0)), 1));
         for group in 100..5_000 {
-            assert!(arrivals.admit((GroupId(group), 1, through(0)), 2 * REMEMBERED_FOR_MS));
+            assert!(arrivals.admit(origin(GroupId(group), 1, through(0)), 2 * REMEMBERED_FOR_MS));
         }
-        assert!(!arrivals.admit((FROM, 1, through(0)), 3 * REMEMBERED_FOR_MS));
+        assert!(!arrivals.admit(origin(FROM, 1, through(0)), 3 * REMEMBERED_FOR_MS));
     }
 
     /// Regression: a group that was created after a forced recovery got the id of a group that the recovered metadata
@@ -546,10 +560,10 @@ mod tests {
         let mut arrivals = Arrivals::default();
         let (first, other, gone) = (last_number_before(2), GroupId(8), GroupId(9));
         for (group, number) in [(FROM, 3), (FROM, first + 1), (other, first + 4), (gone, 1)] {
-            assert!(arrivals.admit((group, number, through(number - 1)), 1));
+            assert!(arrivals.admit(origin(group, number, through(number - 1)), 1));
         }
         arrivals.go_back(&[(FROM, 2), (other, 3)].into());
-        let mut takes = |group, number| arrivals.admit((group, number, through(0)), 2);
+        let mut takes = |group, number| arrivals.admit(origin(group, number, through(0)), 2);
         assert!(takes(gone, 1) && takes(FROM, first + 1) && takes(FROM, first + 2));
         assert!(!takes(FROM, 3) && !takes(FROM, first) && !takes(other, first + 4), "they are not numbered anew");
     }
@@ -591,7 +605,7 @@ mod tests {
         (1..=6).for_each(|index| add(&mut letters, index));
         let mut arrivals = Arrivals::default();
         let mut take = |letters: &DeadLetters, number| {
-            let is_new = arrivals.admit((FROM, number, letters.stored_before()), 1);
+            let is_new = arrivals.admit(origin(FROM, number, letters.stored_before()), 1);
             arrivals = Arrivals::from_bytes(&arrivals.to_bytes()).expect("as it was written");
             is_new
         };

@@ -183,7 +183,8 @@ impl QueueMachine {
         &mut self,
         at: MessageRef,
         id: QueueId,
-        (from, is_request): (&Provenance, bool),
+        from: &Provenance,
+        is_request: bool,
         message: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {

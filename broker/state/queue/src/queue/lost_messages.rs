@@ -71,7 +71,8 @@ impl QueueMachine {
         &mut self,
         at: MessageRef,
         id: QueueId,
-        (source, record): (u64, &LostRecord),
+        source: u64,
+        record: &LostRecord,
         message: &Message,
         effects: &mut Vec<QueueEffect>,
     ) {

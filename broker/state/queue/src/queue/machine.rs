@@ -3,7 +3,7 @@
 use super::activity::Marks;
 use super::command::{QueueCommand, QueueSettings};
 use super::consumer::{Consumer, Tag};
-use super::dead_letters::{DeadLetters, Departed};
+use super::dead_letters::{DeadLetterOrigin, DeadLetters, Departed};
 use super::deleted::Deleted;
 use super::effect::{Delivery, QueueEffect, QueueReply, QueueStats};
 use super::group_time::decode_time;
@@ -303,7 +303,7 @@ impl QueueMachine {
             QueueCommand::Publish { queue, message } => self.publish(at, queue, &message, effects),
             QueueCommand::Offer { queue, message } => return Some(self.offer(at, queue, &message, effects)),
             QueueCommand::Forward { queue, from, is_request, message } => {
-                let reply = self.forward(at, queue, (&from, is_request), &message, effects);
+                let reply = self.forward(at, queue, &from, is_request, &message, effects);
                 return is_request.then_some(reply);
             }
             QueueCommand::Configure { queue, settings, limits } => {
@@ -364,14 +364,14 @@ impl QueueMachine {
             // `prepare_streams` has seen it.
             QueueCommand::LeadersClock { .. } => {}
             QueueCommand::Restore { queue, position, returns, message } => {
-                self.restore_message(at, queue, (position, returns), &message);
+                self.restore_message(at, queue, position, returns, &message);
             }
             QueueCommand::RestoreChunk { queue, chunk } => self.restore_chunk(at, queue, &chunk),
             QueueCommand::EndStreamRestore { queue, outline } => return Some(self.end_stream_restore(queue, *outline)),
             QueueCommand::RestoreOffsets { queue, records } => return Some(self.restore_offsets(queue, records)),
             QueueCommand::AppendLost { queue, source, record, message } => {
                 self.version = self.version.max(MachineVersion::LOST_MESSAGES);
-                self.append_lost(at, queue, (source, &record), &message, effects);
+                self.append_lost(at, queue, source, &record, &message, effects);
             }
             QueueCommand::LostProgress { queue, source } => {
                 self.version = self.version.max(MachineVersion::LOST_MESSAGES);
@@ -422,11 +422,12 @@ impl QueueMachine {
                 self.close(consumers_of_boot(boot), EndedBy::Broker, effects);
             }
             QueueCommand::TakeDeadLetter { queue, from, number, stored, message } => {
-                return Some(self.take_dead_letter(at, queue, (from, number, stored), &message, effects));
+                let origin = DeadLetterOrigin { from, number, stored };
+                return Some(self.take_dead_letter(at, queue, origin, &message, effects));
             }
             QueueCommand::OfferDeadLetter { queue, from, number, stored, if_full, message } => {
-                let letter = (from, number, stored);
-                return Some(self.offer_dead_letter(at, queue, letter, if_full, &message, effects));
+                let origin = DeadLetterOrigin { from, number, stored };
+                return Some(self.offer_dead_letter(at, queue, origin, if_full, &message, effects));
             }
             QueueCommand::CountDeadLetters { queue } => {
                 self.version = self.version.max(MachineVersion::WAITING_DEAD_LETTERS);

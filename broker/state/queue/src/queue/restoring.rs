@@ -109,7 +109,8 @@ impl QueueMachine {
         &mut self,
         at: MessageRef,
         id: QueueId,
-        (position, returns): (u64, u32),
+        position: u64,
+        returns: u32,
         message: &Message,
     ) {
         let (now_ms, version) = (self.time_ms(), self.version());

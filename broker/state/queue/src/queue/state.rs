@@ -3,7 +3,7 @@
 use super::activity::Activity;
 use super::command::{Outcome, QueueSettings, Span};
 use super::consumer::{Consumer, Unsettled};
-use super::dead_letters::{Arrivals, Dead, DeathReason, Departed};
+use super::dead_letters::{Arrivals, Dead, DeadLetterOrigin, DeathReason, Departed};
 use super::duplicates::KnownValues;
 use super::effect::{CancelReason, Delivery, QueueEffect, QueueStats};
 use super::forwarded::Forwarded;
@@ -135,8 +135,8 @@ impl Queue {
     }
 
     /// Records a dead letter from another queue. True if it is new here and must be added; see [`Arrivals::admit`].
-    pub(super) fn admit(&mut self, letter: (GroupId, u64, Span), now_ms: u64) -> bool {
-        self.arrivals.admit(letter, now_ms)
+    pub(super) fn admit(&mut self, origin: DeadLetterOrigin, now_ms: u64) -> bool {
+        self.arrivals.admit(origin, now_ms)
     }
 
     /// True if the queue has had this dead letter, or the letter is not sent any more.

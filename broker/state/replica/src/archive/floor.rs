@@ -105,7 +105,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Lists the group in [`Archived::keeping`] if it keeps anything, and otherwise removes it there.
     pub fn note_keeping<E>(&self, cx: &mut Context<E>) {
-        if self.archive_floor(cx).max(self.log().prefix().0) < self.kept_to() || !self.pins.is_empty() {
+        if self.archive_floor(cx).max(self.log().prefix().index) < self.kept_to() || !self.pins.is_empty() {
             cx.archived.keeping.insert(self.id);
         } else {
             cx.archived.keeping.remove(&self.id);
@@ -123,7 +123,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     /// Estimates the size of `count` payloads between two indexes. `next` finds the first of them from an index on.
-    fn estimate(&self, count: usize, (first, last): (u64, u64), next: impl Fn(u64) -> Option<u64>) -> u64 {
+    fn estimate(&self, count: usize, first: u64, last: u64, next: impl Fn(u64) -> Option<u64>) -> u64 {
         let indexes = (0..SAMPLES).filter_map(|sample| next(first + (last - first) / SAMPLES * sample));
         let bytes: u64 = indexes.filter_map(|index| self.log().location(index)).map(|at| u64::from(at.len)).sum();
         bytes * count as u64 / SAMPLES
@@ -133,14 +133,14 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let dead = &self.dead_but_needed;
         if let (Some(first), Some(last), false) = (dead.first(), dead.last(), self.pins.is_empty()) {
             kept.pinned_payloads += dead.len() as u64;
-            kept.pinned_bytes += self.estimate(dead.len(), (*first, *last), |from| dead.range(from..).next().copied());
+            kept.pinned_bytes += self.estimate(dead.len(), *first, *last, |from| dead.range(from..).next().copied());
         }
     }
 
     fn body_bytes(&self) -> u64 {
         let bodies = self.log().bodies();
         let (Some(first), Some(last)) = (bodies.first(), bodies.last()) else { return 0 };
-        self.estimate(bodies.len(), (first.index, last.index), |from| bodies.from(from).next().map(|body| body.index))
+        self.estimate(bodies.len(), first.index, last.index, |from| bodies.from(from).next().map(|body| body.index))
     }
 }
 

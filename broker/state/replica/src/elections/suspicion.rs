@@ -7,6 +7,7 @@ use holdfast_queue::ids::{MemberId, ReplicaId};
 use raft::StateRole;
 use tracing::debug;
 
+use crate::api::EntryId;
 use crate::group::Group;
 use crate::host::context::Context;
 
@@ -117,14 +118,14 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Campaigns immediately if this replica has entries that a candidate's log lacks. `theirs` is the term and index
     /// of the candidate's last entry. This replica refuses its vote to such a candidate, so waiting for a timeout would
     /// only delay the election. A member that has just handed the group over does not campaign.
-    pub fn outrank(&mut self, theirs: (u64, u64), cx: &mut Context<M::Effect>) {
+    pub fn outrank(&mut self, theirs: EntryId, cx: &mut Context<M::Effect>) {
         let leader_lives = self.has_live_leader(cx);
         let gives_way = self.waiting.gives_way(cx.now, cx.config.election_timeout());
         if leader_lives || gives_way || !self.may_campaign() {
             return;
         }
         let mine = (self.raw.raft.raft_log.last_term(), self.last());
-        if theirs < mine && self.raw.raft.state == StateRole::Follower {
+        if (theirs.term, theirs.index) < mine && self.raw.raft.state == StateRole::Follower {
             cx.campaigns.insert((cx.now, false, self.id));
         }
     }

@@ -96,7 +96,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         &mut self,
         from: ReplicaId,
         term: u64,
-        (last, commit): (u64, u64),
+        last: u64,
+        commit: u64,
         cx: &mut Context<M::Effect>,
     ) {
         let raft = &self.raw.raft;

@@ -38,7 +38,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let log = self.log();
         let ascending = [
             ("the journal's log begins after", log.compacted()),
-            ("the log in memory begins after", log.prefix().0),
+            ("the log in memory begins after", log.prefix().index),
             ("applied", self.applied),
             ("committed", self.commit()),
             ("last", self.last()),

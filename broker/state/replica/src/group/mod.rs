@@ -508,7 +508,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             commit: self.commit(),
             applied: self.applied,
             last: self.last(),
-            compacted: self.log().prefix().0,
+            compacted: self.log().prefix().index,
             checkpoint: self.checkpoint,
             log_bytes: self.log().bytes(),
             voters: self.voters(),

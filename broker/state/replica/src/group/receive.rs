@@ -7,6 +7,7 @@ use holdfast_queue::{Machine, planted_bug};
 use raft::eraftpb::{Message, MessageType};
 use tracing::trace;
 
+use crate::api::EntryId;
 use crate::envelope::{Body, Envelope};
 use crate::group::Group;
 use crate::host::context::Context;
@@ -32,7 +33,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 self.step(from, *message, sent_at, cx);
             }
             Body::Quiesce { last, commit } => {
-                self.quiesce_as_follower(from, term, (last, commit), cx);
+                self.quiesce_as_follower(from, term, last, commit, cx);
             }
             Body::Wake => self.wake(cx),
             Body::Sample(_) | Body::History(_) => return,
@@ -93,7 +94,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         message.to = self.me.raft_id();
         let (kind, term) = (message.get_msg_type(), message.term);
         let successor = (kind == MessageType::MsgRequestVote && !message.context.is_empty() && !self.is_leader())
-            .then_some((message.log_term, message.index));
+            .then_some(EntryId { index: message.index, term: message.log_term });
         if !self.is_overtaken(from, &message, sent_at) {
             self.wake_for(&message, cx);
         }
@@ -108,7 +109,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 self.leader_gone(cx);
                 self.set_election_timeout(cx);
             }
-            MessageType::MsgRequestPreVote => self.outrank((message.log_term, message.index), cx),
+            MessageType::MsgRequestPreVote => {
+                self.outrank(EntryId { index: message.index, term: message.log_term }, cx)
+            }
             MessageType::MsgAppend => {
                 self.leaders_commit = message.commit;
                 self.skip_committed(&mut message);

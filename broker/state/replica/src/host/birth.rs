@@ -17,7 +17,7 @@ use holdfast_queue::{Machine, planted_bug};
 use raft::eraftpb::{ConfState, HardState};
 use tracing::info;
 
-use crate::api::{CreateError, GroupBirth, GroupStatus, HostOutput, Role};
+use crate::api::{CreateError, EntryId, GroupBirth, GroupStatus, HostOutput, Role};
 use crate::group::writes::After;
 use crate::group::{Group, Start};
 use crate::host::Host;
@@ -103,7 +103,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let vote = birth.leader.map_or(0, |leader| leader.0);
         info!(group = %id, leader = vote, "a group is born");
         let stored = StoredConf { conf: conf.clone(), ..StoredConf::default() };
-        self.write_birth(key, (BIRTH_TERM, vote, BIRTH_INDEX), &stored, &birth.machine);
+        self.write_birth(key, BIRTH_TERM, vote, BIRTH_INDEX, &stored, &birth.machine);
         if birth.leader == Some(self.cx.me) {
             let batch = self.cx.writes.push(Op::Reset { key, index: BIRTH_INDEX, term: BIRTH_TERM });
             let _ = self.cx.writes.after(batch, After::Born { key });
@@ -112,7 +112,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
         self.cx.writes.push(Op::Reset { key, index: BIRTH_INDEX, term: BIRTH_TERM });
         let state = hard_state(BIRTH_TERM, vote, BIRTH_INDEX);
-        let log = GroupLog::new(self.reader.clone(), state, conf, (BIRTH_INDEX, BIRTH_TERM));
+        let log = GroupLog::new(self.reader.clone(), state, conf, EntryId { index: BIRTH_INDEX, term: BIRTH_TERM });
         // The replica need not wait for its birth record: messages that rely on the record leave only after a later
         // batch is durable, and then the record is durable too.
         let start = Start {
@@ -138,7 +138,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Each generation is used at most once on a member, since a destroyed replica may have voted and acknowledged
     /// entries. Generation 0 is for a founder that was away when the group was created.
     pub fn join_group(&mut self, key: GroupKey, generation: u32, machine: M, now: Instant) -> Result<(), CreateError> {
-        self.join(key, (generation, 0), machine, now)
+        self.join(key, generation, 0, machine, now)
     }
 
     /// As [`Host::join_group`], but for a partial replica, which does not get the existing messages: see
@@ -150,13 +150,14 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         machine: M,
         now: Instant,
     ) -> Result<(), CreateError> {
-        self.join(key, (generation, u64::MAX), machine, now)
+        self.join(key, generation, u64::MAX, machine, now)
     }
 
     fn join(
         &mut self,
         key: GroupKey,
-        (generation, missing_up_to): (u32, u64),
+        generation: u32,
+        missing_up_to: u64,
         machine: M,
         now: Instant,
     ) -> Result<(), CreateError> {
@@ -164,8 +165,13 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.check_absent(key)?;
         info!(group = key.group, generation, is_partial = missing_up_to > 0, "joining a group");
         let stored = StoredConf { generation, missing_up_to, ..StoredConf::default() };
-        self.write_birth(key, (0, 0, 0), &stored, &machine);
-        let log = GroupLog::new(self.reader.clone(), HardState::default(), ConfState::default(), (0, 0));
+        self.write_birth(key, 0, 0, 0, &stored, &machine);
+        let log = GroupLog::new(
+            self.reader.clone(),
+            HardState::default(),
+            ConfState::default(),
+            EntryId { index: 0, term: 0 },
+        );
         let (applied, vote, commit) = (0, (0, 0), 0);
         self.start(Start {
             key,
@@ -190,8 +196,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
     }
 
-    fn write_birth(&mut self, key: GroupKey, state: (u64, u64, u64), conf: &StoredConf, machine: &M) {
-        let (term, vote, index) = state;
+    fn write_birth(&mut self, key: GroupKey, term: u64, vote: u64, index: u64, conf: &StoredConf, machine: &M) {
         let (conf, machine) = (conf.encode(), machine.snapshot());
         self.cx.writes.push(Op::HardState { key, term, vote, commit: index });
         self.cx.writes.push(Op::Checkpoint { key, index, term, conf, machine });
@@ -204,7 +209,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let conf = conf_state(&birth.voters, &birth.learners);
         // `become_candidate` raises the term by one. The replica must therefore start from term 0 to lead term 1.
         let state = hard_state(0, 0, BIRTH_INDEX);
-        let log = GroupLog::new(self.reader.clone(), state, conf, (BIRTH_INDEX, BIRTH_TERM));
+        let log = GroupLog::new(self.reader.clone(), state, conf, EntryId { index: BIRTH_INDEX, term: BIRTH_TERM });
         self.start(Start {
             key: birth.key,
             generation: 0,
@@ -308,7 +313,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
                 log.push_body(entry.index, entry.location);
             }
         }
-        let mut term = prefix.1;
+        let mut term = prefix.term;
         for entry in &recovered.entries[skip..] {
             if entry.index != log.last() + 1 || entry.term < term {
                 return Err(format!("its log is not whole at index {}", entry.index).into());
@@ -384,13 +389,13 @@ pub(crate) fn first_known_term(
     checkpoint: &Checkpoint,
     compacted: u64,
     entries: &[holdfast_journal::RecoveredEntry],
-) -> Result<((u64, u64), usize), CopyError> {
+) -> Result<(EntryId, usize), CopyError> {
     if compacted == checkpoint.index {
-        return Ok(((checkpoint.index, checkpoint.term), 0));
+        return Ok((EntryId { index: checkpoint.index, term: checkpoint.term }, 0));
     }
     match entries.first() {
         Some(first) if compacted < checkpoint.index && first.index == compacted + 1 => {
-            Ok(((first.index, first.term), 1))
+            Ok((EntryId { index: first.index, term: first.term }, 1))
         }
         _ => Err(CopyError::LogMissesCheckpoint { index: checkpoint.index }),
     }

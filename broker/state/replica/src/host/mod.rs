@@ -237,7 +237,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 
     pub fn compacted_log(&self, group: GroupId) -> Option<CompactedLog> {
         let log = self.running(group)?.log();
-        Some(CompactedLog { up_to: log.prefix().0, kept_bytes: log.body_bytes() })
+        Some(CompactedLog { up_to: log.prefix().index, kept_bytes: log.body_bytes() })
     }
 
     /// Tells whether this member leads the group and has applied the first entry of its term.
@@ -366,7 +366,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             term: sum.term + group.term(),
             commit: sum.commit + group.commit(),
             last: sum.last + group.last(),
-            snapshot: sum.snapshot + group.log().prefix().0,
+            snapshot: sum.snapshot + group.log().prefix().index,
         })
     }
 

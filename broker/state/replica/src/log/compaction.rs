@@ -128,7 +128,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     fn compact_if_due(&mut self, cx: &mut Context<M::Effect>) {
-        let prefix = self.log().prefix().0;
+        let prefix = self.log().prefix().index;
         let checkpoint = self.regular_checkpoint.filter(|_| self.pinning == 0).unwrap_or(self.checkpoint);
         // A compaction drops all bodies between the old and the new prefix that it does not list. It would not list the
         // bodies of a snapshot that is being received, so it waits until that snapshot is installed.
@@ -176,7 +176,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 || self.deferred_dead.contains(index)
         };
         let below =
-            self.log().bodies().iter().map(|body| body.index).take_while(|index| *index <= self.log().prefix().0);
+            self.log().bodies().iter().map(|body| body.index).take_while(|index| *index <= self.log().prefix().index);
         below.filter(|index| !is_known(index)).collect()
     }
 
@@ -202,7 +202,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn note_dead(&mut self, cx: &mut Context<M::Effect>) {
         let mut dead = self.machine.take_dead();
         // Payloads above the prefix are still needed as log entries. Compaction drops them later.
-        let prefix = self.log().prefix().0;
+        let prefix = self.log().prefix().index;
         dead.retain(|index| *index <= prefix);
         if cx.keeps_history() {
             self.deferred_dead.append(&mut dead);

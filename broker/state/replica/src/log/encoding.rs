@@ -189,7 +189,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Encodes the machine's present state. The result of a large state comes later, by [`Host::handle_encoded`].
     pub fn encode(&mut self, purpose: Purpose, label: StateLabel, cx: &mut Context<M::Effect>) {
-        let prefix = self.log().prefix().0;
+        let prefix = self.log().prefix().index;
         let is_snapshot = purpose == Purpose::Snapshot;
         if self.machine.records() < cx.config.encode_aside_records {
             let state = written_down(&self.machine, is_snapshot.then(|| (prefix, self.log().bodies())));

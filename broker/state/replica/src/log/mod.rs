@@ -33,7 +33,7 @@ use holdfast_queue::{impossible, invariant, planted_bug};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{RaftState, Storage};
 
-use crate::api::PayloadError;
+use crate::api::{EntryId, PayloadError};
 use crate::envelope::entry_payload;
 use crate::log::bodies::{Bodies, PlacedBody, Seeker, move_body, total_bytes};
 
@@ -65,7 +65,7 @@ pub(crate) struct GroupLog<R> {
     reader: R,
     initial: RaftState,
     /// The index and term of the last compacted entry.
-    prefix: (u64, u64),
+    prefix: EntryId,
     /// The index after which the journal's log starts. After a start of the member, this may be one less than the
     /// prefix. The reason: raft-rs needs the term at the prefix, but the journal keeps no term for its last compacted
     /// entry.
@@ -107,12 +107,12 @@ pub(crate) struct GroupLog<R> {
 
 impl<R: EntryReader> GroupLog<R> {
     /// The log starts after `prefix`.
-    pub fn new(reader: R, hard_state: HardState, conf: ConfState, prefix: (u64, u64)) -> Self {
+    pub fn new(reader: R, hard_state: HardState, conf: ConfState, prefix: EntryId) -> Self {
         Self {
             reader,
             initial: RaftState::new(hard_state, conf),
             prefix,
-            compacted: prefix.0,
+            compacted: prefix.index,
             at_prefix: None,
             slots: VecDeque::new(),
             terms: VecDeque::new(),
@@ -166,14 +166,14 @@ impl<R: EntryReader> GroupLog<R> {
         move_body(&mut self.bodies, index, from, to);
     }
 
-    pub fn prefix(&self) -> (u64, u64) {
+    pub fn prefix(&self) -> EntryId {
         self.prefix
     }
 
     /// The term of an entry that was compacted since the start, if it is still known.
     pub fn compacted_term(&self, index: u64) -> Option<u64> {
         let run = self.terms.iter().rfind(|(first, _)| *first <= index);
-        run.filter(|_| index <= self.prefix.0).map(|(_, term)| *term)
+        run.filter(|_| index <= self.prefix.index).map(|(_, term)| *term)
     }
 
     /// The index after which the journal's log starts. It is at or below the prefix.
@@ -182,36 +182,36 @@ impl<R: EntryReader> GroupLog<R> {
     }
 
     pub fn set_compacted(&mut self, index: u64) {
-        invariant!(index <= self.prefix.0, "the journal's log starts at or below the prefix");
+        invariant!(index <= self.prefix.index, "the journal's log starts at or below the prefix");
         self.compacted = index;
     }
 
     /// Records the place of the entry at the prefix. The journal's log must start just before that entry.
     pub fn set_at_prefix(&mut self, location: Location) {
-        invariant!(self.compacted + 1 == self.prefix.0, "the entry at the prefix is the journal's first");
+        invariant!(self.compacted + 1 == self.prefix.index, "the entry at the prefix is the journal's first");
         self.at_prefix = Some(location);
     }
 
     /// The index after which [`GroupLog::entry_at`] finds the entries.
     pub fn entries_after(&self) -> u64 {
-        if self.at_prefix.is_some() { self.compacted } else { self.prefix.0 }
+        if self.at_prefix.is_some() { self.compacted } else { self.prefix.index }
     }
 
     /// Returns the term and the place of a durable entry.
     pub fn entry_at(&self, index: u64) -> Option<(u64, Location)> {
-        let at_prefix = self.at_prefix.filter(|_| index == self.prefix.0 && index > self.compacted);
+        let at_prefix = self.at_prefix.filter(|_| index == self.prefix.index && index > self.compacted);
         Some((self.term(index).ok()?, at_prefix.or_else(|| self.location_above(index))?))
     }
 
     /// Returns the places of the durable entries `after + 1..=to` that are above the prefix.
     pub fn locations_between(&self, after: u64, to: u64) -> impl Iterator<Item = Location> + '_ {
-        let count = |index: u64| (index.clamp(self.prefix.0, self.last()) - self.prefix.0) as usize;
+        let count = |index: u64| (index.clamp(self.prefix.index, self.last()) - self.prefix.index) as usize;
         let slots = self.slots.range(count(after.min(to))..count(to));
         slots.filter_map(|slot| slot.place.map(|(segment, offset)| Location { segment, offset, len: slot.bytes }))
     }
 
     pub fn last(&self) -> u64 {
-        self.prefix.0 + self.slots.len() as u64
+        self.prefix.index + self.slots.len() as u64
     }
 
     pub fn bytes(&self) -> u64 {
@@ -231,7 +231,7 @@ impl<R: EntryReader> GroupLog<R> {
 
     /// Returns the entries above `index` whose payloads have at most `bytes` bytes, ascending.
     pub fn short_above(&self, index: u64, bytes: u32) -> impl Iterator<Item = u64> + '_ {
-        let first = index.max(self.prefix.0) + 1;
+        let first = index.max(self.prefix.index) + 1;
         (first..=self.last()).filter(move |index| self.slot(*index).is_some_and(|slot| slot.bytes <= bytes))
     }
 
@@ -240,14 +240,14 @@ impl<R: EntryReader> GroupLog<R> {
     }
 
     fn position(&self, index: u64) -> Option<usize> {
-        let distance = index.checked_sub(self.prefix.0 + 1)?;
+        let distance = index.checked_sub(self.prefix.index + 1)?;
         usize::try_from(distance).ok()
     }
 
     /// Appends entries that are about to be written. Drops the entries that they replace (Raft §5.3).
     pub fn append(&mut self, entries: &[Entry], write: BatchId) {
         let Some(first) = entries.first() else { return };
-        invariant!(first.index > self.prefix.0, "a compacted entry is never replaced");
+        invariant!(first.index > self.prefix.index, "a compacted entry is never replaced");
         self.truncate(first.index);
         for entry in entries {
             let payload = to_keep(entry_payload(entry));
@@ -356,12 +356,12 @@ impl<R: EntryReader> GroupLog<R> {
         } else {
             self.bodies.extend(bodies.iter());
         }
-        while self.prefix.0 < index {
+        while self.prefix.index < index {
             let Some(slot) = self.slots.pop_front() else { break };
             self.bytes -= u64::from(slot.bytes);
-            self.prefix.0 += 1;
+            self.prefix.index += 1;
         }
-        (self.prefix, self.compacted) = ((index, term), index);
+        (self.prefix, self.compacted) = (EntryId { index, term }, index);
         let left = self.slots.len();
         self.payloads.drain(..self.payloads.len().saturating_sub(left));
         while self.terms.get(COMPACTED_TERMS).is_some_and(|(first, _)| *first <= index + 1) {
@@ -392,11 +392,11 @@ impl<R: EntryReader> GroupLog<R> {
     /// Existing bodies above the snapshot's index stay, as in the journal.
     pub fn reset(&mut self, index: u64, term: u64, mut bodies: Bodies) {
         self.sorting = true;
-        self.truncate(self.prefix.0 + 1);
+        self.truncate(self.prefix.index + 1);
         invariant!(self.bytes == 0 && self.payloads.is_empty(), "an emptied log holds no payloads");
         self.terms.clear();
         bodies.extend(self.bodies.from(index + 1));
-        (self.prefix, self.compacted) = ((index, term), index);
+        (self.prefix, self.compacted) = (EntryId { index, term }, index);
         self.body_bytes = total_bytes(bodies.iter());
         self.bodies = bodies;
         self.sorting = false;
@@ -411,7 +411,7 @@ impl<R: EntryReader> GroupLog<R> {
 
     /// Returns the payload's place, if it is on disk.
     pub fn location(&self, index: u64) -> Option<Location> {
-        if index <= self.prefix.0 {
+        if index <= self.prefix.index {
             return self.bodies.get(&index).map(|body| body.location);
         }
         self.location_above(index)
@@ -463,7 +463,7 @@ impl<R: EntryReader> GroupLog<R> {
 
     /// Returns the payload of an entry above the prefix, if it is in memory.
     pub fn cached(&self, index: u64) -> Option<Bytes> {
-        if index <= self.prefix.0 {
+        if index <= self.prefix.index {
             return None;
         }
         self.payloads.get(self.payload_position(index)?)?.clone()
@@ -491,7 +491,8 @@ impl<R: EntryReader> GroupLog<R> {
 
     /// Takes the log out, and leaves an empty log.
     pub fn take(&mut self) -> Self {
-        let empty = Self::new(self.reader.clone(), HardState::default(), ConfState::default(), (0, 0));
+        let prefix = EntryId { index: 0, term: 0 };
+        let empty = Self::new(self.reader.clone(), HardState::default(), ConfState::default(), prefix);
         std::mem::replace(self, empty)
     }
 
@@ -548,7 +549,7 @@ mod tests {
     }
 
     fn log() -> GroupLog<Echo> {
-        GroupLog::new(Echo, HardState::default(), ConfState::default(), (10, 1))
+        GroupLog::new(Echo, HardState::default(), ConfState::default(), EntryId { index: 10, term: 1 })
     }
 
     fn entries(range: std::ops::Range<u64>, term: u64) -> Vec<Entry> {
@@ -602,7 +603,7 @@ mod tests {
         }
         log.push_body(12, at(99));
         assert_eq!(log.compact(0, 13, vec![10, 11, 12, 14]), [11, 12], "10 is not here, 14 is above");
-        assert_eq!((log.prefix(), log.first_index()), ((13, 3), Ok(14)));
+        assert_eq!((log.prefix(), log.first_index()), (EntryId { index: 13, term: 3 }, Ok(14)));
         let offset = |index| log.location(index).map(|location| location.offset);
         assert_eq!(offset(11), Some(11));
         // The body that was there before the compaction is used, as in the journal.

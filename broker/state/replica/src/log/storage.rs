@@ -92,7 +92,7 @@ impl<R: EntryReader> Storage for GroupLog<R> {
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> Result<Vec<Entry>> {
-        if low <= self.prefix.0 {
+        if low <= self.prefix.index {
             return Err(Error::Store(StorageError::Compacted));
         }
         if high > self.last() + 1 {
@@ -103,10 +103,10 @@ impl<R: EntryReader> Storage for GroupLog<R> {
     }
 
     fn term(&self, index: u64) -> Result<u64> {
-        if index == self.prefix.0 {
-            return Ok(self.prefix.1);
+        if index == self.prefix.index {
+            return Ok(self.prefix.term);
         }
-        if index < self.prefix.0 {
+        if index < self.prefix.index {
             return Err(Error::Store(StorageError::Compacted));
         }
         if index > self.last() {
@@ -119,7 +119,7 @@ impl<R: EntryReader> Storage for GroupLog<R> {
     }
 
     fn first_index(&self) -> Result<u64> {
-        Ok(self.prefix.0 + 1)
+        Ok(self.prefix.index + 1)
     }
 
     fn last_index(&self) -> Result<u64> {

@@ -13,7 +13,7 @@ use holdfast_queue::ids::{QueueId, ReplicaId};
 use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
 use raft::eraftpb::ConfState;
 
-use crate::api::{HOST_PAYLOAD, MembershipChange};
+use crate::api::{EntryId, HOST_PAYLOAD, MembershipChange};
 use crate::host::birth::first_known_term;
 use crate::membership::conf::{StoredConf, decode_change};
 use crate::recovery::copy_error::CopyError;
@@ -214,23 +214,16 @@ impl<M: Machine> GroupCopy<M> {
     /// The new term is one above all terms that this copy knows. No vote is recorded, because promises of an earlier
     /// incarnation do not bind the new one.
     pub fn reborn(&self, key: GroupKey, replica: ReplicaId, machine: Bytes, live: Vec<u64>) -> Vec<Op> {
-        reborn(key, replica, self.term + 1, (self.last_index, self.last_term), machine, live)
+        reborn(key, replica, self.term + 1, EntryId { index: self.last_index, term: self.last_term }, machine, live)
     }
 }
 
 /// As [`GroupCopy::reborn`], for a group that begins in `term`, after `last` (index and term). `key` may have a log
 /// already. Its entries up to `last` then serve as the payloads, and later ones are dropped.
-pub fn reborn(
-    key: GroupKey,
-    replica: ReplicaId,
-    term: u64,
-    last: (u64, u64),
-    machine: Bytes,
-    live: Vec<u64>,
-) -> Vec<Op> {
+pub fn reborn(key: GroupKey, replica: ReplicaId, term: u64, last: EntryId, machine: Bytes, live: Vec<u64>) -> Vec<Op> {
     let conf = ConfState { voters: vec![replica.raft_id()], ..ConfState::default() };
     // `changed_at` must not be 0. Otherwise the recovered group could be taken for one that is just being created.
-    let conf = StoredConf { conf, changed_at: last.0, generation: replica.generation, ..StoredConf::default() };
+    let conf = StoredConf { conf, changed_at: last.index, generation: replica.generation, ..StoredConf::default() };
     first_records(key, term, last, &conf, machine, live)
 }
 
@@ -340,7 +333,7 @@ impl GroupCopy<AnyMachine> {
 pub(crate) fn first_records(
     key: GroupKey,
     term: u64,
-    (index, last_term): (u64, u64),
+    EntryId { index, term: last_term }: EntryId,
     conf: &StoredConf,
     machine: Bytes,
     live: Vec<u64>,

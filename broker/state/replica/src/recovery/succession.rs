@@ -23,7 +23,7 @@ use raft::Storage;
 use raft::eraftpb::{ConfState, HardState};
 use tracing::{info, warn};
 
-use crate::api::{CreateError, GroupStatus, HostOutput, Role, is_machine_payload};
+use crate::api::{CreateError, EntryId, GroupStatus, HostOutput, Role, is_machine_payload};
 use crate::group::writes::After;
 use crate::group::{Group, Start};
 use crate::host::Host;
@@ -227,7 +227,13 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     ) -> Result<(), CreateError> {
         self.cx.now = now;
         self.check_absent(incarnation.key)?;
-        self.begin_to_live(incarnation, machine, (BIRTH_INDEX, 1), Vec::new(), Bodies::default());
+        self.begin_to_live(
+            incarnation,
+            machine,
+            EntryId { index: BIRTH_INDEX, term: 1 },
+            Vec::new(),
+            Bodies::default(),
+        );
         Ok(())
     }
 
@@ -313,7 +319,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let last = group.log().last();
         let term = group.log().term(last).unwrap_or_default();
         let incarnation = NextIncarnation { first_term: incarnation.first_term.max(group.term() + 1), ..incarnation };
-        self.begin_to_live(incarnation, group.machine, (last, term), live, bodies);
+        self.begin_to_live(incarnation, group.machine, EntryId { index: last, term }, live, bodies);
         self.cx.writes.forget(old);
         self.cx.writes.push(Op::Destroy { key: old });
     }
@@ -324,7 +330,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         &mut self,
         incarnation: NextIncarnation,
         machine: M,
-        last: (u64, u64),
+        last: EntryId,
         live: Vec<u64>,
         bodies: Bodies,
     ) {
@@ -335,7 +341,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         for op in first_records(key, first_term, last, &stored, machine.snapshot(), live) {
             self.cx.writes.push(op);
         }
-        let (index, term) = last;
+        let EntryId { index, term } = last;
         let state = HardState { term: first_term, vote: 0, commit: index, ..HardState::default() };
         let mut log = GroupLog::new(self.reader.clone(), state, conf, last);
         log.reset(index, term, bodies);

@@ -339,7 +339,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     fn sample(&self, reported: u64) -> Sample {
         let (log, index) = (self.log(), reported.min(self.last()));
-        let earlier = |at: &u64| match *at > log.prefix().0 {
+        let earlier = |at: &u64| match *at > log.prefix().index {
             true => Some(at - 1),
             false => log.bodies().before(at).map(|body| body.index),
         };

@@ -98,7 +98,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let mut state = self.written_state.clone();
         state.commit = state.commit.max(checkpoint.index);
         let mut log = self.log_mut().take();
-        let (prefix, last) = (log.prefix().0, log.last());
+        let (prefix, last) = (log.prefix().index, log.last());
         let is_whole = prefix <= checkpoint.index && state.commit <= last && log.is_durable_to(last);
         if !is_whole || log.term(checkpoint.index).ok() != Some(checkpoint.term) {
             return Err(format!(

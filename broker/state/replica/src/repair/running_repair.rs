@@ -124,7 +124,7 @@ impl<M: Machine, R: EntryReader> RunningRepair<M, R> {
 
     /// Handles a peer's answer. Returns true if the answer brought something that was wanted.
     pub fn take(&mut self, peer: ReplicaId, entries: Vec<FoundEntry>, gone: &[u64]) -> bool {
-        self.compacted.sort_out(peer, (entries, gone), &mut self.wanted, &mut self.found)
+        self.compacted.sort_out(peer, entries, gone, &mut self.wanted, &mut self.found)
     }
 
     fn ask<E>(&self, to: ReplicaId, cx: &mut Context<E>) {
@@ -138,7 +138,7 @@ impl<M: Machine, R: EntryReader> RunningRepair<M, R> {
     /// # Errors
     /// If the replica cannot be repaired.
     fn repair<E>(&mut self, cx: &mut Context<E>) -> Result<bool, String> {
-        let (key, applied, prefix) = (self.group.key, self.group.applied, self.group.log().prefix().0);
+        let (key, applied, prefix) = (self.group.key, self.group.applied, self.group.log().prefix().index);
         let below = self.lost.range(prefix + 1..).take_while(|index| **index <= applied).last().copied();
         // A repair at or below `applied` compacts the log. So it waits while a backup is about to hold the journal's
         // files. This wait is short.

@@ -93,11 +93,11 @@ impl Compacted {
     pub fn sort_out(
         &mut self,
         peer: ReplicaId,
-        answer: (Vec<FoundEntry>, &[u64]),
+        entries: Vec<FoundEntry>,
+        gone: &[u64],
         wanted: &mut BTreeMap<u64, Wanted>,
         found: &mut BTreeMap<u64, (u64, Bytes)>,
     ) -> bool {
-        let (entries, gone) = answer;
         let before = wanted.len();
         for entry in entries {
             let Some(one) = wanted.get(&entry.index) else { continue };
@@ -241,7 +241,7 @@ impl StartRepair {
 
     /// Handles a peer's answer. Returns true if the answer brought something that was wanted.
     fn take(&mut self, peer: ReplicaId, entries: Vec<FoundEntry>, gone: &[u64]) -> bool {
-        self.compacted.sort_out(peer, (entries, gone), &mut self.wanted, &mut self.found)
+        self.compacted.sort_out(peer, entries, gone, &mut self.wanted, &mut self.found)
     }
 
     /// Answers a peer's request with the entries that are here, as [`Group::found`] does for a running replica. Two
@@ -543,13 +543,13 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 Some(Ok(payload)) => payload,
                 // A payload at or below `missing_up_to` may never have been here. Its absence does not show that it is
                 // dead, so the answer leaves it out.
-                None if index > self.missing_up_to && index <= self.log().prefix().0 && !self.installing => {
+                None if index > self.missing_up_to && index <= self.log().prefix().index && !self.installing => {
                     answer.gone.push(index);
                     continue;
                 }
                 _ => continue,
             };
-            let term = (index > self.log().prefix().0).then(|| self.log().term(index).ok()).flatten();
+            let term = (index > self.log().prefix().index).then(|| self.log().term(index).ok()).flatten();
             if !answer.add(FoundEntry { index, term, committed: index <= committed, payload }) {
                 break;
             }

@@ -344,7 +344,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         // All bodies above the prefix belong to this snapshot, unless another one is about to be installed. Above the
         // prefix, only bodies of committed entries may be dropped ([`Op::Dead`]). A snapshot has no others.
         if self.install.is_none() && !self.installing {
-            let first = self.log().prefix().0 + 1;
+            let first = self.log().prefix().index + 1;
             let indexes: Vec<u64> = self.log().bodies().from(first).map(|body| body.index).collect();
             self.log_mut().forget(&indexes);
             self.last_write = Some(cx.writes.push(Op::Dead { key: self.key, indexes }));

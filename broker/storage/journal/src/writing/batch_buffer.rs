@@ -46,7 +46,8 @@ impl BatchBuffer {
         &mut self,
         header: &BatchHeader,
         records: &[Record],
-        (number, stamp): (u32, Stamp),
+        number: u32,
+        stamp: Stamp,
         block_bytes: u32,
     ) -> Vec<Location> {
         let header_bytes = BatchHeader::stored_bytes(header.groups.len()) as u64;

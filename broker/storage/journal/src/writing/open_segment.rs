@@ -73,7 +73,8 @@ pub(crate) fn create_file<F: FileSystem>(
 /// No batch is written before the header is durable. An unreadable header with a batch after it is therefore damaged. A
 /// file with neither was only created ahead of time.
 pub(crate) fn begin_segment<F: FileSystem>(
-    (fs, keeper): (&F, &mut Keeper<F>),
+    fs: &F,
+    keeper: &mut Keeper<F>,
     config: &JournalConfig,
     reader: &JournalReader<F>,
     NewFile { number, file, spare_name, cold_epoch }: NewFile<F>,

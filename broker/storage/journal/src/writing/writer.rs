@@ -103,7 +103,7 @@ impl<F: FileSystem> Journal<F> {
         keeper.aside.keep(resume.unnamed, resume.unread);
         let needed_bytes = resume.first_bytes + SegmentHeader::bytes_for(older.len(), config.block_bytes);
         let file = create_file(&fs, &config, &mut keeper, needed_bytes)?;
-        let active = begin_segment((&fs, &mut keeper), &config, &reader, file, next_sequence, &older)?;
+        let active = begin_segment(&fs, &mut keeper, &config, &reader, file, next_sequence, &older)?;
         Ok(Self {
             fs,
             config,
@@ -345,8 +345,8 @@ impl<F: FileSystem> Journal<F> {
             offset: self.active.position as u32,
             groups,
         };
-        let segment = (self.active.number, self.active.stamp);
-        let locations = self.buffer.encode(&header, records, segment, self.config.block_bytes);
+        let (number, stamp) = (self.active.number, self.active.stamp);
+        let locations = self.buffer.encode(&header, records, number, stamp, self.config.block_bytes);
         self.listed = header.groups;
         locations
     }
@@ -381,8 +381,16 @@ impl<F: FileSystem> Journal<F> {
         if !is_fresh {
             self.older.insert(sealed.number, sealed);
         }
-        let (number, spare_name, room) = (file.number, file.spare_name.clone(), (&self.fs, &mut self.keeper));
-        let begun = begin_segment(room, &self.config, &self.reader, file, self.next_sequence, &self.older);
+        let (number, spare_name) = (file.number, file.spare_name.clone());
+        let begun = begin_segment(
+            &self.fs,
+            &mut self.keeper,
+            &self.config,
+            &self.reader,
+            file,
+            self.next_sequence,
+            &self.older,
+        );
         if begun.is_err() {
             self.older.remove(&sealed.number);
             // Remove the new file, because its header may have reached the disk despite the error. A start would then

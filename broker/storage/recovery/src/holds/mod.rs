@@ -143,7 +143,7 @@ pub fn describe<F: FileSystem>(
     places: &[GroupCut],
     known: &mut KnownSums,
 ) -> Result<MemberPart, HoldError> {
-    let part = read_hold(name, hold, (files, known), places, Streams::Listed)?;
+    let part = read_hold(name, hold, files, known, places, Streams::Listed)?;
     // Without streams, nearly all that the files hold is read anyway.
     let has_streams = part.whole.iter().flat_map(|(_, state)| &state.queues).any(|queue| queue.stream.is_some());
     known.keep(hold, if has_streams { &part.entry.files } else { &[] });
@@ -162,7 +162,8 @@ pub(crate) enum Streams {
 fn read_hold<F: FileSystem>(
     name: &str,
     hold: &F,
-    (files, known): (&[HeldFile], &KnownSums),
+    files: &[HeldFile],
+    known: &KnownSums,
     places: &[GroupCut],
     streams: Streams,
 ) -> Result<MemberPart, HoldError> {
@@ -354,7 +355,7 @@ pub fn verify<F: FileSystem>(manifest: &Manifest, member: &MemberEntry, hold: &F
     let places: Result<Vec<GroupCut>, _> = groups.iter().map(|group| group.place.place()).collect();
     let files: Vec<HeldFile> = member.files.iter().map(FileEntry::held).collect();
     let read =
-        |places: Vec<GroupCut>| read_hold(&member.name, hold, (&files, &KnownSums::default()), &places, Streams::Read);
+        |places: Vec<GroupCut>| read_hold(&member.name, hold, &files, &KnownSums::default(), &places, Streams::Read);
     let part = match places.map_err(HoldError::Nonce).and_then(read) {
         Ok(part) => part,
         Err(why) => {

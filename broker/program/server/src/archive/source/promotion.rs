@@ -132,8 +132,8 @@ impl Worker {
         }
         self.refuse_partial(founding)?;
         self.change(Orders { claimed_for: Some(founding.clone()), ..orders.clone() })?;
-        let successor = (founding.cluster_id.as_str(), founding.name.as_str());
-        Ok(match self.standby()?.claim(archive, successor, (promotion, founding.allow_partial), salt()?)? {
+        let (successor, name) = (founding.cluster_id.as_str(), founding.name.as_str());
+        Ok(match self.standby()?.claim(archive, successor, name, promotion, founding.allow_partial, salt()?)? {
             Claiming::Claimed(_) => Followed::Claimed(founding.clone()),
             // The next step sees what the store has instead.
             _ => Followed::On(Duration::ZERO),

@@ -293,7 +293,9 @@ impl MetaMachine {
     /// Removes a user's topic permissions in a virtual host: for one exchange, or with an empty name for all.
     pub(in crate::meta) fn clear_topic_permissions(
         &mut self,
-        (vhost, user, exchange): (&str, &str, &str),
+        vhost: &str,
+        user: &str,
+        exchange: &str,
         changes: &mut Vec<Change>,
     ) -> Outcome {
         if let Some(users) = self.tenants.topics.get_mut(vhost)

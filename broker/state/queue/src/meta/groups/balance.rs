@@ -262,7 +262,7 @@ impl MetaMachine {
         };
         let wish = self.movable(group).map_err(refused)?;
         if group.target.voters.iter().any(|voter| voter.member == to) {
-            return self.lead_instead(id, (from, to), &wish, changes);
+            return self.lead_instead(id, from, to, &wish, changes);
         }
         if group.concerns(to) || wish.among.as_ref().is_some_and(|among| !among.contains(&to)) {
             return Err(refused("it is there already, or a policy wants it elsewhere"));

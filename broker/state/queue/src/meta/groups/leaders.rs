@@ -126,7 +126,8 @@ impl MetaMachine {
     pub(in crate::meta) fn lead_instead(
         &mut self,
         id: GroupId,
-        (from, to): (MemberId, MemberId),
+        from: MemberId,
+        to: MemberId,
         wish: &Wish,
         changes: &mut Vec<Change>,
     ) -> Outcome {

@@ -48,6 +48,16 @@ fn described(vhost: &str, name: &str) -> String {
     }
 }
 
+/// The queue that a restore creates.
+pub(in crate::meta) struct QueueToRestore {
+    pub vhost: String,
+    pub name: String,
+    /// Identifies the restore.
+    pub id: String,
+    pub auto_delete: bool,
+    pub arguments: Arguments,
+}
+
 impl MetaMachine {
     /// The restore that has created a queue or, with an empty name, a virtual host.
     pub fn restoring(&self, vhost: &str, name: &str) -> Option<&Restoring> {
@@ -123,9 +133,7 @@ impl MetaMachine {
     pub(in crate::meta) fn begin_queue_restore(
         &mut self,
         meta: &ApplyMeta,
-        (vhost, name, id): (String, String, String),
-        auto_delete: bool,
-        arguments: Arguments,
+        QueueToRestore { vhost, name, id, auto_delete, arguments }: QueueToRestore,
         changes: &mut Vec<Change>,
     ) -> Outcome {
         if self.has_begun(&vhost, &name, &id)? {

@@ -6,7 +6,7 @@
 //! Several processes may share a restore, each with some groups of the backup. Its record tells each what the others
 //! have read: which streams there are, and how their transactions were decided.
 
-use super::in_place::WHOLE;
+use super::in_place::{QueueToRestore, WHOLE};
 use super::stream_layouts::{RestoredStream, StreamLayout};
 use crate::codec::{codec_enum, codec_struct};
 use crate::ids::{MemberId, QueueId, SessionId};
@@ -180,7 +180,14 @@ impl MetaMachine {
         // Its own lock must not refuse its streams.
         self.forget_stream_restore(vhost, name);
         let declared = streams.into_iter().try_for_each(|RestoredStream { original, name, arguments, settings }| {
-            self.begin_queue_restore(meta, (vhost.clone(), name.clone(), id.clone()), false, arguments, changes)?;
+            let queue = QueueToRestore {
+                vhost: vhost.clone(),
+                name: name.clone(),
+                id: id.clone(),
+                auto_delete: false,
+                arguments,
+            };
+            self.begin_queue_restore(meta, queue, changes)?;
             self.set_topic_settings(QueueId(self.last_queue), settings);
             restore.streams.insert(name, original);
             restore.has_offsets = false;
@@ -213,7 +220,7 @@ impl MetaMachine {
         }
         changes.push(Change::Replication);
         for (name, info) in exchanges {
-            self.declare_exchange(meta, (vhost, &name), info.kind.name(), info, changes)?;
+            self.declare_exchange(meta, vhost, &name, info.kind.name(), info, changes)?;
         }
         for binding in bindings {
             // The super stream of a single partition may be gone.

@@ -22,7 +22,8 @@ impl MetaMachine {
     pub(in crate::meta) fn declare_delay_queue(
         &mut self,
         meta: &ApplyMeta,
-        (vhost, exchange): (&str, &str),
+        vhost: &str,
+        exchange: &str,
         changes: &mut Vec<Change>,
     ) -> Result<(), Refusal> {
         let owner = Owner { member: MemberId(0), boot: BootId(0) };

@@ -107,7 +107,8 @@ impl MetaMachine {
     pub(in crate::meta) fn declare_exchange(
         &mut self,
         meta: &ApplyMeta,
-        (vhost, name): (&str, &str),
+        vhost: &str,
+        name: &str,
         kind: &str,
         info: ExchangeInfo,
         changes: &mut Vec<Change>,
@@ -159,7 +160,7 @@ impl MetaMachine {
         }
         self.vhost_mut(vhost)?;
         if kind == ExchangeKind::Delayed {
-            self.declare_delay_queue(meta, (vhost, name), changes)?;
+            self.declare_delay_queue(meta, vhost, name, changes)?;
         }
         let state = self.vhost_mut(vhost)?;
         state.exchanges.insert(name.to_owned(), info.clone());

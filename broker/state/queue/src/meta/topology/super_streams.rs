@@ -197,7 +197,7 @@ impl MetaMachine {
                 _ => Arguments::default(),
             };
             let info = ExchangeInfo { durable: true, arguments, ..ExchangeInfo::default() };
-            self.declare_exchange(meta, (&new.vhost, &source), kind.name(), info, changes)?;
+            self.declare_exchange(meta, &new.vhost, &source, kind.name(), info, changes)?;
             self.bind_partitions(new, 0, &source)?;
         }
         Ok(MetaReply::Done)

@@ -139,14 +139,14 @@ impl QueueMachine {
         };
         match command {
             QueueCommand::JoinStream { queue, consumer, name, start } => {
-                Some(stream.join(queue, consumer, (&name, start), effects))
+                Some(stream.join(queue, consumer, &name, start, effects))
             }
             QueueCommand::ResumeName { queue, consumer, name } => Some(match stream.stored_offset(&name) {
-                Some(stored) => stream.join(queue, consumer, (&name, stored), effects),
+                Some(stored) => stream.join(queue, consumer, &name, stored, effects),
                 None => QueueReply::NoRoomForName,
             }),
             QueueCommand::StoreOffset { queue, consumer, turn, offset, release } => {
-                stream.store_offset(queue, (consumer, turn), (offset, release), effects);
+                stream.store_offset(queue, consumer, turn, offset, release, effects);
                 None
             }
             QueueCommand::ResetOffset { queue, name, to } => {

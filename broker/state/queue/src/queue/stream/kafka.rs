@@ -84,7 +84,7 @@ impl QueueMachine {
                 );
             }
             QueueCommand::EndTransaction { queue, from, decision, marker } => {
-                return Some(self.end_transaction(at, queue, (&from, decision), &marker, effects));
+                return Some(self.end_transaction(at, queue, &from, decision, &marker, effects));
             }
             QueueCommand::KeepProducer { queue, producer } => {
                 self.touch_stream(queue)?.producers.keep(producer, arrival.now_ms)

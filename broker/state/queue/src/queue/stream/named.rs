@@ -107,7 +107,8 @@ impl Stream {
         &mut self,
         queue: QueueId,
         consumer: ConsumerId,
-        (name, start): (&str, u64),
+        name: &str,
+        start: u64,
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {
         let Names { names, name_of, .. } = &mut self.names;
@@ -147,8 +148,10 @@ impl Stream {
     pub(super) fn store_offset(
         &mut self,
         queue: QueueId,
-        (consumer, number): (ConsumerId, u64),
-        (offset, release): (u64, bool),
+        consumer: ConsumerId,
+        number: u64,
+        offset: u64,
+        release: bool,
         effects: &mut Vec<QueueEffect>,
     ) {
         let Some(name) = self.names.name_of.get(&consumer).cloned() else { return };

@@ -233,7 +233,8 @@ impl QueueMachine {
         &mut self,
         at: MessageRef,
         queue: QueueId,
-        (from, decision): (&TransactionalSender, Decision),
+        from: &TransactionalSender,
+        decision: Decision,
         marker: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {

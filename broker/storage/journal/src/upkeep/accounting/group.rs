@@ -89,7 +89,7 @@ enum Role {
 }
 
 fn release(segments: &mut SegmentTable, segment: Option<u32>, role: Role, size: RecordSize) {
-    release_all(segments, segment, role, (1, size.bytes()));
+    release_all(segments, segment, role, Totals { payloads: 1, bytes: size.bytes() });
 }
 
 /// Releases neighbouring indexes. `runs` says which segments they are in, usually only one.
@@ -101,9 +101,8 @@ fn release_piece(segments: &mut SegmentTable, runs: &BTreeMap<u64, u32>, role: R
     piece.iter().for_each(|(index, size)| release(segments, segment_of(runs, index), role, size));
 }
 
-/// Subtracts payloads that are no longer live from a segment's account. The tuple is their number and their total size
-/// in bytes.
-fn release_all(segments: &mut SegmentTable, segment: Option<u32>, role: Role, (payloads, bytes): (u64, u64)) {
+/// Subtracts payloads that are no longer live from a segment's account.
+fn release_all(segments: &mut SegmentTable, segment: Option<u32>, role: Role, Totals { payloads, bytes }: Totals) {
     let Some(segment) = segment else { return };
     segments.update(segment, |account| {
         let count = if role == Role::Entry { &mut account.entries } else { &mut account.bodies };
@@ -113,10 +112,10 @@ fn release_all(segments: &mut SegmentTable, segment: Option<u32>, role: Role, (p
 }
 
 fn occupy(segments: &mut SegmentTable, segment: u32, role: Role, size: RecordSize) {
-    occupy_all(segments, segment, role, (1, size.bytes()));
+    occupy_all(segments, segment, role, Totals { payloads: 1, bytes: size.bytes() });
 }
 
-fn occupy_all(segments: &mut SegmentTable, segment: u32, role: Role, (payloads, bytes): (u64, u64)) {
+fn occupy_all(segments: &mut SegmentTable, segment: u32, role: Role, Totals { payloads, bytes }: Totals) {
     segments.update(segment, |account| {
         let count = if role == Role::Entry { &mut account.entries } else { &mut account.bodies };
         *count += payloads;
@@ -124,8 +123,16 @@ fn occupy_all(segments: &mut SegmentTable, segment: u32, role: Role, (payloads, 
     });
 }
 
-fn count(sizes: impl Iterator<Item = (u64, RecordSize)>) -> (u64, u64) {
-    sizes.fold((0, 0), |(payloads, bytes), (_, size)| (payloads + 1, bytes + size.bytes()))
+/// The number and total size of some payloads.
+#[derive(Clone, Copy, Default)]
+struct Totals {
+    payloads: u64,
+    bytes: u64,
+}
+
+fn count(sizes: impl Iterator<Item = (u64, RecordSize)>) -> Totals {
+    let add = |sum: Totals, bytes| Totals { payloads: sum.payloads + 1, bytes: sum.bytes + bytes };
+    sizes.map(|(_, size)| size.bytes()).fold(Totals::default(), add)
 }
 
 impl GroupAccount {

@@ -8,7 +8,7 @@ use holdfast_manifests::identity::Identity;
 use holdfast_queue::ids::{GroupId, ReplicaId};
 use holdfast_queue::meta::{MetaMachine, Refounded, Restoration, SOURCE_GENERATION};
 use holdfast_queue::{AnyMachine, Machine};
-use holdfast_replica::{GroupCopy, group_key, reborn};
+use holdfast_replica::{EntryId, GroupCopy, group_key, reborn};
 
 use super::follower::Applied;
 use super::{ArchiveRestore, Contents, NOTE, SourceError, queue_names};
@@ -93,7 +93,7 @@ impl<F: FileSystem> ArchiveRestore<F> {
                 }
             };
             let (snapshot, live) = (machine.snapshot(), machine.live_indexes());
-            ops.extend(reborn(key, replica, at.term + 1, (last_index, at.term), snapshot, live));
+            ops.extend(reborn(key, replica, at.term + 1, EntryId { index: last_index, term: at.term }, snapshot, live));
             restored.groups += 1;
         }
         // The identity is not part of a batch. It comes first, so that the end of the note is the end of all.

@@ -117,8 +117,10 @@ impl<F: FileSystem> Standby<F> {
     pub fn claim(
         &mut self,
         archive: &Archive,
-        (successor, name): (&str, &str),
-        (promotion, allow_partial): (Promotion, bool),
+        successor: &str,
+        name: &str,
+        promotion: Promotion,
+        allow_partial: bool,
         salt: Salt,
     ) -> Result<Claiming, SourceError> {
         let (Some(standing), Some(point)) = (self.standing().cloned(), self.restore.point()) else {
