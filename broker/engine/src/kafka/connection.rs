@@ -5,13 +5,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use holdfast_access::Operation;
 use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::audit;
 use holdfast_kafka::codec::MOST_ELEMENTS;
 use holdfast_kafka::frames::{Frames, MOST_BYTES, MOST_BYTES_BEFORE_LOGIN};
 use holdfast_kafka::groups::groups_of;
-use holdfast_kafka::messages::InitProducerIdResponse;
+use holdfast_kafka::messages::{InitProducerIdResponse, ProduceRequest};
 use holdfast_kafka::records::CheckedProduce;
 use holdfast_queue::codec::Pieces;
 use holdfast_queue::meta::MetaReply;
@@ -442,7 +441,7 @@ impl Connection {
                 State::Ready(Response::InitProducerId(producer_id(serving.cx.rng.next_u64())).into())
             }
             Request::Produce(request) => {
-                let permit = |topic: &str, index| serving.partition(topic, index, Operation::Publish).map(drop);
+                let permit = |topic: &str, index| serving.partition::<ProduceRequest>(topic, index).map(drop);
                 match request.begin_check(header.version, permit) {
                     checking if checking.is_quick() => State::Checked(checking.finish()),
                     checking => State::Checking(self.hand_out(Work::Check(checking), serving)),

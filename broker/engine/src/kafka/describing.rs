@@ -2,7 +2,6 @@
 
 use std::task::Poll;
 
-use holdfast_access::Operation;
 use holdfast_kafka::Code;
 use holdfast_kafka::api::Response;
 use holdfast_kafka::messages::{
@@ -44,7 +43,7 @@ impl Describing {
         // The responses of many connections must not all arrive at once.
         serving.count_work(MOST_PRODUCERS);
         let topics = map_partitions(request.topics, |topic, index| {
-            let question = match serving.partition(topic, index, Operation::Consume) {
+            let question = match serving.partition::<DescribeProducersRequest>(topic, index) {
                 Ok(_) if serving.version() < MachineVersion::TRANSACTIONS => Err(Code::UNSUPPORTED_VERSION),
                 stream => stream.map(|it| serving.ask_leader(it.into_inner(), Question::Producers { most })),
             };

@@ -276,9 +276,8 @@ impl Fetch {
         };
         request.topics.retain(|_| code == Code::NONE);
         let topics = map_partitions(request.topics, |topic, ToFetch { index, offset, max_bytes, .. }| {
-            let stream = serving
-                .partition(topic, index, Operation::Consume)
-                .and_then(|it| readers.seek(it, offset, isolation, now));
+            let stream =
+                serving.partition::<FetchRequest>(topic, index).and_then(|it| readers.seek(it, offset, isolation, now));
             Part { index, stream, room: max_bytes.max(0) as usize, batches: Vec::new(), records: 0 }
         });
         let room =

@@ -3,7 +3,7 @@
 
 use std::task::Poll;
 
-use holdfast_access::{Operation, Permitted};
+use holdfast_access::Permitted;
 use holdfast_kafka::Code;
 use holdfast_kafka::api::Response;
 use holdfast_kafka::messages::{ListOffsetsRequest, ListOffsetsResponse, Listed, OfTopic, ToList, map_partitions};
@@ -90,7 +90,7 @@ impl Listing {
     pub(super) fn begin(request: ListOffsetsRequest, serving: &mut Serving<'_>) -> Listing {
         let mut seen = std::collections::BTreeSet::new();
         let topics = map_partitions(request.topics, |topic, ToList { index, timestamp, .. }| {
-            let partition = serving.partition(topic, index, Operation::Count);
+            let partition = serving.partition::<ListOffsetsRequest>(topic, index);
             let (code, search) = match partition.map(Permitted::into_inner) {
                 Ok(_) if timestamp < ToList::MAX_TIMESTAMP => (Code::UNSUPPORTED_VERSION, Search::Done),
                 Ok(stream) if !seen.insert(stream) => (Code::INVALID_REQUEST, Search::Done),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_access::scram::{Algorithm, Challenge, ClientFirst};
-use holdfast_access::{Candidates, Gate, Identity, LoginName, LoginRefusal, MQTT_ONLY_TAG, Operation, Resource};
+use holdfast_access::{Candidates, Gate, Identity, LoginName, LoginRefusal, MQTT_ONLY_TAG};
 use holdfast_amqp_codec::ShortStr;
 use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
@@ -271,9 +271,7 @@ impl Login {
         let Some(new) = self.entering.clone() else { return Ok(()) };
         if let (Some(delegation), Some(meta)) = (new.delegation(), serving.cluster.metadata()) {
             let gate = Gate::new(meta, &new, &self.vhost);
-            if !inquiries::rehearse(serving.conn, delegation, serving.cx, |_| {
-                _ = gate.allows(Operation::Enter, Resource::Vhost)
-            }) {
+            if !inquiries::rehearse(serving.conn, delegation, serving.cx, |_| drop(gate.enter())) {
                 return Ok(());
             }
         }
@@ -296,7 +294,7 @@ impl Login {
     fn may_enter(&self, serving: &Serving<'_>) -> bool {
         let meta = serving.cluster.metadata().filter(|meta| meta.vhost(&self.vhost).is_some());
         meta.is_some_and(|meta| {
-            Gate::new(meta, &self.user.identity, &self.vhost).allows(Operation::Enter, Resource::Vhost)
+            Gate::new(meta, &self.user.identity, &self.vhost).enter().is_ok()
                 && !self.user.identity.has_tag(meta, MQTT_ONLY_TAG)
         })
     }

@@ -4,6 +4,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `connection`, `login` | a connection's requests and responses, in order; SASL and logins without it |
+//! | `permissions` | which permission each request needs on its partitions |
 //! | `rehearsals` | what the HTTP back end must decide before a request |
 //! | `close_reason` | why this member closes a connection |
 //! | `arrival` | when a request has reached this member |
@@ -44,6 +45,7 @@ mod listing;
 mod login;
 mod markers;
 mod orphans;
+mod permissions;
 mod producers;
 mod questions;
 mod refused;

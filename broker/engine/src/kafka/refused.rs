@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::{Operation, Permitted};
+use holdfast_kafka::messages::ProduceRequest;
 use holdfast_kafka::records::Checked;
 use holdfast_kafka::{Code, Failure};
 #[cfg(feature = "mutants")]
@@ -76,7 +77,7 @@ impl Refused {
         batch: Checked,
         serving: &mut Serving<'_>,
     ) -> Result<Write, Failure> {
-        let stream = serving.partition(topic, batch.index, Operation::Publish);
+        let stream = serving.partition::<ProduceRequest>(topic, batch.index);
         let Some(header) = batch.header.filter(|it| it.producer >= 0 && topic.len() < 256) else {
             return produce(stream?, batch, None, serving);
         };

@@ -1,13 +1,14 @@
-//! The checks of each request without its effects, for the users of the HTTP back end. A check that is missing here is
-//! denied to them, which their row in the table of guards shows.
+//! Runs the permission checks of a Kafka request without its effects, to find what the HTTP back end must decide. It
+//! names no permission itself, and a new request does not compile until [`may_start`] lists it.
 
-use holdfast_access::{Gate, Operation};
+use holdfast_access::Gate;
 use holdfast_kafka::api::{Header, Request};
 use holdfast_kafka::groups::{Access, groups_of};
 use holdfast_kafka::messages::OfTopic;
 use holdfast_kafka::topics::{Address, Changes, View};
 
 use super::forwarded::pattern_of;
+use super::permissions::PartitionRequest;
 use super::serving::Serving;
 use crate::clients::gate::inquiries;
 
@@ -21,10 +22,19 @@ fn are_decided(serving: &mut Serving<'_>, checks: impl FnOnce(&View<'_>)) -> boo
     })
 }
 
-fn check_partitions<T>(topics: &[OfTopic<T>], index: impl Fn(&T) -> i32, operation: Operation, view: &View<'_>) {
+fn check_partition<R: PartitionRequest>(_request: &R, topic: &str, index: i32, view: &View<'_>) {
+    let _ = view.partition(topic, index, R::OPERATION);
+}
+
+fn check_partitions<T>(
+    request: &impl PartitionRequest,
+    topics: &[OfTopic<T>],
+    index: impl Fn(&T) -> i32,
+    view: &View<'_>,
+) {
     for topic in topics {
         for partition in &topic.partitions {
-            let _ = view.partition(&topic.name, index(partition), operation);
+            check_partition(request, &topic.name, index(partition), view);
         }
     }
 }
@@ -33,25 +43,59 @@ fn check_partitions<T>(topics: &[OfTopic<T>], index: impl Fn(&T) -> i32, operati
 pub(super) fn may_start(request: &Request, pattern: Option<&String>, serving: &mut Serving<'_>) -> bool {
     are_decided(serving, |view| match request {
         Request::Produce(it) => {
-            check_partitions(&it.topics, |it| it.index, Operation::Publish, view);
+            check_partitions(it, &it.topics, |it| it.index, view);
             it.transactional_id.iter().for_each(|id| _ = view.admit_transactional_id(id));
         }
-        Request::DescribeProducers(it) => check_partitions(&it.topics, |index| *index, Operation::Consume, view),
-        Request::Fetch(it) => check_partitions(&it.topics, |it| it.index, Operation::Consume, view),
-        Request::ListOffsets(it) => check_partitions(&it.topics, |it| it.index, Operation::Count, view),
-        Request::DeleteRecords(it) => check_partitions(&it.topics, |it| it.index, Operation::Alter, view),
+        Request::DescribeProducers(it) => check_partitions(it, &it.topics, |index| *index, view),
+        Request::Fetch(it) => check_partitions(it, &it.topics, |it| it.index, view),
+        Request::ListOffsets(it) => check_partitions(it, &it.topics, |it| it.index, view),
+        Request::DeleteRecords(it) => check_partitions(it, &it.topics, |it| it.index, view),
         Request::DescribeLogDirs(it) => match &it.topics {
-            Some(topics) => check_partitions(topics, |index| *index, Operation::Count, view),
-            None => view.topics().for_each(|topic| _ = view.partition(&topic.name, 0, Operation::Count)),
+            Some(topics) => check_partitions(it, topics, |index| *index, view),
+            None => view.topics().for_each(|topic| check_partition(it, &topic.name, 0, view)),
         },
-        _ if groups_of(request).is_some() => {
+        // A producer without a transactional id needs no permission.
+        Request::InitProducerId(_) if groups_of(request).is_none() => {}
+        Request::JoinGroup(_)
+        | Request::SyncGroup(_)
+        | Request::Heartbeat(_)
+        | Request::LeaveGroup(_)
+        | Request::ConsumerGroupHeartbeat(_)
+        | Request::OffsetCommit(_)
+        | Request::OffsetDelete(_)
+        | Request::OffsetFetch(_)
+        | Request::DescribeGroups(_)
+        | Request::ConsumerGroupDescribe(_)
+        | Request::DeleteGroups(_)
+        | Request::ListGroups(_)
+        | Request::InitProducerId(_)
+        | Request::AddPartitionsToTxn(_)
+        | Request::AddOffsetsToTxn(_)
+        | Request::TxnOffsetCommit(_)
+        | Request::EndTxn(_)
+        | Request::WriteTxnMarkers(_)
+        | Request::DescribeTransactions(_)
+        | Request::ListTransactions(_) => {
             Access::of(request, view, String::new());
             if pattern_of(request, pattern).is_some() {
                 view.topics().for_each(|topic| _ = view.may_read(&topic.name));
             }
         }
         // These have `may_respond`.
-        _ => {}
+        Request::Metadata(_)
+        | Request::DescribeCluster(_)
+        | Request::FindCoordinator(_)
+        | Request::CreateTopics(_)
+        | Request::DeleteTopics(_)
+        | Request::CreatePartitions(_)
+        | Request::DescribeConfigs(_)
+        | Request::AlterConfigs(_)
+        | Request::IncrementalAlterConfigs(_)
+        | Request::AlterPartitionReassignments(_)
+        | Request::ListPartitionReassignments(_)
+        | Request::DescribeAcls(_) => {}
+        // These need no login.
+        Request::ApiVersions(_) | Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => {}
     })
 }
 

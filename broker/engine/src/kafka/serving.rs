@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_access::{Gate, Identity, Operation, Permitted};
+use holdfast_access::{Gate, Identity, Permitted};
 use holdfast_kafka::Code;
 use holdfast_kafka::audit::{Event, abridged};
 use holdfast_kafka::topics::{Catalog, View};
@@ -10,6 +10,7 @@ use holdfast_queue::{Machine, MachineVersion};
 
 use super::close_reason::CloseReason;
 use super::inbox::Responded;
+use super::permissions::PartitionRequest;
 use super::producers::IdleProducers;
 use super::questions::{Addressee, Questions};
 use super::room::Room;
@@ -76,9 +77,10 @@ impl Serving<'_> {
         Some(look(&View { meta, vhost, catalog: &self.shared.catalog, gate, defaults: &self.cx.config.topic_defaults }))
     }
 
-    pub(super) fn partition(&self, topic: &str, index: i32, operation: Operation) -> Result<Permitted<StreamId>, Code> {
+    /// Finds a partition's stream, if the user has the permission that a request of type `R` needs.
+    pub(super) fn partition<R: PartitionRequest>(&self, topic: &str, index: i32) -> Result<Permitted<StreamId>, Code> {
         let found = self.viewing(|view| {
-            view.partition(topic, index, operation)?.and_then(|queue| {
+            view.partition(topic, index, R::OPERATION)?.and_then(|queue| {
                 Ok(StreamId { group: group_of(view.meta, queue).ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?, queue })
             })
         });

@@ -45,7 +45,7 @@ fn wanted(request: DescribeLogDirsRequest, serving: &mut Serving<'_>) -> BTreeMa
 
 impl Part {
     fn begin(topic: &str, index: i32, serving: &mut Serving<'_>) -> Option<Part> {
-        let stream = serving.partition(topic, index, Operation::Count).ok()?.for_operation(Operation::Count);
+        let stream = serving.partition::<DescribeLogDirsRequest>(topic, index).ok()?.for_operation(Operation::Count);
         let can_ask = serving.cluster.metadata()?.version() >= MachineVersion::KAFKA_TOOLS
             && leader_of(stream.group, serving.cluster).is_some_and(|it| it.member != serving.cluster.me());
         let question = can_ask.then(|| serving.ask_leader(stream, Question::Size));

@@ -3,7 +3,6 @@
 
 use std::task::Poll;
 
-use holdfast_access::Operation;
 use holdfast_kafka::audit::{Event, TRANSACTION_ACCESS};
 use holdfast_kafka::groups::{Enlisted, Verification};
 use holdfast_kafka::messages::{OfTopic, ProduceRequest};
@@ -35,7 +34,7 @@ fn transactional_batches(request: &mut CheckedProduce) -> impl Iterator<Item = (
 }
 
 fn partition_of(topic: &str, index: i32, serving: &Serving<'_>) -> Result<Enlisted, Code> {
-    Ok(Enlisted { index, stream: serving.partition(topic, index, Operation::Publish)?.into_inner().queue.0 })
+    Ok(Enlisted { index, stream: serving.partition::<ProduceRequest>(topic, index)?.into_inner().queue.0 })
 }
 
 fn add(topic: &str, batch: &Checked, to: &mut Verification, serving: &Serving<'_>) -> Result<(), Failure> {

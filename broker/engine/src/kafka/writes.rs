@@ -144,7 +144,7 @@ impl Writes {
 
     pub(super) fn trim(request: DeleteRecordsRequest, serving: &mut Serving<'_>) -> Writes {
         let mut trim = |topic: &str, index: i32, offset: i64| {
-            let stream = serving.partition(topic, index, Operation::Alter)?.into_inner();
+            let stream = serving.partition::<DeleteRecordsRequest>(topic, index)?.into_inner();
             if serving.cluster.metadata().is_some_and(|meta| !meta.topic_settings(stream.queue).deletes()) {
                 return Err(Code::POLICY_VIOLATION.into());
             }

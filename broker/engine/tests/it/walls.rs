@@ -408,7 +408,19 @@ const ONE_GATE: &[Reserved] = &[
             "engine/src/clients/connections/flow.rs",
             "engine/src/clients/topology/deletions.rs",
         ],
-        instead: "use `ClientGate::queue`",
+        instead: "use `ClientGate::queue_of`",
+    },
+    Reserved {
+        code: &["Operation::"],
+        within: "engine/src/clients/dispatch/",
+        only_in: &[],
+        instead: "derive the permission in `PermissionCheck::of`",
+    },
+    Reserved {
+        code: &[", Operation::", ".admit(Operation::", ".allows(Operation::"],
+        within: "engine/src/kafka/",
+        only_in: &[],
+        instead: "implement `PartitionRequest`",
     },
     Reserved {
         code: &[".router()"],
@@ -495,6 +507,8 @@ fn another_way_in_is_found() {
         ("program/management/src/lib.rs", "// name == RETAINED_QUEUE", 0),
         ("engine/src/kafka/fetch.rs", "view.topic(name)", 1),
         ("program/management/src/lib.rs", "caller.identity.tags.contains(tag)", 1),
+        ("engine/src/clients/dispatch/calls.rs", "gate.allows(Operation::Purge, queue)", 1),
+        ("engine/src/kafka/fetch.rs", "view.partition(topic, index, Operation::Consume)", 1),
         ("engine/src/leaders/mod.rs", "impl Cluster {}", 1),
     ];
     for (file, code, faults) in cases {

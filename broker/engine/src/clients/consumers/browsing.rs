@@ -1,7 +1,6 @@
 //! Pages for clients that browse a queue. Each is requested as a `basic.get` is, and under the same limits. The client's
 //! session has the place, so neither the gateway nor the queue keeps anything between two pages.
 
-use holdfast_access::Operation;
 use holdfast_amqp_codec::{Properties, ReplyCode, ShortStr};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::MessageRef;
@@ -13,7 +12,6 @@ use holdfast_session::{ChannelId, QueuePosition, Refusal, Reply, dialect};
 use crate::clients::consumers::{Consuming, with_delivery_count};
 use crate::clients::gate::PermittedQueue;
 use crate::cluster::Cluster;
-use crate::cx::Cx;
 use crate::protocol::browsing::{BrowsedMessage, BrowsedPage};
 use crate::seam::ConnId;
 use crate::waiting::{Then, Waiter};
@@ -23,13 +21,12 @@ impl Consuming<'_> {
         &mut self,
         conn: ConnId,
         channel: ChannelId,
+        permitted: PermittedQueue<'_>,
         browse: &Browse,
         cluster: &mut Cluster,
-        cx: &Cx,
     ) -> Result<(), Refusal> {
-        let gate = self.connections.gate(conn, cluster, cx)?;
-        let PermittedQueue { name, queue, group, .. } = gate.queue(Operation::Browse, browse.queue.as_str())?;
-        if gate.meta.version() < MachineVersion::STEERING {
+        let PermittedQueue { name, queue, group, .. } = permitted;
+        if cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::STEERING) {
             let text = "queue browsers work once all members run this release: finish the upgrade first";
             return Err(Refusal::new(ReplyCode::PreconditionFailed, text));
         }

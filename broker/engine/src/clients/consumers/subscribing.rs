@@ -1,6 +1,5 @@
 //! The calls that take messages from a queue: `basic.consume`, `basic.cancel` and `basic.get`.
 
-use holdfast_access::Operation;
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::{MetaMachine, QueueType};
@@ -34,14 +33,15 @@ impl Consuming<'_> {
         if self.connections.delay_call(conn, channel, &call) {
             return Ok(());
         }
-        let Call::Consume { queue: name, consumer, tag, no_ack, exclusive, prefetch, arguments, .. } = call else {
+        let Call::Consume { queue: ref name, consumer, ref tag, no_ack, exclusive, prefetch, ref arguments, .. } = call
+        else {
             return Err(Refusal::new(ReplyCode::InternalError, "not a consume"));
         };
         if name.as_str() == REPLY_QUEUE && has_direct_replies(cluster.metadata()) {
             return self.connections.consume_replies((conn, channel), consumer, no_ack, cx);
         }
         let gate = self.connections.gate(conn, cluster, cx)?;
-        let PermittedQueue { queue, group, .. } = gate.queue(Operation::Consume, name.as_str())?;
+        let PermittedQueue { queue, group, .. } = gate.queue_of(&call)?;
         let vhost = gate.vhost().to_owned();
         if exclusive && has_single_active_consumer(queue, cluster.metadata()) {
             let text = format!("queue '{}' in vhost '{}' in exclusive use", name.as_str(), vhost);
@@ -56,9 +56,9 @@ impl Consuming<'_> {
             );
             return Err(Refusal::new(ReplyCode::PreconditionFailed, text));
         }
-        let priority = priority_of(&arguments, name.as_str(), &vhost)?;
+        let priority = priority_of(arguments, name.as_str(), &vhost)?;
         let object = Object::Consumer { channel, number: consumer };
-        self.connections.count_short_lived((conn, channel), object, &arguments_of(&arguments), cluster, cx)?;
+        self.connections.count_short_lived((conn, channel), object, &arguments_of(arguments), cluster, cx)?;
         let Some(client) = self.connections.connected.get(&conn) else { return Ok(()) };
         let room = client.session.channel_room(channel);
         let is_stream = cluster.metadata().is_some_and(|meta| meta.is_stream(queue));
@@ -72,22 +72,22 @@ impl Consuming<'_> {
         let ends_with_leader = arguments.get("x-cancel-on-ha-failover") == Some(FieldValue::Bool(true));
         let mut new = Consumer::new(queue, group, credit_to, no_ack);
         new.grant = grant;
-        new.keep_arguments(&arguments);
-        new.own_timeout_ms = timeout_of(&arguments, name.as_str(), &vhost)?;
+        new.keep_arguments(arguments);
+        new.own_timeout_ms = timeout_of(arguments, name.as_str(), &vhost)?;
         if is_stream {
-            let (queue, vhost, tag, arguments) = (name.as_str(), vhost.as_str(), &tag, &arguments);
+            let (queue, vhost) = (name.as_str(), vhost.as_str());
             let (is_shared, is_link) = (room.is_some(), client.forwarder.is_some());
             let subscription = Subscription { queue, vhost, tag, no_ack, prefetch, is_shared, is_link, arguments };
             return self.streams.read_stream((id, new), &subscription, self.connections, self.consumers, cluster, cx);
         }
         new.ends_with_leader = ends_with_leader;
-        new.marking = Marking::asked_by(&arguments);
+        new.marking = Marking::asked_by(arguments);
         let info = cluster.metadata().and_then(|meta| meta.queue(queue));
         new.notes_keys =
             client.forwarder.is_some() && info.is_some_and(|it| Grouping::is_by_routing_key(&it.arguments));
         let is_mover = is_mover(client, cluster);
         self.consumers.add_consumer((conn, channel), consumer, new, self.connections, cluster, cx);
-        let (tag, prefetch) = (tag.into_bytes(), if no_ack { 0 } else { u32::from(prefetch) });
+        let (tag, prefetch) = (tag.clone().into_bytes(), if no_ack { 0 } else { u32::from(prefetch) });
         let command = match is_mover {
             true => QueueCommand::SubscribeToMove { queue, consumer: id, tag, prefetch, credit_to },
             false => {

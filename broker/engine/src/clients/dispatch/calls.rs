@@ -1,7 +1,6 @@
 //! The synchronous methods of a channel. They are checked against the local metadata, and then sent to group 0 or to
 //! the queue's group.
 
-use holdfast_access::Operation;
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, SessionId};
@@ -99,12 +98,12 @@ impl Clients {
                 }
                 queues::declare(conn, channel, call, &mut self.connections, &mut self.commands, cluster, cx)
             }
-            Call::PurgeQueue { queue } => {
-                let queue = gate?.queue(Operation::Purge, queue.as_str())?;
+            Call::PurgeQueue { .. } => {
+                let queue = gate?.queue_of(&call)?;
                 queues::purge(conn, channel, queue, &mut self.commands, cluster)
             }
-            Call::DeleteQueue { queue, if_unused, if_empty } => {
-                match gate?.queue(Operation::Delete, queue.as_str()) {
+            Call::DeleteQueue { if_unused, if_empty, .. } => {
+                match gate?.queue_of(&call) {
                     Ok(queue) => {
                         let pending = PendingDelete { if_unused, if_empty, ..PendingDelete::of(queue, cluster, cx) };
                         self.deleter().delete_once_stored(conn, channel, pending.into(), cluster);
@@ -119,15 +118,18 @@ impl Clients {
             }
             Call::Consume { .. } => self.consuming().consume(conn, channel, call, cluster, cx),
             Call::Cancel { consumer, .. } => self.consuming().cancel(conn, channel, consumer, cluster, cx),
-            Call::Get { queue, consumer, .. } => {
-                let queue = gate?.queue(Operation::Consume, queue.as_str())?;
+            Call::Get { consumer, .. } => {
+                let queue = gate?.queue_of(&call)?;
                 self.consuming().get(conn, channel, queue, consumer, cluster)
             }
             Call::Mqtt(call) => {
                 self.mqtt.call((conn, channel), *call, &mut self.connections, &mut self.commands, cluster, cx);
                 Ok(())
             }
-            Call::Link(LinkCall::Browse(browse)) => self.consuming().browse(conn, channel, &browse, cluster, cx),
+            Call::Link(LinkCall::Browse(ref browse)) => {
+                let queue = gate?.queue_of(&call)?;
+                self.consuming().browse(conn, channel, queue, browse, cluster)
+            }
             Call::Link(call) => {
                 link_calls::reply_to(call, gate?, cluster).map(|reply| self.connections.reply(conn, channel, reply, cx))
             }

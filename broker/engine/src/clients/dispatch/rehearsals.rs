@@ -1,13 +1,12 @@
-//! The checks of each request of a session, without its effects. A check that is missing here is denied to the users of
-//! the HTTP back end, which their rows in the table of guards show.
+//! Runs the permission checks of a session's request without its effects, to find what the HTTP back end must decide.
+//! It names no permission itself: it calls the same functions as the request's handler.
 
-use holdfast_access::{Gate, Operation, Resource};
-use holdfast_session::dialect::links::LinkCall;
+use holdfast_access::Gate;
 use holdfast_session::{Call, ChannelId, Publish, Request};
 
-use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::Clients;
 use crate::clients::adapters::link_calls;
+use crate::clients::gate::permissions::PermissionCheck;
 use crate::clients::gate::{ClientGate, inquiries};
 use crate::clients::topology::{exchanges, queues};
 use crate::cluster::Cluster;
@@ -23,8 +22,7 @@ pub(super) fn is_decided(
     cx: &mut Cx,
 ) -> bool {
     let delegation = clients.connections.endpoint(conn).and_then(|it| it.identity.delegation());
-    let is_checked = matches!(request, Request::OpenVhost { .. } | Request::Publish(_) | Request::Call { .. });
-    let Some(delegation) = delegation.filter(|_| is_checked).cloned() else { return true };
+    let (Some(delegation), Some(checked)) = (delegation.cloned(), CheckedRequest::of(request)) else { return true };
     if delegation.is_about_to_forget() && has_checks_ahead(conn, clients) {
         return false;
     }
@@ -37,7 +35,7 @@ pub(super) fn is_decided(
         .set_subscription_qos(clients.connections.connected.get(&conn).and_then(|it| it.session.subscription_qos()));
     inquiries::rehearse(conn, &delegation, cx, |cx| {
         if let Ok(gate) = clients.connections.gate(conn, cluster, cx) {
-            Rehearsal { gate: gate.unrecorded(), clients, cluster }.request(request);
+            Rehearsal { gate: gate.unrecorded(), clients, cluster }.request(checked);
         }
     })
 }
@@ -50,6 +48,33 @@ fn has_checks_ahead(conn: ConnId, Clients { connections, publishers, mqtt, .. }:
         || mqtt.has_deferred_call(conn)
 }
 
+/// A request that has to pass the gate.
+enum CheckedRequest<'a> {
+    OpenVhost(&'a str),
+    Publish(&'a Publish),
+    Call(ChannelId, &'a Call),
+}
+
+impl<'a> CheckedRequest<'a> {
+    fn of(request: &'a Request) -> Option<Self> {
+        match request {
+            Request::OpenVhost { vhost } => Some(Self::OpenVhost(vhost.as_str())),
+            Request::Publish(publish) => Some(Self::Publish(publish)),
+            Request::Call { channel, call } => Some(Self::Call(*channel, call)),
+            Request::Authenticate(_)
+            | Request::UpdateSecret { .. }
+            | Request::CloseConnection
+            | Request::ConnectionLost { .. }
+            | Request::OpenChannel { .. }
+            | Request::CloseChannel { .. }
+            | Request::StopConsuming { .. }
+            | Request::ChannelLost { .. }
+            | Request::Settle(_)
+            | Request::Credit { .. } => None,
+        }
+    }
+}
+
 struct Rehearsal<'a> {
     gate: ClientGate<'a>,
     clients: &'a Clients,
@@ -57,17 +82,15 @@ struct Rehearsal<'a> {
 }
 
 impl Rehearsal<'_> {
-    fn request(&self, request: &Request) {
+    fn request(&self, request: CheckedRequest<'_>) {
         match request {
-            Request::OpenVhost { vhost } => {
-                let gate = Gate::new(self.gate.meta, &self.gate.client.endpoint.identity, vhost.as_str());
-                gate.allows(Operation::Enter, Resource::Vhost);
+            CheckedRequest::OpenVhost(vhost) => {
+                drop(Gate::new(self.gate.meta, &self.gate.client.endpoint.identity, vhost).enter())
             }
-            Request::Publish(publish) => self.publish(publish),
-            Request::Call { channel, call } => {
-                self.call(*channel, link_calls::declare_if_missing(call.clone(), self.gate.vhost(), self.cluster))
+            CheckedRequest::Publish(publish) => self.publish(publish),
+            CheckedRequest::Call(channel, call) => {
+                self.call(channel, link_calls::declare_if_missing(call.clone(), self.gate.vhost(), self.cluster))
             }
-            _ => {}
         }
     }
 
@@ -78,29 +101,17 @@ impl Rehearsal<'_> {
 
     fn call(&self, channel: ChannelId, call: Call) {
         let gate = self.gate;
-        match call {
-            Call::DeclareExchange { passive: true, .. } | Call::DeclareQueue { passive: true, .. } => {}
-            Call::Consume { queue, .. } if queue.as_str() == REPLY_QUEUE => {}
-            Call::Cancel { .. } | Call::Sync | Call::SelectTx => {}
-            Call::DeclareExchange { .. }
-            | Call::DeleteExchange { .. }
-            | Call::BindExchange { .. }
-            | Call::UnbindExchange { .. }
-            | Call::BindQueue { .. }
-            | Call::UnbindQueue { .. } => drop(exchanges::admit(call, gate)),
-            Call::DeclareQueue { name, arguments, .. } => {
+        match PermissionCheck::of(&call) {
+            PermissionCheck::Nothing | PermissionCheck::DirectReplies => {}
+            PermissionCheck::Queue(..) => drop(gate.queue_of(&call)),
+            PermissionCheck::DeclareQueue { name, arguments } => {
                 let generated = gate.client.channels.get(&channel).and_then(|open| open.next_queue_name.as_deref());
-                drop(queues::admit(generated.filter(|_| name.is_empty()).unwrap_or(name.as_str()), &arguments, gate));
+                drop(queues::admit(generated.filter(|_| name.is_empty()).unwrap_or(name), arguments, gate));
             }
-            Call::PurgeQueue { queue } => drop(gate.queue(Operation::Purge, queue.as_str())),
-            Call::DeleteQueue { queue, .. } => drop(gate.queue(Operation::Delete, queue.as_str())),
-            Call::Consume { queue, .. } | Call::Get { queue, .. } => {
-                drop(gate.queue(Operation::Consume, queue.as_str()))
-            }
-            Call::Mqtt(call) => self.clients.mqtt.rehearse_call(&call, gate),
-            Call::Link(LinkCall::Browse(browse)) => drop(gate.queue(Operation::Browse, browse.queue.as_str())),
-            Call::Link(call) => drop(link_calls::reply_to(call, gate, self.cluster)),
-            Call::CommitTx { publishes, .. } => publishes.iter().for_each(|publish| self.publish(publish)),
+            PermissionCheck::ExchangeOrBinding => drop(exchanges::admit(call, gate)),
+            PermissionCheck::Publishes(publishes) => publishes.iter().for_each(|publish| self.publish(publish)),
+            PermissionCheck::Link(call) => drop(link_calls::reply_to(call.clone(), gate, self.cluster)),
+            PermissionCheck::Mqtt(call) => self.clients.mqtt.rehearse_call(call, gate),
         }
     }
 }

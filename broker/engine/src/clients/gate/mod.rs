@@ -4,23 +4,27 @@
 //! |---|---|
 //! | `audit` | the records of the audit log |
 //! | `inquiries` | asks the HTTP back end what the gate will need |
+//! | `permissions` | which permissions each call needs |
 
 pub(super) mod audit;
 pub(crate) mod inquiries;
+pub(super) mod permissions;
 
 use holdfast_access::{AuditLog, Denial, Gate, Operation, Permit, Resource};
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::{Publication, RouteError};
-use holdfast_session::Refusal;
+use holdfast_session::{Call, Refusal};
 
 use crate::amqp::arguments::refusal_of;
+use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::Connections;
 use crate::clients::adapters::mqtt::offline::skip_absent;
 use crate::clients::connections::endpoint::Endpoint;
 use crate::clients::connections::sessions::Client;
 use crate::clients::gate::audit::Audit;
+use crate::clients::gate::permissions::PermissionCheck;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
@@ -81,8 +85,21 @@ impl<'a> ClientGate<'a> {
         Gate::new(self.meta, identity, vhost).owning(caller.own_queue())
     }
 
+    /// Finds the queue that a call names, if the client has the permission that the call needs.
+    ///
     /// The permission comes first, so that a refusal does not tell whether the queue exists.
-    pub(super) fn queue<'r>(&self, operation: Operation, name: &'r str) -> Result<PermittedQueue<'r>, Refusal> {
+    pub(super) fn queue_of<'r>(&self, call: &'r Call) -> Result<PermittedQueue<'r>, Refusal> {
+        let (operation, name) = match PermissionCheck::of(call) {
+            PermissionCheck::Queue(operation, name) => (operation, name),
+            // Until all members have direct replies, this is the name of an ordinary queue.
+            PermissionCheck::DirectReplies => (Operation::Consume, REPLY_QUEUE),
+            PermissionCheck::Nothing
+            | PermissionCheck::DeclareQueue { .. }
+            | PermissionCheck::ExchangeOrBinding
+            | PermissionCheck::Publishes(_)
+            | PermissionCheck::Link(_)
+            | PermissionCheck::Mqtt(_) => return Err(Refusal::new(ReplyCode::InternalError, "not a call on a queue")),
+        };
         let permit = self.admit(operation, Resource::Queue(name))?;
         let (queue, _) = self.meta.queue_named(self.vhost(), name, self.client.id).map_err(refusal_of)?;
         let group = group_of(self.meta, queue).ok_or_else(no_metadata)?;

@@ -20,9 +20,7 @@ mod use_limits;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use holdfast_access::{
-    Denial, Gate, Identity, Lack, LoginAttempt, LoginRefusal, LoopbackUsers, Operation, Origin, Resource, Source,
-};
+use holdfast_access::{Denial, Gate, Identity, Lack, LoginAttempt, LoginRefusal, LoopbackUsers, Origin, Source};
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_queue::Machine;
 use holdfast_queue::time::Instant;
@@ -189,7 +187,7 @@ impl Logins {
             Some(meta) if endpoint.has_lost_user(meta) => {
                 Err(Denial { user: user.name.clone(), vhost: vhost.to_owned(), lack: Lack::Vhost }.to_string())
             }
-            Some(meta) => match Gate::new(meta, user, vhost).admit(Operation::Enter, Resource::Vhost) {
+            Some(meta) => match Gate::new(meta, user, vhost).enter() {
                 Err(denial) => Err(denial.to_string()),
                 Ok(_) => {
                     // The user is still the same, and the virtual host may be younger than the login.

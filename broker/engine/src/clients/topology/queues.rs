@@ -28,7 +28,7 @@ pub(in crate::clients) fn declare(
     cluster: &mut Cluster,
     cx: &mut Cx,
 ) -> Result<(), Refusal> {
-    let Call::DeclareQueue { name, passive, durable, exclusive, auto_delete, arguments } = call else {
+    let Call::DeclareQueue { ref name, passive, durable, exclusive, auto_delete, ref arguments } = call else {
         return Err(Refusal::new(ReplyCode::InternalError, "not a declare"));
     };
     let foreseen = connections.channel_mut(conn, channel).and_then(|open| open.next_queue_name.take());
@@ -46,12 +46,12 @@ pub(in crate::clients) fn declare(
         name.as_str().to_owned()
     };
     if passive {
-        let PermittedQueue { queue, group, .. } = gate.queue(Operation::Count, &name)?;
+        let PermittedQueue { queue, group, .. } = gate.queue_of(&call)?;
         let waiter = Waiter::Call { conn, channel, then: Then::Counts { name } };
         commands.ask(group, QueueCommand::Stat { queue }, waiter, cluster);
         return Ok(());
     }
-    admit(&name, &arguments, gate)?;
+    admit(&name, arguments, gate)?;
     check_room_for_queue(
         &vhost,
         &name,
@@ -60,7 +60,7 @@ pub(in crate::clients) fn declare(
         &mut cluster.alarms,
         cx,
     )?;
-    let mut arguments = arguments_of(&arguments);
+    let mut arguments = arguments_of(arguments);
     QueueType::drop_undefined(&mut arguments);
     cluster.metadata().map_or(Ok(()), |meta| meta.check_streams_exist(&arguments)).map_err(refusal_of)?;
     cluster.metadata().map_or(Ok(()), |meta| meta.check_message_groups_exist(&arguments)).map_err(refusal_of)?;

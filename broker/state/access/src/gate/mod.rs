@@ -60,6 +60,14 @@ impl<'a> Gate<'a> {
         Err(denial)
     }
 
+    /// Admits the identity to the gate's virtual host.
+    ///
+    /// # Errors
+    /// As [`Gate::admit`].
+    pub fn enter(&self) -> Result<Permit<'static>, Box<Denial>> {
+        self.admit(Operation::Enter, Resource::Vhost)
+    }
+
     /// Whether [`Gate::admit`] would succeed, for example to filter a list. Nothing is recorded.
     pub fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.check(operation, resource).is_ok()

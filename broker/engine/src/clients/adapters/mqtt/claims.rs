@@ -12,7 +12,7 @@ use holdfast_session::mqtt::{Connect, EXCHANGE, MqttReply, TAKEN_OVER, without_s
 use holdfast_session::{Call, Refusal};
 
 use super::conversions::stored_message;
-use super::{MqttSessions, Next, declare_retained};
+use super::{MqttSessions, Next, declare_retained, queue_is_gone};
 use crate::amqp::arguments::{refusal_of, table_of};
 use crate::clients::Connections;
 use crate::clients::connections::sessions::Client;
@@ -71,7 +71,7 @@ pub(super) fn name_client(identity: &mut Identity, client_id: &str) {
 }
 
 /// Whether the user may publish or subscribe to any topic under this client id.
-pub(super) fn has_use_for(id: &ClientId, gate: ClientGate<'_>) -> bool {
+fn has_use_for(id: &ClientId, gate: ClientGate<'_>) -> bool {
     let may_have_queue = || {
         let needed = [Operation::Declare, Operation::BindTo, Operation::Consume];
         needed.into_iter().all(|operation| gate.allows(operation, Resource::Queue(&id.queue_name())))
@@ -90,7 +90,7 @@ fn abandoned() -> Refusal {
 }
 
 /// Whoever has a client id can read and delete its queue.
-pub(super) fn check_queue(queue: QueueId, gate: ClientGate<'_>) -> Result<(), Refusal> {
+fn check_queue(queue: QueueId, gate: ClientGate<'_>) -> Result<(), Refusal> {
     let name = gate.meta.queue(queue).map_or("", |queue| &queue.name);
     gate.admit(Operation::TakeOver, Resource::Queue(name)).map(drop)
 }
@@ -100,7 +100,21 @@ fn subscriptions<'a>(id: &ClientId, meta: &'a MetaMachine) -> impl Iterator<Item
     all.into_iter().flatten().filter(|binding| binding.source == EXCHANGE)
 }
 
-pub(super) fn check(wish: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Result<(), Refusal> {
+/// A client id whose will, queue and subscriptions the user is permitted.
+pub(super) struct AdmittedClaim {
+    id: ClientId,
+    /// See [`has_use_for`].
+    is_usable: bool,
+}
+
+/// Checks the permissions for a claim.
+pub(super) fn admit(wish: &Connect, gate: ClientGate<'_>) -> Result<AdmittedClaim, Refusal> {
+    let id = ClientId { vhost: gate.vhost().to_owned(), name: wish.client_id.as_str().to_owned() };
+    check(wish, &id, gate)?;
+    Ok(AdmittedClaim { is_usable: has_use_for(&id, gate), id })
+}
+
+fn check(wish: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Result<(), Refusal> {
     let meta = gate.meta;
     if meta.version() < MachineVersion::MQTT {
         return Err(Refusal::new(ReplyCode::ConnectionForced, "MQTT is available once all members run this release"));
@@ -153,9 +167,8 @@ impl MqttSessions {
         cx: &Cx,
     ) -> Result<Next, Refusal> {
         let ClientGate { client, meta, .. } = gate;
-        let id = ClientId { vhost: client.endpoint.vhost.clone(), name: wish.client_id.as_str().to_owned() };
-        check(wish, &id, gate)?;
-        if !has_use_for(&id, gate) {
+        let AdmittedClaim { id, is_usable } = admit(wish, gate)?;
+        if !is_usable {
             return self.withhold(id, wish, client, meta, cx);
         }
         if wish.will.as_ref().is_some_and(|will| will.retain) && meta.retained_queue(&id.vhost).is_none() {
@@ -216,6 +229,17 @@ impl MqttSessions {
             Call::DeclareQueue { .. } | Call::BindQueue { .. } | Call::UnbindQueue { .. } => self.check_change(gate),
             _ => Ok(()),
         }
+    }
+
+    pub(super) fn session_queue(&self, gate: ClientGate<'_>) -> Result<QueueId, Refusal> {
+        self.claims.get(&gate.client.id).and_then(|claim| gate.meta.mqtt_queue(&claim.id)).ok_or_else(queue_is_gone)
+    }
+
+    /// Checks the permissions to resume a session, and returns its queue.
+    pub(super) fn admit_resume(&self, gate: ClientGate<'_>) -> Result<QueueId, Refusal> {
+        let queue = self.session_queue(gate)?;
+        check_queue(queue, gate)?;
+        Ok(queue)
     }
 
     pub(super) fn request_to_resume(&self, holder: SessionId, meta: &MetaMachine) -> MqttRequest {

@@ -190,7 +190,6 @@ impl MqttSessions {
     ) -> Result<Next, Refusal> {
         let ClientGate { client, meta, .. } = gate;
         let (holder, retained) = (client.id, meta.retained_queue(&client.endpoint.vhost));
-        let own = || self.claims.get(&holder).and_then(|claim| meta.mqtt_queue(&claim.id)).ok_or_else(queue_is_gone);
         let ask = |queue, request, bytes, then| {
             Next::Queue(queue, vec![Order { command: QueueCommand::Mqtt { queue, request }, bytes, copies: 0, then }])
         };
@@ -199,8 +198,7 @@ impl MqttSessions {
             MqttCall::Release { .. } => Next::Reply(MqttReply::Done),
             MqttCall::Resume => {
                 self.check_holder(gate)?;
-                let queue = own()?;
-                claims::check_queue(queue, gate)?;
+                let queue = self.admit_resume(gate)?;
                 let group = group_of(meta, queue).and_then(|group| meta.group(group));
                 let Incarnation { counter, nonce } = group.map(|group| group.incarnation).unwrap_or_default();
                 let is_restored_in_place =
@@ -211,7 +209,7 @@ impl MqttSessions {
             MqttCall::Store(steps) => {
                 self.check_change(gate)?;
                 let request = MqttRequest::Store { holder, steps: stored_steps(steps, meta) };
-                let queue = own()?;
+                let queue = self.session_queue(gate)?;
                 self.memory.admit_steps(queue, steps, cluster, cx)?;
                 ask(queue, request, size_of_val(&steps[..]), MqttThen::Store)
             }

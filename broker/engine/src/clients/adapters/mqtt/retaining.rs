@@ -53,8 +53,9 @@ fn command(queue: QueueId, retain: &Retain, meta: &MetaMachine) -> QueueCommand 
     }
 }
 
-fn topic_of(retain: &Retain) -> Resource<'_> {
-    Resource::Topic(retain.message.routing_key.as_bytes())
+/// Checks the permission to retain a message.
+pub(super) fn admit(retain: &Retain, gate: ClientGate<'_>) -> Result<(), Refusal> {
+    gate.admit(Operation::Publish, Resource::Topic(retain.message.routing_key.as_bytes())).map(drop)
 }
 
 impl MqttSessions {
@@ -68,8 +69,8 @@ impl MqttSessions {
     ) -> Result<Next, Refusal> {
         let ClientGate { client, meta, .. } = gate;
         let Some((first, rest)) = batch.split_first() else { return Ok(Next::Reply(MqttReply::Kept(Vec::new()))) };
-        gate.admit(Operation::Publish, topic_of(first))?;
-        let count = 1 + rest.iter().take_while(|retain| gate.allows(Operation::Publish, topic_of(retain))).count();
+        admit(first, gate)?;
+        let count = 1 + rest.iter().take_while(|retain| admit(retain, gate.unrecorded()).is_ok()).count();
         let Some(queue) = meta.retained_queue(&client.endpoint.vhost) else {
             return Ok(declare_retained(client, cluster));
         };

@@ -1,0 +1,37 @@
+//! Says which permission a Kafka request needs on its partitions, for both its handler and its preflight.
+
+use holdfast_access::Operation;
+use holdfast_kafka::messages::{
+    DeleteRecordsRequest, DescribeLogDirsRequest, DescribeProducersRequest, FetchRequest, ListOffsetsRequest,
+    ProduceRequest,
+};
+
+/// A request that names partitions. `Serving::partition` finds them only for such a request.
+pub(super) trait PartitionRequest {
+    /// What the gate must admit for each partition.
+    const OPERATION: Operation;
+}
+
+impl PartitionRequest for ProduceRequest {
+    const OPERATION: Operation = Operation::Publish;
+}
+
+impl PartitionRequest for FetchRequest {
+    const OPERATION: Operation = Operation::Consume;
+}
+
+impl PartitionRequest for DescribeProducersRequest {
+    const OPERATION: Operation = Operation::Consume;
+}
+
+impl PartitionRequest for ListOffsetsRequest {
+    const OPERATION: Operation = Operation::Count;
+}
+
+impl PartitionRequest for DescribeLogDirsRequest {
+    const OPERATION: Operation = Operation::Count;
+}
+
+impl PartitionRequest for DeleteRecordsRequest {
+    const OPERATION: Operation = Operation::Alter;
+}
