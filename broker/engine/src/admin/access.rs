@@ -12,6 +12,7 @@ use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::{Machine, MachineVersion, Publication};
 
 use crate::admin::access_reports::{access_of, access_report};
+use crate::admin::gate::QueueAccess;
 use crate::admin::gathering::{
     ExchangeCounts, Wanted, details_of, has_detailed_reports, need_leader, queue_details, queue_names_in, queues_in,
     vhost_totals,
@@ -242,10 +243,14 @@ impl Member {
             ManagementAction::Messages { vhost, name, user, skip, count } => {
                 let question = |queue| Question::Messages { queue, skip, count };
                 let wanted = Wanted::Messages { request };
-                return self.ask_leader((&vhost, &name, &user), question, wanted).map(|()| None);
+                return self
+                    .ask_leader(QueueAccess { vhost: &vhost, name: &name, user: &user }, question, wanted)
+                    .map(|()| None);
             }
             ManagementAction::Inspect { vhost, name, user, what } => {
-                return self.inspect_queue(request, (&vhost, &name, &user), what).map(|()| None);
+                return self
+                    .inspect_queue(request, QueueAccess { vhost: &vhost, name: &name, user: &user }, what)
+                    .map(|()| None);
             }
             ManagementAction::Sessions { sessions } => {
                 self.need_steering()?;
@@ -253,11 +258,19 @@ impl Member {
                 return Ok(None);
             }
             ManagementAction::ReadStream { vhost, name, user, from, count } => {
-                return self.read_stream_page(request, (&vhost, &name, &user), (from, count)).map(|()| None);
+                return self
+                    .read_stream_page(request, QueueAccess { vhost: &vhost, name: &name, user: &user }, (from, count))
+                    .map(|()| None);
             }
             ManagementAction::Reach { vhost, name, user, messages } => {
                 let question = |queue| Question::Reach { queue, messages };
-                return self.ask_leader((&vhost, &name, &user), question, Wanted::Reach { request }).map(|()| None);
+                return self
+                    .ask_leader(
+                        QueueAccess { vhost: &vhost, name: &name, user: &user },
+                        question,
+                        Wanted::Reach { request },
+                    )
+                    .map(|()| None);
             }
             ManagementAction::LinkParameters { vhosts, only } => {
                 return now(ManagementReply::LinkParameters(listed_link_parameters(
@@ -286,10 +299,14 @@ impl Member {
                 return self.free_holdings(request, kind, &vhost, user.as_deref());
             }
             ManagementAction::SetPaused { vhost, name, user, is_paused } => {
-                return self.set_paused(request, (&vhost, &name, &user), is_paused).map(|()| None);
+                return self
+                    .set_paused(request, QueueAccess { vhost: &vhost, name: &name, user: &user }, is_paused)
+                    .map(|()| None);
             }
             ManagementAction::ChangeStream { vhost, name, user, change } => {
-                return self.change_stream(request, (&vhost, &name, &user), change).map(|()| None);
+                return self
+                    .change_stream(request, QueueAccess { vhost: &vhost, name: &name, user: &user }, change)
+                    .map(|()| None);
             }
             ManagementAction::DeleteQueueIf { vhost, name, if_unused, if_empty } => {
                 return self.delete_queue_if(request, (&vhost, &name), if_unused, if_empty).map(|()| None);

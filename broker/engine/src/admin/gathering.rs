@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_access::{Gate, Identity, Operation, Resource};
-use holdfast_queue::ids::{ConsumerId, GroupId, MemberId, QueueId, SessionId};
+use holdfast_access::{Identity, Operation};
+use holdfast_queue::ids::{ConsumerId, MemberId, QueueId, SessionId};
 use holdfast_queue::meta::{MetaMachine, Placement, Vhost};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::admin::access::exchange_details;
+use crate::admin::gate::{LedQueue, QueueAccess};
 use crate::admin::last_known::{Answers, LastKnown};
 use crate::admin::queue_reports::queue_report;
 use crate::admin::requests::AdminState;
@@ -28,7 +29,6 @@ use crate::cx::Cx;
 use crate::figures::{Findings, Held, ReaderCounts, SessionReport, Uses};
 use crate::leaders::peeks::Peek;
 use crate::member::Member;
-use crate::protocol::groups::group_of;
 use crate::protocol::report::{Question, ReportPart};
 use crate::seam::{AdminRequestId, ConnId};
 use crate::shovels::Shovels;
@@ -99,13 +99,6 @@ pub(crate) enum Wanted {
     Uses {
         conns: Vec<ConnId>,
     },
-}
-
-/// A queue on which an operation is permitted.
-pub(super) struct LedQueue {
-    pub(super) queue: QueueId,
-    pub(super) group: GroupId,
-    pub(super) leader: MemberId,
 }
 
 /// A request that waits for the reports of other members.
@@ -253,51 +246,19 @@ impl Member {
     /// Asks a queue's leader about messages that wait there, if the user may read them.
     pub(super) fn ask_leader(
         &mut self,
-        (vhost, name, user): (&str, &str, &Identity),
+        access: QueueAccess<'_>,
         question: impl FnOnce(QueueId) -> Question,
         wanted: Wanted,
     ) -> Result<(), AdminError> {
         // The holder of a certificate administers the cluster, and reads no messages.
-        let user = if user.is_admin_certificate() { &Identity::default() } else { user };
-        let LedQueue { queue, leader, .. } = self.led_queue((vhost, name, user), Operation::Browse)?;
+        let user = if access.user.is_admin_certificate() { &Identity::default() } else { access.user };
+        let LedQueue { queue, leader, .. } = self.led_queue(QueueAccess { user, ..access }, Operation::Browse)?;
         self.ask_member(leader, &question(queue), wanted);
         Ok(())
     }
 
     pub(super) fn ask_member(&mut self, member: MemberId, question: &Question, wanted: Wanted) {
         self.ask_for_reports(question, wanted, BTreeSet::from([member]), BTreeSet::new());
-    }
-
-    /// Finds a queue that has a leader and is neither a stream nor exclusive, if the user has the permission.
-    pub(super) fn led_queue(
-        &self,
-        (vhost, name, user): (&str, &str, &Identity),
-        operation: Operation,
-    ) -> Result<LedQueue, AdminError> {
-        let known = self.cluster.metadata().and_then(|meta| {
-            let queue = *meta.vhost(vhost)?.queues.get(name)?;
-            Some((meta, queue, group_of(meta, queue)?))
-        });
-        let Some((meta, queue, group)) = known else {
-            let error = format!("there is no queue '{name}' in vhost '{vhost}'");
-            return Err(refused(AdminErrorKind::NotFound, error, ""));
-        };
-        Gate::new(meta, user, vhost).admit(operation, Resource::Queue(name))?;
-        if meta.is_stream(queue) {
-            let error = format!("'{name}' in vhost '{vhost}' is a stream");
-            let remedy = match operation {
-                Operation::Pause => "only queues can be paused",
-                _ => "its messages are below /api/holdfast/streams",
-            };
-            return Err(refused(AdminErrorKind::BadRequest, error, remedy));
-        }
-        if meta.queue(queue).is_some_and(|info| info.exclusive.is_some()) {
-            // The request belongs to no connection, so it is refused as that of another connection is.
-            let nobody = SessionId { boot: self.cluster.local.boot(), conn: u64::MAX };
-            meta.queue_named(vhost, name, nobody).map_err(|it| refused(AdminErrorKind::BadRequest, it.text, ""))?;
-        }
-        let leader = need_leader(meta, queue, &self.cluster.replicas, &self.cluster.leaders)?;
-        Ok(LedQueue { queue, group, leader })
     }
 
     /// Asks all members to count connections and channels, for each client whose user or virtual host limits them.

@@ -10,6 +10,7 @@
 //! offset, and `stream_watch` finds the lags of streams and the room that they take. `super_streams` checks the requests
 //! that create and delete super streams. `canary` prepares the queue of this member's canary. `holdings` says
 //! who holds what, and frees it. `steering` pauses and inspects a queue. `passwords` checks what is stored of a password.
+//! `gate` finds a queue or stream for a user who has the permission.
 
 mod access;
 mod access_reports;
@@ -18,6 +19,7 @@ mod canary;
 mod conditional_delete;
 mod dry_run;
 mod effort;
+mod gate;
 pub(crate) mod gathering;
 mod holdings;
 mod imported_bindings;

@@ -1,11 +1,12 @@
 //! Requests during an incident: pausing a queue, and listing its unacknowledged messages and its message groups.
 
-use holdfast_access::{Identity, Operation};
+use holdfast_access::Operation;
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::admin::access::missing;
-use crate::admin::gathering::{LedQueue, Wanted};
+use crate::admin::gate::{LedQueue, QueueAccess};
+use crate::admin::gathering::Wanted;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::gateway::Gateway;
 use crate::figures::Inspection;
@@ -27,10 +28,10 @@ impl Member {
     pub(super) fn set_paused(
         &mut self,
         request: AdminRequestId,
-        names: (&str, &str, &Identity),
+        access: QueueAccess<'_>,
         is_paused: bool,
     ) -> Result<(), AdminError> {
-        let LedQueue { queue, group, .. } = self.led_queue(names, Operation::Pause)?;
+        let LedQueue { queue, group, .. } = self.led_queue(access, Operation::Pause)?;
         self.need_steering()?;
         self.cluster.admin_requests.expect_answer(request, &self.cx);
         self.clients.ask(
@@ -55,10 +56,10 @@ impl Member {
     pub(super) fn inspect_queue(
         &mut self,
         request: AdminRequestId,
-        names: (&str, &str, &Identity),
+        access: QueueAccess<'_>,
         what: Inspection,
     ) -> Result<(), AdminError> {
-        let LedQueue { queue, leader, .. } = self.led_queue(names, Operation::Browse)?;
+        let LedQueue { queue, leader, .. } = self.led_queue(access, Operation::Browse)?;
         self.need_steering()?;
         self.ask_member(leader, &Question::Inspect { queue, what }, Wanted::Findings { request });
         Ok(())

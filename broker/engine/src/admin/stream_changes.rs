@@ -1,8 +1,9 @@
 //! Trims a stream, and moves or deletes a stored offset. The stream's own group makes the change.
 
-use holdfast_access::{Identity, Operation};
+use holdfast_access::Operation;
 use holdfast_queue::queue::{QueueCommand, QueueReply, StreamStart};
 
+use crate::admin::gate::QueueAccess;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, ManagementReply, StreamChange, refused};
 use crate::cluster::gateway::Gateway;
 use crate::member::Member;
@@ -14,12 +15,14 @@ impl Member {
     pub(super) fn change_stream(
         &mut self,
         request: AdminRequestId,
-        names: (&str, &str, &Identity),
+        access: QueueAccess<'_>,
         change: StreamChange,
     ) -> Result<(), AdminError> {
-        let is_trim = matches!(change, StreamChange::Trim { .. });
-        let StreamId { group, queue } =
-            self.led_stream(names, if is_trim { Operation::Alter } else { Operation::Consume })?;
+        let operation = match change {
+            StreamChange::Trim { .. } => Operation::Alter,
+            StreamChange::SetOffset { .. } | StreamChange::DeleteOffset { .. } => Operation::Consume,
+        };
+        let StreamId { group, queue } = self.led_stream(access, operation)?.for_operation(operation);
         let command = match change {
             StreamChange::Trim { before } => {
                 QueueCommand::Trim { queue, before: StreamStart::Offset { offset: before } }

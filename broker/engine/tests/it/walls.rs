@@ -423,6 +423,25 @@ const ONE_GATE: &[Reserved] = &[
         instead: "implement `PartitionRequest`",
     },
     Reserved {
+        code: &["Resource::Queue(", ".queue_named("],
+        within: "engine/src/admin/",
+        only_in: &["engine/src/admin/gate.rs"],
+        instead: "use `Member::led_queue` or `Member::led_stream`",
+    },
+    Reserved {
+        code: &["?.queues.get("],
+        within: "engine/src/admin/",
+        // The others look up queues for requests that carry no user: the HTTP APIs authorize those.
+        only_in: &[
+            "engine/src/admin/gate.rs",
+            "engine/src/admin/access.rs",
+            "engine/src/admin/conditional_delete.rs",
+            "engine/src/admin/message_paths.rs",
+            "engine/src/admin/queue_reports.rs",
+        ],
+        instead: "use `Member::led_queue` or `Member::led_stream`",
+    },
+    Reserved {
         code: &[".router()"],
         within: "engine/src/clients/",
         // Traces are the broker's own messages.
@@ -509,6 +528,8 @@ fn another_way_in_is_found() {
         ("program/management/src/lib.rs", "caller.identity.tags.contains(tag)", 1),
         ("engine/src/clients/dispatch/calls.rs", "gate.allows(Operation::Purge, queue)", 1),
         ("engine/src/kafka/fetch.rs", "view.partition(topic, index, Operation::Consume)", 1),
+        ("engine/src/admin/gathering.rs", "meta.vhost(vhost)?.queues.get(name)", 1),
+        ("engine/src/admin/stream_pages.rs", "gate.admit(operation, Resource::Queue(name))?;", 1),
         ("engine/src/leaders/mod.rs", "impl Cluster {}", 1),
     ];
     for (file, code, faults) in cases {
