@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::AnyMachine;
 use holdfast_queue::holdings::Ledger;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::queue::Stream;
 use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::{AnyMachine, planted_bug};
 
 use crate::cluster::Cluster;
 use crate::cluster::alarms::AlarmState;
@@ -68,10 +68,7 @@ pub(super) fn stream_room(replicas: &Replicas, alarms: &AlarmState) -> StreamRoo
 
 impl RoomWarnings {
     pub(super) fn tick(&mut self, cluster: &Cluster, cx: &mut Cx) {
-        #[cfg(feature = "mutants")]
-        if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::StreamNotWarnedOf) {
-            return;
-        }
+        planted_bug!(StreamNotWarnedOf => return);
         if cx.now < self.next_look {
             return;
         }

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_queue::planted_bug;
+
 use super::forwarded::{declare_groups_queue, groups_queue};
 use super::leading::machine_of;
 use super::questions::leader_of;
@@ -40,10 +42,7 @@ impl Orphans {
     }
 
     pub(super) fn look(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        #[cfg(feature = "mutants")]
-        if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::OrphanKept) {
-            return;
-        }
+        planted_bug!(OrphanKept => return);
         if !cluster.takes_requests(cx) || cluster.is_at_rest(cx) {
             return;
         }

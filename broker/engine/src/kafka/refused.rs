@@ -7,8 +7,7 @@ use holdfast_access::{Operation, Permitted};
 use holdfast_kafka::messages::ProduceRequest;
 use holdfast_kafka::records::Checked;
 use holdfast_kafka::{Code, Failure};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{BatchHeader, BatchSender, QueueReply};
 
 use super::close_reason::CloseReason;
@@ -43,9 +42,8 @@ impl RefusedBatch {
     /// After `OUT_OF_ORDER_SEQUENCE_NUMBER`, librdkafka raises its epoch and sends all open batches as new ones, also
     /// those that an attempt which timed out has stored. So that code is only for a gap that no retry will fill.
     fn code_for_later_ones(&self) -> Code {
+        planted_bug!(RetryOutOfOrder => return Code::OUT_OF_ORDER_SEQUENCE_NUMBER);
         match self.code {
-            #[cfg(feature = "mutants")]
-            _ if is_planted(Mutant::RetryOutOfOrder) => Code::OUT_OF_ORDER_SEQUENCE_NUMBER,
             code if code.is_retried_by_producers() => Code::NOT_ENOUGH_REPLICAS,
             code if code.fails_transaction() => code,
             _ => Code::OUT_OF_ORDER_SEQUENCE_NUMBER,

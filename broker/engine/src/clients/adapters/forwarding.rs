@@ -8,10 +8,8 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, Properties};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, Incarnation};
 use holdfast_queue::meta::MetaMachine;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::{Delivery, Provenance, QueueCommand};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_queue::{Machine, MachineVersion, planted_bug};
 use holdfast_session::{ChannelId, Outcome, Publish, Settle};
 use holdfast_shovel::federation::CONNECTION_NAME;
 use holdfast_shovel::once::{CAPABILITY, CONSUMER_ARGUMENT, DUPLICATE, Mark};
@@ -87,10 +85,7 @@ impl Marking {
         {
             run.done_below = run.done_below.max(range.remove().0.saturating_add(1));
         }
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::ForgottenBeforeAcked) {
-            run.done_below = number;
-        }
+        planted_bug!(ForgottenBeforeAcked => run.done_below = number);
         run
     }
 }

@@ -9,8 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::ids::{ConsumerId, QueueId};
 use holdfast_queue::meta::MetaMachine;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::Delivery;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::Refusal;
@@ -106,8 +105,7 @@ impl AckTimeout {
         let limit = self.limit();
         while let Some(first) = self.sent.front().filter(|sent| now.since(sent.last_at) >= limit) {
             let is_late = oldest().is_some_and(|number| number <= first.last);
-            #[cfg(feature = "mutants")]
-            let is_late = is_late || is_planted(Mutant::TimedOutAnyway);
+            planted_bug!(TimedOutAnyway => let is_late = true);
             if is_late {
                 return true;
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_queue::ids::{ConsumerId, GroupId, QueueId};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{Outcome, QueueCommand, Span};
 use holdfast_session::ChannelId;
 
@@ -161,10 +162,7 @@ impl Consuming<'_> {
                 client.failed.insert(channel, failed);
             }
         }
-        #[cfg(feature = "mutants")]
-        if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::KeptByFailedChannel) {
-            return;
-        }
+        planted_bug!(KeptByFailedChannel => return);
         self.end_channel(conn, channel, cluster, cx);
     }
 }

@@ -5,6 +5,7 @@
 //! last delivery, because it may overtake deliveries, for example after a change of leader.
 
 use holdfast_queue::ids::ConsumerId;
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_session::dialect::links::Credit;
 
@@ -79,9 +80,7 @@ pub(super) fn go_on_draining(
     let up_to = consumer.last + consumer.window();
     let Some(grant) = &mut consumer.grant else { return };
     let Some(Drain::Arriving { last, is_final }) = grant.drain else { return };
-    #[cfg(feature = "mutants")]
-    let last =
-        if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::DrainedTooEarly) { 0 } else { last };
+    planted_bug!(DrainedTooEarly => let last = 0);
     if consumer.last < last {
         return;
     }

@@ -8,8 +8,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use holdfast_queue::codec::{Message, message_at};
 use holdfast_queue::ids::{ConsumerId, GroupId, MemberId, QueueId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{Delivery, QueueEffect};
 
 use crate::clients::consumers::Consumers;
@@ -23,16 +22,16 @@ use crate::protocol::references::{Checksum, Reference, ReferenceMessage};
 /// Each leader sends the deliveries of one entry together, but the frames of several leaders alternate.
 const KEPT_PAYLOADS: usize = 2;
 
-struct Payload {
+pub(super) struct Payload {
     group: GroupId,
     index: u64,
-    bytes: Bytes,
+    pub(super) bytes: Bytes,
 }
 
 /// The payloads that were used last. The next delivery is usually in one of them.
 #[derive(Default)]
 pub(crate) struct LocalReplicas {
-    last: VecDeque<Payload>,
+    pub(super) last: VecDeque<Payload>,
     revisited: Revisited,
 }
 
@@ -51,17 +50,8 @@ impl LocalReplicas {
         cx: &mut Cx,
     ) -> Option<Message> {
         let at = cluster.replicas.stored_at(group, reference.delivery.message);
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::OtherEntryDelivered)
-            && let Some(Ok(other)) = self.last.front().map(|payload| message_at(&payload.bytes, at.sub))
-        {
-            return Some(other);
-        }
-        // The clients that know their order exactly seldom have a backlog that is long enough for a miss.
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::MissOvertaken) && at.index.is_multiple_of(4) {
-            return None;
-        }
+        planted_bug!(OtherEntryDelivered if self.other_message(at.sub).is_some() => return self.other_message(at.sub));
+        planted_bug!(MissOvertaken if super::planted_bugs::is_forced_miss(at.index) => return None);
         let is_it = |payload: &Payload| payload.group == group && payload.index == at.index;
         if !self.last.iter().any(is_it) {
             let read = || cluster.replicas.hosts_mut()?.host_mut(group).unverified_payload(group, at.index, cx.now);
@@ -140,10 +130,7 @@ impl Resolving<'_> {
     fn report_miss(&mut self, delivery: &Delivery, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(consumer) = self.connections.consumer_mut(&delivery.consumer, cluster) else { return };
         consumer.asked = None;
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::MissOvertaken) {
-            consumer.last = delivery.number;
-        }
+        planted_bug!(MissOvertaken => consumer.last = delivery.number);
         cx.metrics.savings.local_delivery_misses += 1;
         let miss = ReferenceMessage::Miss { consumer: delivery.consumer, number: delivery.number };
         cluster.network.send(self.leader, PeerMessage::Reference(miss), cx);

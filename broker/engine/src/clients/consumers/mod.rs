@@ -9,12 +9,15 @@
 //! | `grants` | credit from the client, and drains |
 //! | `local_replicas` | deliveries whose messages come from this member's own replica |
 //! | `shared_prefetch`, `ack_timeouts` | consumers that share a prefetch, or must acknowledge in time |
+//! | `planted_bugs` | bugs for the simulator to find |
 
 pub(crate) mod ack_timeouts;
 pub(super) mod browsing;
 mod cancelling;
 pub(super) mod grants;
 pub(crate) mod local_replicas;
+#[cfg(feature = "mutants")]
+mod planted_bugs;
 mod settling;
 pub(super) mod shared_prefetch;
 mod subscribing;
@@ -26,8 +29,7 @@ use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Properties, ShortStr};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{ChannelRef, ConsumerId, GroupId, QueueId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{Delivery, QueueCommand, QueueEffect, Span, with_original_key};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::{ChannelId, QueuePosition};
@@ -148,8 +150,7 @@ impl Consumer {
     /// `room` is the free part of a prefetch that the channel's consumers share (`basic.qos` with global=true). It
     /// limits the credit, because surplus messages would be kept from other consumers.
     pub(crate) fn next_credit(&self, room: Option<u64>) -> Option<u64> {
-        #[cfg(feature = "mutants")]
-        let room = if is_planted(Mutant::CreditForgotten) { Some(0) } else { room };
+        planted_bug!(CreditForgotten => let room = Some(0));
         if self.credit_to == u64::MAX || self.is_draining() {
             return None;
         }

@@ -6,8 +6,7 @@
 
 use std::collections::VecDeque;
 
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_session::{Outcome, Request};
 
 use super::rehearsals;
@@ -26,8 +25,7 @@ impl Clients {
     /// Handles a request of a session, or holds it back while the view of the metadata may be stale.
     pub(crate) fn request(&mut self, conn: ConnId, request: Request, cluster: &mut Cluster, cx: &mut Cx) {
         let fresh = cluster.takes_requests(cx);
-        #[cfg(feature = "mutants")]
-        let fresh = fresh || is_planted(Mutant::RoutedWithoutLease) && cluster.registered();
+        planted_bug!(RoutedWithoutLease if cluster.registered() => let fresh = true);
         let Some(client) = self.connections.connected.get_mut(&conn) else { return };
         // The session has ended, so no further request may be carried out.
         if client.ended && !matches!(request, Request::CloseConnection | Request::ConnectionLost { .. }) {

@@ -9,10 +9,8 @@ use holdfast_amqp_codec::{BasicProperties, Properties, ReplyCode, ShortStr};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{BootId, MemberId};
 use holdfast_queue::meta::MetaMachine;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_queue::{Machine, MachineVersion, planted_bug};
 use holdfast_session::{ChannelId, Delivery, Publish, Refusal, Reply};
 
 use crate::amqp::messages::Copies;
@@ -37,7 +35,7 @@ fn place_of(address: &ReplyAddress) -> (ConnId, ChannelId) {
 #[derive(Debug)]
 pub(crate) struct ReplyConsumer {
     consumer: u32,
-    key: u64,
+    pub(super) key: u64,
     /// The number of answers so far.
     answers: u64,
     /// Whether this member has already logged the warning that it refuses answers to the client.
@@ -186,8 +184,7 @@ impl Connections {
         cluster: &Cluster,
         cx: &mut Cx,
     ) -> Replied {
-        #[cfg(feature = "mutants")]
-        let address = if is_planted(Mutant::RepliedByNumber) { self.by_number(address) } else { address };
+        planted_bug!(RepliedByNumber => let address = self.by_number(address));
         let (conn, channel) = place_of(&address);
         if !self.awaits_reply(&address, cluster) {
             return Replied::Gone;
@@ -224,16 +221,6 @@ impl Connections {
         cx.metrics.delivered += 1;
         self.touch(conn);
         Replied::Kept
-    }
-
-    /// For a planted bug: the client may have closed the channel of this address, and opened a later one with the same
-    /// number. Returns the address of the later channel, which then wrongly gets the answer.
-    #[cfg(feature = "mutants")]
-    fn by_number(&self, address: ReplyAddress) -> ReplyAddress {
-        let channels = self.connected.get(&ConnId(address.conn)).into_iter().flat_map(|client| &client.channels);
-        let mut present = channels.filter(|(id, _)| id.number == address.channel);
-        let found = present.find_map(|(id, open)| Some((id.generation, open.replies.as_ref()?.key)));
-        found.map_or(address, |(generation, key)| ReplyAddress { generation, key, ..address })
     }
 
     /// Tells whether the client at this address is connected here and consumes answers.
@@ -289,11 +276,7 @@ impl Publishers {
             let offered = OfferedReply { to: address.boot, since: cx.now, conn, channel, seq, size: size as u32 };
             self.offered_replies.open.insert(number, offered);
             (answered.is_answer, answered.offers) = (true, answered.offers + 1);
-            #[cfg(feature = "mutants")]
-            if is_planted(Mutant::ReplyLost) && member != cluster.me() {
-                cluster.network.send_or_take(cluster.me(), PeerMessage::ReplyTaken { number, is_refused: false }, cx);
-                continue;
-            }
+            planted_bug!(ReplyLost if super::planted_bugs::confirm_if_remote(member, number, cluster, cx) => continue);
             cluster.network.send_or_take(member, PeerMessage::OfferReply { number, address, message }, cx);
         }
         answered

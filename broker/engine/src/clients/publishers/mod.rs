@@ -7,10 +7,13 @@
 //! | `closed_queues` | rejects publishes to queues that the operator is about to delete |
 //! | `direct_replies` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
 //! | `moves` | the messages that the management API moves |
+//! | `planted_bugs` | bugs for the simulator to find |
 
 mod closed_queues;
 pub(crate) mod direct_replies;
 mod moves;
+#[cfg(feature = "mutants")]
+mod planted_bugs;
 pub(super) mod transactions;
 
 use std::borrow::Cow;
@@ -22,11 +25,9 @@ use holdfast_amqp_codec::{Properties, ReplyCode};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::InternalQueue;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::mqtt::Mark;
 use holdfast_queue::queue::{Provenance, QueueCommand};
-use holdfast_queue::{Machine, MachineVersion, Publication, RouteError};
+use holdfast_queue::{Machine, MachineVersion, Publication, RouteError, planted_bug};
 use holdfast_session::{ChannelId, Publish, Refusal};
 
 use crate::amqp::arguments::arguments_of;
@@ -114,11 +115,7 @@ impl Publishers {
                     outgoing.from = from;
                     for (target, mut copy) in targets.iter().zip(std::iter::repeat_n(outgoing, targets.len())) {
                         let is_skipped = copy.is_prompt && is_remote_and_transient(target, cluster);
-                        #[cfg(feature = "mutants")]
-                        let is_skipped = is_skipped
-                            || is_planted(Mutant::ReceiptTooEarly)
-                                && !copy.is_prompt
-                                && connections.connected.get(&conn).is_some_and(|it| !it.session.has_own_channels());
+                        planted_bug!(ReceiptTooEarly if copy.awaits_receipt(connections) => let is_skipped = true);
                         if is_skipped {
                             // The copy still counts as unconfirmed bytes, but under a number that no publish has.
                             connections.offer_answered(conn, copy.channel, copy.seq, false, cx);
@@ -373,10 +370,7 @@ impl Connections {
         // Check later whether the answer to a close can be sent. That answer waits for each target queue, even if the
         // publish was nacked or its channel has failed.
         self.barriers.insert(conn);
-        #[cfg(feature = "mutants")]
-        let by_number = |id: &&ChannelId| is_planted(Mutant::ConfirmedByNumber) && id.number == channel.number;
-        #[cfg(feature = "mutants")]
-        let channel = client.channels.keys().rfind(by_number).copied().unwrap_or(channel);
+        planted_bug!(ConfirmedByNumber => let channel = planted_bugs::latest_with_number(channel, client));
         let Some(open) = client.channels.get_mut(&channel) else {
             if let Some(failed) = client.failed.get_mut(&channel) {
                 failed.publishes.end_part(seq - 1);
@@ -459,10 +453,8 @@ fn end_without_queue(conn: ConnId, publish: &Publish, is_answer: bool, connectio
     let Some(client) = connections.connected.get_mut(&conn) else { return };
     let Some(open) = client.channels.get_mut(&channel) else { return };
     let counts = open.traffic.publishes();
-    #[cfg(feature = "mutants")]
-    let mandatory = mandatory && !is_planted(Mutant::ReturnForgotten);
-    #[cfg(feature = "mutants")]
-    let mandatory = mandatory && (publish.confirm || !is_planted(Mutant::ReturnNeedsConfirms));
+    planted_bug!(ReturnForgotten => let mandatory = false);
+    planted_bug!(ReturnNeedsConfirms if !publish.confirm => let mandatory = false);
     if mandatory && !is_answer {
         cx.metrics.returned += 1;
         counts.returned.add(1, cx.wall_ms);

@@ -14,8 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_amqp_codec::{Properties, ReplyCode};
 use holdfast_queue::ids::{GroupId, QueueId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::QueueCommand;
 use holdfast_session::{ChannelId, Publish, Refusal, Reply, Settle};
 
@@ -201,10 +200,7 @@ impl Committer<'_> {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        #[cfg(feature = "mutants")]
-        for settle in settles.iter().filter(|_| is_planted(Mutant::AckedBeforeStored)) {
-            self.consuming.settle(conn, settle.clone(), cluster, cx);
-        }
+        planted_bug!(AckedBeforeStored => self.settle_at_once(conn, &settles, cluster, cx));
         if !self.consuming.connections.settles_when_stored(conn, channel, &settles) {
             self.finish_commit((conn, channel), settles, cluster, cx);
         }

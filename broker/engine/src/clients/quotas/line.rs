@@ -6,8 +6,7 @@
 
 use std::collections::VecDeque;
 
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::mqtt::MqttCall;
 use holdfast_session::{Call, ChannelId, Outcome, Publish, Request, Settle};
@@ -116,13 +115,12 @@ impl Line {
 
     /// Whether a new request must stay behind those that wait.
     pub(super) fn holds_back(&self, request: &Request) -> bool {
+        planted_bug!(AckOvertakesQuota if matches!(request, Request::Settle(_)) => return false);
         let mut waiting = self.requests.iter();
         match request {
             _ if self.is_empty() => false,
             _ if message_bytes(request) > 0 => true,
             Request::CloseConnection => true,
-            #[cfg(feature = "mutants")]
-            Request::Settle(_) if is_planted(Mutant::AckOvertakesQuota) => false,
             Request::Settle(settle) => removes_messages(settle),
             Request::Call { call: Call::CommitTx { settles, .. }, .. } if settles.iter().any(removes_messages) => true,
             Request::Call { channel, .. }

@@ -6,11 +6,9 @@ use std::ops::Range;
 
 use holdfast_kafka::records::amqp::Audience;
 use holdfast_queue::ids::{GroupId, Incarnation, MemberId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::StreamStart;
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_queue::{Machine, MachineVersion, planted_bug};
 
 use super::Who;
 use super::supply::{Cursor, Supply, TooEarly};
@@ -86,13 +84,7 @@ impl Supply {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        #[cfg(feature = "mutants")]
-        let start = match (start, super::replica::own_end(stream, cluster)) {
-            _ if !is_planted(Mutant::BehindReplicaClamps) => start,
-            (StreamStart::Offset { offset }, Some(end)) => StreamStart::Offset { offset: offset.min(end) },
-            (StreamStart::Next, Some(end)) => StreamStart::Offset { offset: end },
-            _ => start,
-        };
+        planted_bug!(BehindReplicaClamps => let start = super::planted_bugs::clamped(start, stream, cluster));
         // Random, so that an answer to an earlier boot fits no question of this one.
         let number = cx.rng.next_u64();
         self.feeds.entry(stream).or_default().readers.insert(who, number);
@@ -140,10 +132,7 @@ impl Supply {
     }
 
     pub(super) fn removal_told(&mut self, stream: StreamId, removed: Removed) {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::RemovalsIgnored) {
-            return;
-        }
+        planted_bug!(RemovalsIgnored => return);
         if let Some(feed) = self.feeds.get_mut(&stream) {
             feed.removed = feed.removed.and(removed);
         }
@@ -165,8 +154,7 @@ impl Supply {
     pub(super) fn group_applied(&mut self, group: GroupId) {
         for (_, feed) in self.feeds.range_mut(StreamId::all_of(group)) {
             let is_awaited = feed.behind_since.is_some();
-            #[cfg(feature = "mutants")]
-            let is_awaited = is_awaited || is_planted(Mutant::ReadsPastTheEnd);
+            planted_bug!(ReadsPastTheEnd => let is_awaited = true);
             if is_awaited {
                 self.wakes.wake_all(std::mem::take(&mut feed.waiting));
             }

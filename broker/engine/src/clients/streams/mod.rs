@@ -16,6 +16,7 @@
 //! | `reports` | the numbers of readers, and where each one is |
 //! | `backlog` | how much of a stream a link has not read yet |
 //! | `cache` | the messages that were read, which all readers share |
+//! | `planted_bugs` | bugs for the simulator to find |
 
 mod arguments;
 mod backlog;
@@ -25,6 +26,8 @@ mod fetches;
 pub(crate) mod memory;
 mod named;
 mod pages;
+#[cfg(feature = "mutants")]
+mod planted_bugs;
 mod readers;
 mod replica;
 mod reports;

@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_queue::ids::ConsumerId;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::time::Duration;
 use holdfast_session::{ChannelId, Outcome, Settle};
@@ -21,8 +20,9 @@ use crate::waiting::Tracked;
 /// Offsets are also stored before each synchronous reply on the channel, and at its end.
 const STORE_EVERY: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Role {
+    #[default]
     Waiting,
     Active,
     /// The turn ends once the client has settled its deliveries.
@@ -56,7 +56,7 @@ fn split_at(runs: &mut BTreeMap<u64, Run>, key: u64) {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Named {
     pub name: String,
     pub role: Role,
@@ -69,21 +69,12 @@ pub(super) struct Named {
     /// The messages that the client has requeued and not got again, by the first offset of each run.
     requeued: BTreeMap<u64, Run>,
     #[cfg(feature = "mutants")]
-    past_highest_ack: u64,
+    highest_ack: super::planted_bugs::HighestAck,
 }
 
 impl Named {
     pub(super) fn new(name: String) -> Named {
-        Named {
-            name,
-            role: Role::Waiting,
-            turn: None,
-            stored: 0,
-            delivered: BTreeMap::new(),
-            requeued: BTreeMap::new(),
-            #[cfg(feature = "mutants")]
-            past_highest_ack: 0,
-        }
+        Named { name, ..Named::default() }
     }
 
     pub(super) fn delivered(&mut self, number: u64, attempt: Attempt) {
@@ -102,12 +93,11 @@ impl Named {
         split_at(&mut self.delivered, settle.first);
         split_at(&mut self.delivered, settle.last.saturating_add(1));
         for (_, Run { first, count }) in self.delivered.extract_if(settle.first..=settle.last, |_, _| true) {
+            planted_bug!(HighestAckStored => self.highest_ack.record(settle.outcome, first.offset + count));
             let again = |returns| Run { first: Attempt { returns, ..first }, count };
             match settle.outcome {
                 Outcome::Requeue => drop(self.requeued.insert(first.offset, again(first.returns.saturating_add(1)))),
                 Outcome::Return => drop(self.requeued.insert(first.offset, again(first.returns))),
-                #[cfg(feature = "mutants")]
-                Outcome::Ack => self.past_highest_ack = self.past_highest_ack.max(first.offset + count),
                 _ => {}
             }
         }
@@ -130,10 +120,7 @@ impl Named {
 
     /// `next` is the offset of the reader's cursor.
     fn lowest_unsettled(&self, next: u64) -> u64 {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::HighestAckStored) {
-            return self.past_highest_ack.max(self.stored);
-        }
+        planted_bug!(HighestAckStored => return self.highest_ack.next_offset.max(self.stored));
         let delivered = self.delivered.values().map(|run| run.first.offset);
         delivered.chain(self.requeued.keys().next().copied()).fold(next, u64::min)
     }

@@ -5,6 +5,7 @@ use holdfast_kafka::records::amqp::{Audience, with_key_and_timestamp};
 use holdfast_kafka::topics::topic_of;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{ChannelRef, ConsumerId, MessageRef, QueueId, SessionId};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{Delivery, QueueCommand};
 use holdfast_session::{ChannelId, Refusal, Reply, Settle};
 
@@ -85,9 +86,7 @@ impl Streams {
         }
         consumers.add_consumer((conn, channel), id.number, consumer, connections, cluster, cx);
         let (named, prefetch) = (name.map(|name| Box::new(Named::new(name))), u64::from(subscription.prefetch));
-        #[cfg(feature = "mutants")]
-        let prefetch = prefetch
-            + u64::from(holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::ReaderPrefetchIgnored));
+        planted_bug!(ReaderPrefetchIgnored => let prefetch = prefetch + 1);
         let reader = Reader { stream, cursor: None, named, prefetch, last: 0, unsettled: 0, is_cancelled: false };
         self.readers.insert(id, reader);
         self.supply.enter((Who::Consumer(id), stream), start, filter, cluster, cx);

@@ -58,11 +58,6 @@ pub(super) fn can_serve(replica: &Stream, place: &StretchStart) -> bool {
     place.from < End::of(replica).at(place.isolation) && place.cleaned <= Removed::of(replica).cleaned
 }
 
-#[cfg(feature = "mutants")]
-pub(super) fn own_end(stream: StreamId, cluster: &Cluster) -> Option<u64> {
-    own_stream(stream, cluster).map(Stream::next_offset)
-}
-
 impl Plan {
     /// Returns `None` if the replica here does not have the first message that is wanted.
     fn of(Wanted { place, end, most_bytes }: &Wanted, most_payloads: usize, cluster: &Cluster) -> Option<Plan> {

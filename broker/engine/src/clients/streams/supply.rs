@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeBounds;
 
 use holdfast_kafka::records::amqp::Audience;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 
 use super::Who;
 use super::cache::{Cache, Cached, bytes_of};
@@ -128,10 +127,7 @@ impl Supply {
         cx: &mut Cx,
     ) -> Option<Vec<T>> {
         let feed = self.feeds.get_mut(&cursor.stream)?;
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::ReadsPastTheEnd) {
-            feed.end.committed = feed.end.committed.max(super::replica::own_end(cursor.stream, cluster).unwrap_or(0));
-        }
+        planted_bug!(ReadsPastTheEnd => super::planted_bugs::raise_end(feed, cursor.stream, cluster));
         if cursor.next >= feed.end.committed {
             feed.waiting.insert(who);
             return None;
