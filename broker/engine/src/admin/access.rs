@@ -259,7 +259,7 @@ impl Member {
             }
             ManagementAction::ReadStream { vhost, name, user, from, count } => {
                 return self
-                    .read_stream_page(request, QueueAccess { vhost: &vhost, name: &name, user: &user }, (from, count))
+                    .read_stream_page(request, QueueAccess { vhost: &vhost, name: &name, user: &user }, from, count)
                     .map(|()| None);
             }
             ManagementAction::Reach { vhost, name, user, messages } => {
@@ -309,7 +309,7 @@ impl Member {
                     .map(|()| None);
             }
             ManagementAction::DeleteQueueIf { vhost, name, if_unused, if_empty } => {
-                return self.delete_queue_if(request, (&vhost, &name), if_unused, if_empty).map(|()| None);
+                return self.delete_queue_if(request, &vhost, &name, if_unused, if_empty).map(|()| None);
             }
             ManagementAction::CloseQueues(order) => {
                 if self.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::CLOSED_QUEUES) {

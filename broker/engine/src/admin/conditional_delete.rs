@@ -18,7 +18,8 @@ impl Member {
     pub(super) fn delete_queue_if(
         &mut self,
         request: AdminRequestId,
-        (vhost, name): (&str, &str),
+        vhost: &str,
+        name: &str,
         if_unused: bool,
         if_empty: bool,
     ) -> Result<(), AdminError> {

@@ -36,7 +36,7 @@ impl DryRun {
         let MetadataCopy { ref meta, boot, most_queues, most_replicas, budget } = self.0;
         let command = match action {
             AdminAction::PutPolicy { kind, vhost, name, policy } => {
-                policy_command(meta.version(), kind, (vhost, name), policy)?
+                policy_command(meta.version(), kind, vhost, name, policy)?
             }
             AdminAction::Manage(ManagementAction::Declare { vhost, what }) => declaration(meta, boot, vhost, what)?,
             AdminAction::Manage(ManagementAction::ChangeLinks(command)) => link_command(Some(meta), command)?,

@@ -101,6 +101,15 @@ pub(crate) enum Wanted {
     },
 }
 
+/// A part of another member's report.
+pub(crate) struct IncomingReport {
+    pub(crate) from: MemberId,
+    /// The number of the request that it responds to.
+    pub(crate) number: u64,
+    pub(crate) is_last: bool,
+    pub(crate) part: ReportPart,
+}
+
 /// A request that waits for the reports of other members.
 #[derive(Debug)]
 struct Gathering {
@@ -168,7 +177,7 @@ pub(crate) struct Gatherings {
 
 impl Gatherings {
     /// Adds a part of a report to the request with this number, which may have ended.
-    fn add(&mut self, (from, number): (MemberId, u64), mut part: ReportPart, now: Instant) {
+    fn add(&mut self, from: MemberId, number: u64, mut part: ReportPart, now: Instant) {
         match self.open.get_mut(&number) {
             Some(gathering) => {
                 self.known.take(from, &mut part, now);
@@ -193,7 +202,7 @@ impl Member {
         let number = self.ask_for_reports(&question, wanted, waits_for, silent);
         let parts = self.report(&question);
         let now = self.cx.now;
-        parts.into_iter().for_each(|part| self.admin.gatherings.add((me, number), part, now));
+        parts.into_iter().for_each(|part| self.admin.gatherings.add(me, number, part, now));
         self.admin.end_gatherings(&mut self.shovels, &mut self.cluster, &mut self.cx);
     }
 
@@ -301,15 +310,13 @@ impl AdminState {
     /// Handles a part of another member's report.
     pub(crate) fn reported(
         &mut self,
-        (from, number): (MemberId, u64),
-        is_last: bool,
-        part: ReportPart,
+        IncomingReport { from, number, is_last, part }: IncomingReport,
         shovels: &mut Shovels,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         let gatherings = &mut self.gatherings;
-        gatherings.add((from, number), part, cx.now);
+        gatherings.add(from, number, part, cx.now);
         if is_last && gatherings.open.get_mut(&number).is_some_and(|gathering| gathering.waits_for.remove(&from)) {
             self.end_gatherings(shovels, cluster, cx);
         }

@@ -214,7 +214,7 @@ impl Member {
                 lags_ms: lags_ms.unwrap_or_default(),
                 paused_for_ms: machine.paused_since_ms(queue).map(|since_ms| now_ms.saturating_sub(since_ms)),
             };
-            figures.push((queue, figures_of(machine, (queue, stats), arrived_ms, now_ms), usage));
+            figures.push((queue, figures_of(machine, queue, stats, arrived_ms, now_ms), usage));
         }
         let (places, old): (Vec<usize>, Vec<OldMessage>) = old.into_iter().unzip();
         if *question == Question::Queues {
@@ -237,7 +237,8 @@ impl Member {
 
 fn figures_of(
     machine: &QueueMachine,
-    (queue, stats): (QueueId, QueueStats),
+    queue: QueueId,
+    stats: QueueStats,
     arrived_ms: Option<u64>,
     now_ms: u64,
 ) -> QueueFigures {

@@ -53,7 +53,8 @@ pub(crate) struct AdminState {
 pub(super) fn policy_command(
     version: MachineVersion,
     kind: PolicyKind,
-    (vhost, name): (String, String),
+    vhost: String,
+    name: String,
     policy: NewPolicy,
 ) -> Result<MetaCommand, AdminError> {
     if policy.apply_to == ApplyTo::Streams && version < MachineVersion::STREAMS {
@@ -170,13 +171,22 @@ pub(crate) fn admin_answered(
     admin_requests.reply(request, reply, cx);
 }
 
+/// What a cluster is bootstrapped with.
+struct NewCluster {
+    cluster_id: String,
+    members: Vec<ExpectedMember>,
+    user: UserCredentials,
+    /// The default replication factor.
+    factor: u8,
+    /// The default minimum of in-sync replicas.
+    min_in_sync: u8,
+}
+
 impl AdminState {
     fn bootstrap(
         &mut self,
         request: AdminRequestId,
-        (cluster_id, members): (String, Vec<ExpectedMember>),
-        user: UserCredentials,
-        (factor, min_in_sync): (u8, u8),
+        NewCluster { cluster_id, members, user, factor, min_in_sync }: NewCluster,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<Option<AdminReply>, AdminError> {
@@ -348,8 +358,9 @@ impl Member {
                 default_min_in_sync_replicas,
             } => {
                 let user = passwords::as_wanted(user, self.cluster.metadata(), &self.cx);
-                let defaults = (default_replication_factor, default_min_in_sync_replicas);
-                self.admin.bootstrap(request, (cluster_id, members), user, defaults, &mut self.cluster, &mut self.cx)
+                let (factor, min_in_sync) = (default_replication_factor, default_min_in_sync_replicas);
+                let new = NewCluster { cluster_id, members, user, factor, min_in_sync };
+                self.admin.bootstrap(request, new, &mut self.cluster, &mut self.cx)
             }
             AdminAction::Transfer { group, to } => {
                 transfer_leader(group, &to, &mut self.cluster).map(|()| Some(AdminReply::Done))
@@ -387,7 +398,7 @@ impl Member {
             }
             AdminAction::PutPolicy { kind, vhost, name, policy } => {
                 let version = self.cluster.metadata().map(|meta| meta.version()).unwrap_or_default();
-                let command = policy_command(version, kind, (vhost, name), policy)?;
+                let command = policy_command(version, kind, vhost, name, policy)?;
                 self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;
                 Ok(None)
             }

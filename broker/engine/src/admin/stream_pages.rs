@@ -13,10 +13,11 @@ impl Member {
         &mut self,
         request: AdminRequestId,
         access: QueueAccess<'_>,
-        wanted: (StreamStart, u64),
+        start: StreamStart,
+        count: u64,
     ) -> Result<(), AdminError> {
         let stream = self.led_stream(access, Operation::Browse)?.for_operation(Operation::Browse);
-        self.clients.streams.read_page(request, stream, wanted, &mut self.cluster, &mut self.cx);
+        self.clients.streams.read_page(request, stream, start, count, &mut self.cluster, &mut self.cx);
         Ok(())
     }
 }

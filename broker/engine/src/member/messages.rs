@@ -4,7 +4,8 @@ use bytes::Bytes;
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::queue::QueueEffect;
 
-use crate::clients::consumers::place_of;
+use crate::admin::gathering::IncomingReport;
+use crate::clients::consumers::{ConsumerAddress, MissedDeliveries, place_of};
 use crate::clients::publishers::direct_replies::Replied;
 use crate::cluster::effect_barrier::Paused;
 use crate::cluster::metadata::freshness::lease_probe;
@@ -124,8 +125,8 @@ impl Member {
             PeerMessage::Outstanding { group, queue, consumer, through, deliveries } => {
                 if !self.clients.commands.is_of_an_incarnation_that_is_over(group, from, &self.cluster) {
                     self.clients.consumers.outstanding(
-                        (group, queue, consumer),
-                        (through, deliveries),
+                        ConsumerAddress { group, queue, id: consumer },
+                        MissedDeliveries { through, deliveries },
                         &mut self.clients.connections,
                         &mut self.clients.commands,
                         &mut self.cluster,
@@ -196,7 +197,12 @@ impl Member {
             ),
             PeerMessage::AskReport { number, question } => self.report_asked(from, number, question),
             PeerMessage::Report { number, is_last, part } | PeerMessage::DetailedReport { number, is_last, part } => {
-                self.admin.reported((from, number), is_last, *part, &mut self.shovels, &mut self.cluster, &mut self.cx)
+                self.admin.reported(
+                    IncomingReport { from, number, is_last, part: *part },
+                    &mut self.shovels,
+                    &mut self.cluster,
+                    &mut self.cx,
+                )
             }
             PeerMessage::AlarmCauses(causes) => self.cluster.alarms.causes_told(from, causes, self.cx.now),
             PeerMessage::CloseClient { conn, reason } => {

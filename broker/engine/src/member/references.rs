@@ -2,6 +2,7 @@
 
 use holdfast_queue::ids::MemberId;
 
+use crate::clients::consumers::ConsumerAddress;
 use crate::clients::consumers::local_replicas::Resolving;
 use crate::member::Member;
 use crate::protocol::references::ReferenceMessage;
@@ -22,7 +23,13 @@ impl Member {
                 if resolving.commands.is_of_an_incarnation_that_is_over(group, from, cluster) => {}
             ReferenceMessage::Deliver { group, reference } => resolving.deliver(group, &reference, cluster, cx),
             ReferenceMessage::Outstanding { group, queue, consumer, through, references } => {
-                resolving.outstanding((group, queue, consumer), through, &references, cluster, cx);
+                resolving.outstanding(
+                    ConsumerAddress { group, queue, id: consumer },
+                    through,
+                    &references,
+                    cluster,
+                    cx,
+                );
             }
         }
     }

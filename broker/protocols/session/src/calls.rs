@@ -318,7 +318,7 @@ impl Channel {
                 None
             }
             (Answer::Get { consumer, no_ack }, Reply::Got { delivery, remaining }) => {
-                self.send_got((consumer, no_ack), (delivery, remaining), method, shared)?;
+                self.send_got(consumer, no_ack, delivery, remaining, method, shared)?;
                 None
             }
             (Answer::Get { .. }, Reply::Empty) => Some(Method::BasicGetEmpty {}),

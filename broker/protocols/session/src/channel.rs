@@ -395,8 +395,10 @@ impl Channel {
     /// Sends the answer to a `basic.get`. `asked` is the method's id, for error reports.
     pub fn send_got(
         &mut self,
-        (consumer, no_ack): (u32, bool),
-        (delivery, remaining): (Delivery, u32),
+        consumer: u32,
+        no_ack: bool,
+        delivery: Delivery,
+        remaining: u32,
         asked: MethodId,
         shared: &mut Shared,
     ) -> Result<(), AmqpError> {

@@ -385,7 +385,7 @@ impl Connection {
         properties: &Properties,
         body: &Bytes,
     ) {
-        self.return_with(channel, ReplyCode::NoRoute, (exchange, routing_key), properties, body);
+        self.return_with(channel, ReplyCode::NoRoute, exchange, routing_key, properties, body);
     }
 
     /// Sends a `basic.return` with this code.
@@ -393,7 +393,8 @@ impl Connection {
         &mut self,
         channel: ChannelId,
         code: ReplyCode,
-        (exchange, routing_key): (&ShortStr, &ShortStr),
+        exchange: &ShortStr,
+        routing_key: &ShortStr,
         properties: &Properties,
         body: &Bytes,
     ) {

@@ -211,7 +211,7 @@ impl Connections {
     pub(in crate::clients) fn tell_of_duplicate(&mut self, conn: ConnId, channel: ChannelId) {
         if let Some(client) = self.connected.get_mut(&conn) {
             let (none, properties) = (Default::default(), Properties::default());
-            client.session.return_with(channel, DUPLICATE, (&none, &none), &properties, &Bytes::new());
+            client.session.return_with(channel, DUPLICATE, &none, &none, &properties, &Bytes::new());
             self.touch(conn);
         }
     }

@@ -10,10 +10,10 @@ use holdfast_queue::codec::Message;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::TRACE_EXCHANGE;
 use holdfast_queue::queue::{Delivery, QueueCommand};
-use holdfast_session::ChannelId;
 
 use crate::amqp::arguments::arguments_of;
 use crate::amqp::messages::{Copies, OVERHEAD_BYTES, detached};
+use crate::clients::connections::ClientChannel;
 use crate::clients::connections::flow::is_full_transient;
 use crate::clients::publishers::COPIED_BYTES;
 use crate::clients::{Commands, Connections};
@@ -47,23 +47,23 @@ impl Connections {
 impl Commands {
     pub(in crate::clients) fn trace_delivery(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        to: ClientChannel,
         delivery: &Delivery,
         content: &Message,
         connections: &Connections,
         cluster: &mut Cluster,
         cx: &Cx,
     ) {
-        if connections.is_traced(conn, cluster) {
+        if connections.is_traced(to.conn, cluster) {
             let event = Event::Delivered { queue: delivery.queue, redelivered: delivery.redelivered() };
-            self.trace((conn, channel.number), &event, content, connections, cluster, cx);
+            self.trace(to, &event, content, connections, cluster, cx);
         }
     }
 
-    /// Publishes the copy of a message that a client has published or gets, on the channel with this number.
+    /// Publishes the copy of a message that a client has published or gets, on this channel.
     pub(crate) fn trace(
         &mut self,
-        (conn, channel): (ConnId, u16),
+        ClientChannel { conn, channel }: ClientChannel,
         event: &Event<'_>,
         message: &Message,
         connections: &Connections,
@@ -94,7 +94,7 @@ impl Commands {
             ("node", text(cx.config.name.clone())),
             ("vhost", text(client.endpoint.vhost.clone())),
             ("connection", text(connection)),
-            ("channel", FieldValue::I32(i32::from(channel))),
+            ("channel", FieldValue::I32(i32::from(channel.number))),
             ("user", text(client.endpoint.identity.name.clone())),
             more,
         ]);

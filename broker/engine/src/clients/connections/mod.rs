@@ -45,6 +45,13 @@ use crate::cx::Cx;
 use crate::figures::SocketDetails;
 use crate::seam::{ConnId, Output};
 
+/// Identifies a channel among those of all connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ClientChannel {
+    pub(crate) conn: ConnId,
+    pub(crate) channel: ChannelId,
+}
+
 #[derive(Default)]
 pub(crate) struct Connections {
     pub(super) connected: Connected,

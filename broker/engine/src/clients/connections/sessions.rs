@@ -11,6 +11,7 @@ use holdfast_session::{Call, ChannelId, Config, Connection, Mechanism, Refusal, 
 use crate::clients::Connections;
 use crate::clients::adapters::dialects::Requirement;
 use crate::clients::adapters::forwarding::{Forwarder, version_for_links};
+use crate::clients::connections::ClientChannel;
 use crate::clients::connections::endpoint::Endpoint;
 use crate::clients::connections::flow::{Answers, FanOut};
 use crate::clients::connections::in_flight::InFlight;
@@ -236,7 +237,7 @@ impl Connections {
 
     /// Answers a call once all earlier settlements of the channel are durable.
     pub(crate) fn reply(&mut self, conn: ConnId, channel: ChannelId, reply: Reply, cx: &Cx) {
-        self.audit.call_ended((conn, channel), &reply);
+        self.audit.call_ended(ClientChannel { conn, channel }, &reply);
         let Some(client) = self.connected.get_mut(&conn) else { return };
         let Some(open) = client.channels.get_mut(&channel) else { return };
         let settles_below = open.settles.next();
@@ -274,7 +275,7 @@ impl Connections {
     }
 
     pub(crate) fn reply_now(&mut self, conn: ConnId, channel: ChannelId, reply: Reply, cx: &Cx) {
-        self.audit.call_ended((conn, channel), &reply);
+        self.audit.call_ended(ClientChannel { conn, channel }, &reply);
         let now = cx.now.0;
         if let Some(client) = self.connected.get_mut(&conn) {
             if let Some(open) = client.channels.get_mut(&channel) {

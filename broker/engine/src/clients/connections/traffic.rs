@@ -143,7 +143,8 @@ impl Publishers {
     /// Counts a message that a queue has accepted although it may refuse messages.
     pub(in crate::clients) fn count_accepted(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        conn: ConnId,
+        channel: ChannelId,
         exchange: &str,
         queue: QueueId,
         now_ms: u64,
@@ -205,7 +206,7 @@ pub(crate) struct Exchanges {
 }
 
 impl Exchanges {
-    pub(crate) fn count(&mut self, (vhost, name): (&str, &str), targets: &[Target], cluster: &Cluster, now_ms: u64) {
+    pub(crate) fn count(&mut self, vhost: &str, name: &str, targets: &[Target], cluster: &Cluster, now_ms: u64) {
         let known = self.of.get_mut(vhost).and_then(|exchanges| exchanges.get_mut(name));
         let traffic = match known {
             Some(traffic) => traffic,

@@ -7,6 +7,7 @@ use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{Outcome, QueueCommand, Span};
 use holdfast_session::ChannelId;
 
+use crate::clients::connections::ClientChannel;
 use crate::clients::connections::sessions::Failed;
 use crate::clients::consumers::{Consumer, Consuming, place_of};
 use crate::cluster::Cluster;
@@ -136,7 +137,7 @@ impl Consuming<'_> {
         client.delayed.retain(|delayed| delayed.channel != channel);
         let Some(closed) = client.channels.remove(&channel) else { return BTreeSet::new() };
         cx.metrics.channels_closed += 1;
-        self.connections.audit.abandon(Some((conn, channel)));
+        self.connections.audit.abandon(Some(ClientChannel { conn, channel }));
         for (number, consumer) in &closed.consumers {
             let id = ConsumerId { channel: reference, number: *number };
             self.forget_consumer(id, consumer, cx);

@@ -9,7 +9,7 @@ use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_session::dialect::links::Credit;
 
-use crate::clients::consumers::{Consumer, Consuming, place_of};
+use crate::clients::consumers::{Consumer, ConsumerAddress, Consuming, place_of};
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -111,7 +111,14 @@ pub(in crate::clients) fn drain_answered(
         return streams.wake_reader(id);
     }
     (grant.drain, *credit_to) = (Some(Drain::Arriving { last, is_final }), last);
-    consumers.consumer_at((*group, *queue, id), last, connections, commands, cluster, cx);
+    consumers.consumer_at(
+        ConsumerAddress { group: *group, queue: *queue, id },
+        last,
+        connections,
+        commands,
+        cluster,
+        cx,
+    );
     go_on_draining(id, connections, commands, cluster);
 }
 

@@ -7,11 +7,11 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use holdfast_queue::codec::{Message, message_at};
-use holdfast_queue::ids::{ConsumerId, GroupId, MemberId, QueueId};
+use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{Delivery, QueueEffect};
 
-use crate::clients::consumers::Consumers;
+use crate::clients::consumers::{ConsumerAddress, Consumers, IncomingDelivery, MissedDeliveries};
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};
@@ -86,8 +86,7 @@ impl Resolving<'_> {
         if delivery.number == consumer.last + 1 {
             if let Some(message) = self.replicas.message(group, reference, cluster, cx) {
                 return self.consumers.deliver(
-                    group,
-                    (delivery, message),
+                    IncomingDelivery { group, delivery, content: message },
                     self.connections,
                     self.commands,
                     cluster,
@@ -102,12 +101,13 @@ impl Resolving<'_> {
     /// As [`Consumers::outstanding`]. The answer ends before the first miss.
     pub(crate) fn outstanding(
         &mut self,
-        (group, queue, id): (GroupId, QueueId, ConsumerId),
+        address: ConsumerAddress,
         through: u64,
         references: &[Reference],
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        let ConsumerAddress { group, id, .. } = address;
         let Some(last) = self.connections.consumer_mut(&id, cluster).map(|consumer| consumer.last) else { return };
         let (mut found, mut missed) = (Vec::new(), None);
         for reference in references.iter().filter(|reference| reference.delivery.number > last) {
@@ -120,7 +120,14 @@ impl Resolving<'_> {
             found.push(GatewayEffect { effect: QueueEffect::Deliver { delivery }, content, copies: 0 });
         }
         let through = missed.map_or(through, |delivery| delivery.number - 1);
-        self.consumers.outstanding((group, queue, id), (through, found), self.connections, self.commands, cluster, cx);
+        self.consumers.outstanding(
+            address,
+            MissedDeliveries { through, deliveries: found },
+            self.connections,
+            self.commands,
+            cluster,
+            cx,
+        );
         if let Some(newest) = missed.and(references.last()) {
             self.ask_up_to(group, &newest.delivery, cluster, cx);
         }
@@ -143,7 +150,13 @@ impl Resolving<'_> {
         }
         if let Some(consumer) = self.connections.consumer_mut(&id, cluster).filter(|consumer| consumer.last < number) {
             consumer.known_last = consumer.known_last.max(number);
-            self.consumers.ask_missed((group, queue, id), self.connections, self.commands, cluster, cx);
+            self.consumers.ask_missed(
+                ConsumerAddress { group, queue, id },
+                self.connections,
+                self.commands,
+                cluster,
+                cx,
+            );
         }
     }
 }

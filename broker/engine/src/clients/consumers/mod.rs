@@ -37,6 +37,7 @@ use holdfast_session::{ChannelId, QueuePosition};
 use crate::amqp::messages::detached;
 use crate::clients::adapters::forwarding::Marking;
 use crate::clients::adapters::plain_text::with_plain_text;
+use crate::clients::connections::ClientChannel;
 use crate::clients::connections::agenda::Agenda;
 use crate::clients::connections::sessions::{Channel, Client};
 use crate::clients::consumers::ack_timeouts::{AckTimeout, Holders};
@@ -200,10 +201,32 @@ pub(crate) struct Consuming<'a> {
     pub(super) streams: &'a mut Streams,
 }
 
+/// Identifies a consumer to its queue's leader.
+#[derive(Clone, Copy)]
+pub(crate) struct ConsumerAddress {
+    pub(crate) group: GroupId,
+    pub(crate) queue: QueueId,
+    pub(crate) id: ConsumerId,
+}
+
+/// A delivery from a queue's Raft group, with its message.
+pub(crate) struct IncomingDelivery {
+    pub(crate) group: GroupId,
+    pub(crate) delivery: Delivery,
+    pub(crate) content: Message,
+}
+
+/// A leader's response to a request for missed deliveries.
+pub(crate) struct MissedDeliveries {
+    /// The response is complete up to this delivery number.
+    pub(crate) through: u64,
+    pub(crate) deliveries: Vec<GatewayEffect>,
+}
+
 impl Consumers {
     pub(crate) fn add_consumer(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        ClientChannel { conn, channel }: ClientChannel,
         number: u32,
         consumer: Consumer,
         connections: &mut Connections,
@@ -237,8 +260,7 @@ impl Consumers {
     /// Passes a delivery to its consumer. Repeated deliveries are dropped, and missing ones are requested.
     pub(crate) fn deliver(
         &mut self,
-        group: GroupId,
-        (delivery, content): (Delivery, Message),
+        IncomingDelivery { group, delivery, content }: IncomingDelivery,
         connections: &mut Connections,
         commands: &mut Commands,
         cluster: &mut Cluster,
@@ -253,7 +275,8 @@ impl Consumers {
             return;
         }
         if delivery.number != consumer.last + 1 || !consumer.is_subscribed {
-            return self.ask_missed((group, delivery.queue, delivery.consumer), connections, commands, cluster, cx);
+            let address = ConsumerAddress { group, queue: delivery.queue, id: delivery.consumer };
+            return self.ask_missed(address, connections, commands, cluster, cx);
         }
         if !cluster.freshness.lease_fresh_for(group, cx) {
             // Leave the delivery for later. Without a fresh lease, this boot may have been declared ended, for example
@@ -289,7 +312,7 @@ impl Consumers {
         counts.redelivered += is_again;
         let (conn, channel) = place_of(&delivery.consumer);
         connections.flow.delivered(u64::from(delivery.size), &cx.config.budgets);
-        commands.trace_delivery((conn, channel), &delivery, &content, connections, cluster, cx);
+        commands.trace_delivery(ClientChannel { conn, channel }, &delivery, &content, connections, cluster, cx);
         let Some(client) = connections.connected.get_mut(&conn) else { return };
         client.time_delivery(&delivery, cx.now);
         client.count_delivered(channel, &delivery);
@@ -394,20 +417,21 @@ impl Consumers {
         let under_way = behind.iter().filter(|(asked, ..)| *asked).count();
         let next: Vec<_> = behind.into_iter().filter(|(asked, ..)| !asked).collect();
         for (_, group, queue, consumer) in next.into_iter().take(FED_AT_ONCE.saturating_sub(under_way)) {
-            self.ask_missed((group, queue, consumer), connections, commands, cluster, cx);
+            self.ask_missed(ConsumerAddress { group, queue, id: consumer }, connections, commands, cluster, cx);
         }
     }
 
     /// Called when the leader reports the last delivery that it has sent to a consumer.
     pub(crate) fn consumer_at(
         &mut self,
-        (group, queue, id): (GroupId, QueueId, ConsumerId),
+        address: ConsumerAddress,
         last: u64,
         connections: &mut Connections,
         commands: &Commands,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        let ConsumerAddress { group, id, .. } = address;
         // The report may come from a new leader, which has not got the last request. Forget that request, so that it is
         // repeated.
         let attached =
@@ -418,14 +442,14 @@ impl Consumers {
             consumer.asked = None;
         }
         if consumer.last < last {
-            self.ask_missed((group, queue, id), connections, commands, cluster, cx);
+            self.ask_missed(address, connections, commands, cluster, cx);
         }
     }
 
     /// Requests missed deliveries, unless they are under way or the client has no room.
     fn ask_missed(
         &mut self,
-        (group, queue, id): (GroupId, QueueId, ConsumerId),
+        ConsumerAddress { group, queue, id }: ConsumerAddress,
         connections: &mut Connections,
         commands: &Commands,
         cluster: &mut Cluster,
@@ -471,7 +495,7 @@ impl Consumers {
             match connections.consumer_mut(&id, cluster).filter(|consumer| consumer.last < consumer.known_last) {
                 Some(consumer) => {
                     let (group, queue) = (consumer.group, consumer.queue);
-                    self.ask_missed((group, queue, id), connections, commands, cluster, cx);
+                    self.ask_missed(ConsumerAddress { group, queue, id }, connections, commands, cluster, cx);
                 }
                 None => {
                     self.behind.remove(&id);
@@ -483,13 +507,14 @@ impl Consumers {
     /// Handles the answer to a request for missed deliveries. The answer is complete up to the number `through`.
     pub(crate) fn outstanding(
         &mut self,
-        (group, queue, id): (GroupId, QueueId, ConsumerId),
-        (through, deliveries): (u64, Vec<GatewayEffect>),
+        address: ConsumerAddress,
+        MissedDeliveries { through, deliveries }: MissedDeliveries,
         connections: &mut Connections,
         commands: &mut Commands,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        let ConsumerAddress { group, id, .. } = address;
         let (conn, _) = place_of(&id);
         if connections.is_closing(&id) {
             return;
@@ -531,7 +556,7 @@ impl Consumers {
         consumer.asked = None;
         let (is_behind, wants_credit) = (consumer.last < consumer.known_last, consumer.next_credit(None).is_some());
         if is_behind {
-            self.ask_missed((group, queue, id), connections, commands, cluster, cx);
+            self.ask_missed(address, connections, commands, cluster, cx);
         }
         go_on_draining(id, connections, commands, cluster);
         // New credit may be due even if the answer had no deliveries. The answer leaves out deliveries that were

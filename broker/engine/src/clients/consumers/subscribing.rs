@@ -10,6 +10,7 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use crate::amqp::arguments::arguments_of;
 use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::adapters::forwarding::Marking;
+use crate::clients::connections::ClientChannel;
 use crate::clients::connections::sessions::Client;
 use crate::clients::consumers::{Consumer, Consuming, initial_credit};
 use crate::clients::gate::PermittedQueue;
@@ -38,7 +39,7 @@ impl Consuming<'_> {
             return Err(Refusal::new(ReplyCode::InternalError, "not a consume"));
         };
         if name.as_str() == REPLY_QUEUE && has_direct_replies(cluster.metadata()) {
-            return self.connections.consume_replies((conn, channel), consumer, no_ack, cx);
+            return self.connections.consume_replies(conn, channel, consumer, no_ack, cx);
         }
         let gate = self.connections.gate(conn, cluster, cx)?;
         let PermittedQueue { queue, group, .. } = gate.queue_of(&call)?;
@@ -58,7 +59,7 @@ impl Consuming<'_> {
         }
         let priority = priority_of(arguments, name.as_str(), &vhost)?;
         let object = Object::Consumer { channel, number: consumer };
-        self.connections.count_short_lived((conn, channel), object, &arguments_of(arguments), cluster, cx)?;
+        self.connections.count_short_lived(conn, channel, object, &arguments_of(arguments), cluster, cx)?;
         let Some(client) = self.connections.connected.get(&conn) else { return Ok(()) };
         let room = client.session.channel_room(channel);
         let is_stream = cluster.metadata().is_some_and(|meta| meta.is_stream(queue));
@@ -77,8 +78,8 @@ impl Consuming<'_> {
         if is_stream {
             let (queue, vhost) = (name.as_str(), vhost.as_str());
             let (is_shared, is_link) = (room.is_some(), client.forwarder.is_some());
-            let subscription = Subscription { queue, vhost, tag, no_ack, prefetch, is_shared, is_link, arguments };
-            return self.streams.read_stream((id, new), &subscription, self.connections, self.consumers, cluster, cx);
+            let subscription = Subscription { id, queue, vhost, tag, no_ack, prefetch, is_shared, is_link, arguments };
+            return self.streams.read_stream(new, &subscription, self.connections, self.consumers, cluster, cx);
         }
         new.ends_with_leader = ends_with_leader;
         new.marking = Marking::asked_by(arguments);
@@ -86,7 +87,7 @@ impl Consuming<'_> {
         new.notes_keys =
             client.forwarder.is_some() && info.is_some_and(|it| Grouping::is_by_routing_key(&it.arguments));
         let is_mover = is_mover(client, cluster);
-        self.consumers.add_consumer((conn, channel), consumer, new, self.connections, cluster, cx);
+        self.consumers.add_consumer(ClientChannel { conn, channel }, consumer, new, self.connections, cluster, cx);
         let (tag, prefetch) = (tag.clone().into_bytes(), if no_ack { 0 } else { u32::from(prefetch) });
         let command = match is_mover {
             true => QueueCommand::SubscribeToMove { queue, consumer: id, tag, prefetch, credit_to },

@@ -12,6 +12,7 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use crate::amqp::arguments::refusal_of;
 use crate::clients::Clients;
 use crate::clients::adapters::link_calls;
+use crate::clients::connections::ClientChannel;
 use crate::clients::connections::flow::next_get;
 use crate::clients::consumers::{browsing, grants, session_delivery};
 use crate::clients::topology::deletions::delete_from_metadata;
@@ -35,7 +36,7 @@ impl Clients {
         }
         let Some(client) = self.connections.connected.get(&conn) else { return };
         let call = link_calls::declare_if_missing(call, &client.endpoint.vhost, cluster);
-        self.connections.audit.call_began((conn, channel), &call, &client.endpoint, cluster, cx);
+        self.connections.audit.call_began(ClientChannel { conn, channel }, &call, &client.endpoint, cluster, cx);
         if let Err(refusal) = self.carry_out(conn, channel, call, cluster, cx) {
             self.connections.reply(conn, channel, Reply::Failed(refusal), cx);
         }
@@ -46,12 +47,14 @@ impl Clients {
     pub(crate) fn get_in_turn(
         &mut self,
         conn: ConnId,
-        get: (GroupId, ChannelId, Call),
+        group: GroupId,
+        channel: ChannelId,
+        call: Call,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         if let Some(client) = self.connections.connected.get_mut(&conn) {
-            client.gets_waiting.push_back(get);
+            client.gets_waiting.push_back((group, channel, call));
             self.go_on_with_gets(conn, cluster, cx);
         }
     }
@@ -93,7 +96,7 @@ impl Clients {
                 exchanges::admit(call, gate?)?.propose(conn, channel, &mut self.connections, cluster, cx)
             }
             Call::DeclareQueue { ref name, .. } => {
-                if self.publishers.declare_replies((conn, channel), name.as_str(), &mut self.connections, cluster, cx) {
+                if self.publishers.declare_replies(conn, channel, name.as_str(), &mut self.connections, cluster, cx) {
                     return Ok(());
                 }
                 queues::declare(conn, channel, call, &mut self.connections, &mut self.commands, cluster, cx)
@@ -123,7 +126,14 @@ impl Clients {
                 self.consuming().get(conn, channel, queue, consumer, cluster)
             }
             Call::Mqtt(call) => {
-                self.mqtt.call((conn, channel), *call, &mut self.connections, &mut self.commands, cluster, cx);
+                self.mqtt.call(
+                    ClientChannel { conn, channel },
+                    *call,
+                    &mut self.connections,
+                    &mut self.commands,
+                    cluster,
+                    cx,
+                );
                 Ok(())
             }
             Call::Link(LinkCall::Browse(ref browse)) => {
@@ -151,7 +161,7 @@ impl Clients {
                 Ok(())
             }
             Call::CommitTx { publishes, settles } => {
-                self.committer().commit((conn, channel), publishes, settles, cluster, cx);
+                self.committer().commit(conn, channel, publishes, settles, cluster, cx);
                 Ok(())
             }
         }
@@ -160,15 +170,16 @@ impl Clients {
     /// Called when a queue's group has answered a call.
     pub(crate) fn call_answered(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        from: ClientChannel,
         then: Then,
         reply: QueueReply,
         content: Option<Message>,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        let ClientChannel { conn, channel } = from;
         if let Then::Mqtt(then) = then {
-            return self.mqtt.answered((conn, channel), then, reply, content, &mut self.connections, cx);
+            return self.mqtt.answered(from, then, reply, content, &mut self.connections, cx);
         }
         if let Then::Drain { consumer } = then {
             let Some(client) = self.connections.connected.get(&conn) else { return };
@@ -179,7 +190,7 @@ impl Clients {
             self.connections.get_ended(conn, *group);
         }
         if let Then::DeleteOnceStored(pending) = then {
-            return self.deleter().queue_counted((conn, channel), pending, reply, content, cluster, cx);
+            return self.deleter().queue_counted(from, pending, reply, content, cluster, cx);
         }
         let vhost =
             self.connections.connected.get(&conn).map(|client| client.endpoint.vhost.clone()).unwrap_or_default();
@@ -228,7 +239,7 @@ impl Clients {
             (_, QueueReply::Got { delivery, remaining }) => match content {
                 Some(content) => {
                     self.connections.count_got(conn, channel, Some(&delivery), cx);
-                    self.commands.trace_delivery((conn, channel), &delivery, &content, &self.connections, cluster, cx);
+                    self.commands.trace_delivery(from, &delivery, &content, &self.connections, cluster, cx);
                     self.consumers.time_got(&delivery, cluster, cx);
                     let Some(client) = self.connections.connected.get_mut(&conn) else { return };
                     client.count_delivered(channel, &delivery);
@@ -297,7 +308,14 @@ impl Clients {
             }
             (Then::Done, _) => Reply::Done,
             (Then::MqttAgain(call), _) => {
-                return self.mqtt.call((conn, channel), *call, &mut self.connections, &mut self.commands, cluster, cx);
+                return self.mqtt.call(
+                    ClientChannel { conn, channel },
+                    *call,
+                    &mut self.connections,
+                    &mut self.commands,
+                    cluster,
+                    cx,
+                );
             }
             _ => internal("the metadata gave an answer that does not fit"),
         };

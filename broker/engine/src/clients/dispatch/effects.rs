@@ -9,6 +9,8 @@ use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueReply};
 use crate::amqp::reply_address::ReplyAddress;
 use crate::clients::Clients;
 use crate::clients::commands::copies::copies_that_count;
+use crate::clients::connections::ClientChannel;
+use crate::clients::consumers::{ConsumerAddress, IncomingDelivery};
 use crate::cluster::Cluster;
 use crate::cluster::gateway::Gateway;
 use crate::cluster::network::peer_message::GatewayEffect;
@@ -80,8 +82,7 @@ impl Clients {
             QueueEffect::Deliver { delivery } => {
                 if let Some(content) = effect.content {
                     self.consumers.deliver(
-                        group,
-                        (delivery, content),
+                        IncomingDelivery { group, delivery, content },
                         &mut self.connections,
                         &mut self.commands,
                         cluster,
@@ -93,7 +94,7 @@ impl Clients {
                 self.consuming().consumer_cancelled(consumer, cluster, cx)
             }
             QueueEffect::ConsumerAt { consumer, queue, last } => self.consumers.consumer_at(
-                (group, queue, consumer),
+                ConsumerAddress { group, queue, id: consumer },
                 last,
                 &mut self.connections,
                 &self.commands,
@@ -164,7 +165,7 @@ impl Clients {
     ) {
         match waiter {
             Waiter::Call { conn, channel, then } => {
-                self.call_answered((conn, channel), then, reply, content, cluster, cx)
+                self.call_answered(ClientChannel { conn, channel }, then, reply, content, cluster, cx)
             }
             Waiter::Offer { conn, channel, seq, queue, exchange } => {
                 let is_refused = reply == QueueReply::Full;
@@ -172,7 +173,7 @@ impl Clients {
                     self.connections.tell_of_duplicate(conn, channel);
                 } else if !is_refused {
                     let exchange = std::str::from_utf8(&exchange).unwrap_or_default();
-                    self.publishers.count_accepted((conn, channel), exchange, queue, cx.wall_ms, &mut self.connections);
+                    self.publishers.count_accepted(conn, channel, exchange, queue, cx.wall_ms, &mut self.connections);
                 }
                 self.connections.offer_answered(conn, channel, seq, is_refused, cx)
             }

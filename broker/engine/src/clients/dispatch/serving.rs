@@ -186,7 +186,7 @@ impl Clients {
             }
             Request::Settle(settle) => self.consuming().settle(conn, settle, cluster, cx),
             Request::Call { channel, call } => match self.connections.getting_from(conn, &call, cluster) {
-                Some(group) => self.get_in_turn(conn, (group, channel, call), cluster, cx),
+                Some(group) => self.get_in_turn(conn, group, channel, call, cluster, cx),
                 None => self.call(conn, channel, call, cluster, cx),
             },
         }
@@ -233,7 +233,7 @@ impl Clients {
             match what {
                 DelayedStep::Reply(reply) => self.connections.reply_now(conn, channel, reply, cx),
                 DelayedStep::Call(call) => self.resume_call(conn, channel, call, cluster, cx),
-                DelayedStep::Settles(settles) => self.committer().finish_commit((conn, channel), settles, cluster, cx),
+                DelayedStep::Settles(settles) => self.committer().finish_commit(conn, channel, settles, cluster, cx),
             }
         }
         for channel in closed {

@@ -8,10 +8,11 @@ use holdfast_queue::meta::mqtt::ClientId;
 use holdfast_queue::meta::{Binding, CANARY_VHOST, Destination, MetaMachine};
 use holdfast_session::dialect::links::LinkCall;
 use holdfast_session::mqtt::{Connect, MqttCall};
-use holdfast_session::{Call, ChannelId, Refusal, Reply};
+use holdfast_session::{Call, Refusal, Reply};
 
 use crate::amqp::arguments::arguments_of;
 use crate::clients::Connections;
+use crate::clients::connections::ClientChannel;
 use crate::clients::connections::endpoint::Endpoint;
 use crate::clients::topology::queue_limits::leads_to_lasting;
 use crate::cluster::Cluster;
@@ -28,7 +29,7 @@ struct Attempt {
 
 #[derive(Default)]
 pub(crate) struct Audit {
-    calls: BTreeMap<(ConnId, ChannelId), Attempt>,
+    calls: BTreeMap<ClientChannel, Attempt>,
     finished: Vec<AuditRecord>,
     /// What the gate has denied in this round. A request that has a record of its own replaces the gate's, since it can
     /// say more, such as both ends of a binding.
@@ -85,7 +86,7 @@ impl Audit {
 
     pub(in crate::clients) fn call_began(
         &mut self,
-        place: (ConnId, ChannelId),
+        place: ClientChannel,
         call: &Call,
         by: &Endpoint,
         cluster: &Cluster,
@@ -97,7 +98,7 @@ impl Audit {
         }
     }
 
-    pub(in crate::clients) fn call_ended(&mut self, place: (ConnId, ChannelId), reply: &Reply) {
+    pub(in crate::clients) fn call_ended(&mut self, place: ClientChannel, reply: &Reply) {
         let Some(Attempt { record, is_wanted }) = self.calls.remove(&place) else { return };
         let outcome = match reply {
             Reply::Failed(Refusal { code: ReplyCode::AccessRefused, .. }) => AuditOutcome::Denied,
@@ -113,7 +114,7 @@ impl Audit {
     }
 
     /// Called when a channel ends, or with `None` when all do.
-    pub(in crate::clients) fn abandon(&mut self, place: Option<(ConnId, ChannelId)>) {
+    pub(in crate::clients) fn abandon(&mut self, place: Option<ClientChannel>) {
         let ended: Vec<Attempt> = match place {
             Some(place) => self.calls.remove(&place).into_iter().collect(),
             None => std::mem::take(&mut self.calls).into_values().collect(),

@@ -15,6 +15,7 @@ use holdfast_session::{ChannelId, Delivery, Publish, Refusal, Reply};
 
 use crate::amqp::messages::Copies;
 use crate::amqp::reply_address::{MOST_REPLY_NAMES, REPLY_QUEUE, ReplyAddress, reply_key};
+use crate::clients::publishers::RoutedPublish;
 use crate::clients::{Connections, Publishers};
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
@@ -109,7 +110,8 @@ pub(super) fn check_reply_names(publish: &Publish, copies: &Copies) -> Result<()
 impl Connections {
     pub(in crate::clients) fn consume_replies(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        conn: ConnId,
+        channel: ChannelId,
         consumer: u32,
         no_ack: bool,
         cx: &mut Cx,
@@ -238,7 +240,7 @@ impl Publishers {
     pub(super) fn answer_directly(
         &mut self,
         conn: ConnId,
-        (publish, properties): (&Publish, &Properties),
+        RoutedPublish { publish, properties, .. }: &RoutedPublish<'_>,
         size: usize,
         connections: &mut Connections,
         cluster: &mut Cluster,
@@ -300,7 +302,8 @@ impl Publishers {
     /// to learn whether a client still waits for its answer. Returns false for any other name.
     pub(in crate::clients) fn declare_replies(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        conn: ConnId,
+        channel: ChannelId,
         name: &str,
         connections: &mut Connections,
         cluster: &mut Cluster,

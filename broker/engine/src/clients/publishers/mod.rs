@@ -35,6 +35,7 @@ use crate::amqp::messages::{Copies, OVERHEAD_BYTES, detached, property_of};
 use crate::clients::adapters::mqtt::stored_mark;
 use crate::clients::commands::copies::Target;
 use crate::clients::commands::firehose::Event;
+use crate::clients::connections::ClientChannel;
 use crate::clients::connections::traffic::Exchanges;
 use crate::clients::gate::{ClientGate, route};
 use crate::clients::publishers::closed_queues::Closures;
@@ -73,6 +74,14 @@ pub(crate) struct Publishers {
     pub(crate) quotas: Quotas,
 }
 
+/// A publish that has passed the gate, with the queues that get it.
+pub(super) struct RoutedPublish<'a> {
+    publish: Publish,
+    /// The properties with which the message is stored.
+    properties: Properties,
+    targets: &'a [Target],
+}
+
 /// A message that was accepted and counted, and still has to be sent to each of its queues.
 #[derive(Clone, Debug)]
 pub(super) struct Outgoing {
@@ -109,9 +118,8 @@ impl Publishers {
             gate.and_then(|gate| self.route(gate, &publish, from.as_ref(), &mut targets, connections, cluster));
         match routed {
             Ok(properties) => {
-                if let Some(mut outgoing) =
-                    self.accept_publish(conn, (publish, properties, &targets), connections, commands, cluster, cx)
-                {
+                let routed = RoutedPublish { publish, properties, targets: &targets };
+                if let Some(mut outgoing) = self.accept_publish(conn, routed, connections, commands, cluster, cx) {
                     outgoing.from = from;
                     for (target, mut copy) in targets.iter().zip(std::iter::repeat_n(outgoing, targets.len())) {
                         let is_skipped = copy.is_prompt && is_remote_and_transient(target, cluster);
@@ -222,16 +230,17 @@ impl Publishers {
     pub(super) fn accept_publish(
         &mut self,
         conn: ConnId,
-        (publish, properties, targets): (Publish, Properties, &[Target]),
+        routed: RoutedPublish<'_>,
         connections: &mut Connections,
         commands: &mut Commands,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Option<Outgoing> {
+        let RoutedPublish { ref publish, ref properties, targets } = routed;
         let channel = publish.channel;
         let closed = self.closed_target(targets, cluster, cx).filter(|_| publish.confirm);
         if let Some(text) = closed.or_else(|| commands.too_few_copies(targets, cluster, cx))
-            && refuse(conn, &publish, text, connections, cx)
+            && refuse(conn, publish, text, connections, cx)
         {
             return None;
         }
@@ -244,7 +253,7 @@ impl Publishers {
                 body: publish.body.clone(),
             };
             commands.trace(
-                (conn, channel.number),
+                ClientChannel { conn, channel },
                 &Event::Published { queues: &queues },
                 &message,
                 connections,
@@ -258,17 +267,17 @@ impl Publishers {
         cx.metrics.sizes.count(publish.body.len() as u64);
         let names = publish.exchange.as_bytes().len() + publish.routing_key.as_bytes().len();
         let size = publish.body.len() + properties.as_bytes().len() + names + OVERHEAD_BYTES;
-        let Answered { is_answer, offers } =
-            self.answer_directly(conn, (&publish, &properties), size, connections, cluster, cx);
+        let Answered { is_answer, offers } = self.answer_directly(conn, &routed, size, connections, cluster, cx);
+        let RoutedPublish { publish, properties, .. } = routed;
         let client = connections.connected.get_mut(&conn)?;
         if self.quotas.is_in_use() {
             let amount = Amount { messages: 1, bytes: bytes_of(&publish) as u64 };
             self.quotas.charge(client.endpoint.owner(), amount, targets.len());
         }
-        let exchange = (client.endpoint.vhost.as_str(), publish.exchange.as_text().unwrap_or_default());
-        self.exchanges.count(exchange, targets, cluster, cx.wall_ms);
+        let exchange = publish.exchange.as_text().unwrap_or_default();
+        self.exchanges.count(&client.endpoint.vhost, exchange, targets, cluster, cx.wall_ms);
         let open = client.channels.get_mut(&channel)?;
-        open.traffic.publishes().count(exchange.1, targets, cx.wall_ms);
+        open.traffic.publishes().count(exchange, targets, cx.wall_ms);
         // A queue that may refuse the message reports twice: whether it accepts the message, and when the message is on
         // enough disks.
         let answers = targets.iter().filter(|target| target.may_refuse).count();

@@ -21,7 +21,7 @@ use holdfast_session::{ChannelId, Publish, Refusal, Reply, Settle};
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::commands::copies::Target;
 use crate::clients::consumers::Consuming;
-use crate::clients::publishers::Outgoing;
+use crate::clients::publishers::{Outgoing, RoutedPublish};
 use crate::clients::{Commands, Connections, Publishers};
 use crate::cluster::Cluster;
 use crate::cluster::full_disks::Destination;
@@ -74,6 +74,13 @@ pub(in crate::clients) struct Committing {
     fate: Fate,
 }
 
+/// The messages of a commit that go to one Raft group.
+struct RaftGroupBatch {
+    group: GroupId,
+    /// The index of each in [`Committing::accepted`], and its queue.
+    copies: Vec<(usize, Target)>,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     /// No queue has got anything yet.
@@ -102,7 +109,8 @@ impl Committer<'_> {
     /// queue can refuse messages only later: `finish_commit` handles that.
     pub(in crate::clients) fn commit(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        conn: ConnId,
+        channel: ChannelId,
         publishes: Vec<Publish>,
         settles: Vec<Settle>,
         cluster: &mut Cluster,
@@ -160,7 +168,7 @@ impl Committer<'_> {
                 leave_out_publishes(conn, channel, publish.seq, self.consuming.connections);
                 let Some(outgoing) = self.publishers.accept_publish(
                     conn,
-                    (publish, properties, &targets),
+                    RoutedPublish { publish, properties, targets: &targets },
                     self.consuming.connections,
                     self.consuming.commands,
                     cluster,
@@ -176,7 +184,7 @@ impl Committer<'_> {
                 work += copies.len();
                 self.publishers.send_committed(
                     &mut commit,
-                    (group, copies),
+                    RaftGroupBatch { group, copies },
                     self.consuming.connections,
                     self.consuming.commands,
                     cluster,
@@ -184,7 +192,7 @@ impl Committer<'_> {
                 );
             } else {
                 if commit.fate != Fate::Dropped {
-                    self.settle_committed((conn, channel), commit.settles, cluster, cx);
+                    self.settle_committed(conn, channel, commit.settles, cluster, cx);
                 }
                 return None;
             }
@@ -195,14 +203,15 @@ impl Committer<'_> {
     /// Called when all publishes of a commit are in their sequences.
     fn settle_committed(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        conn: ConnId,
+        channel: ChannelId,
         settles: Vec<Settle>,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         planted_bug!(AckedBeforeStored => self.settle_at_once(conn, &settles, cluster, cx));
         if !self.consuming.connections.settles_when_stored(conn, channel, &settles) {
-            self.finish_commit((conn, channel), settles, cluster, cx);
+            self.finish_commit(conn, channel, settles, cluster, cx);
         }
     }
 
@@ -210,7 +219,8 @@ impl Committer<'_> {
     /// the channel is closed with an error instead, and its unacknowledged messages return to their queues.
     pub(in crate::clients) fn finish_commit(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        conn: ConnId,
+        channel: ChannelId,
         settles: Vec<Settle>,
         cluster: &mut Cluster,
         cx: &mut Cx,
@@ -311,7 +321,7 @@ impl Publishers {
     fn send_committed(
         &mut self,
         commit: &mut Committing,
-        (group, mut copies): (GroupId, Vec<(usize, Target)>),
+        RaftGroupBatch { group, mut copies }: RaftGroupBatch,
         connections: &mut Connections,
         commands: &mut Commands,
         cluster: &mut Cluster,

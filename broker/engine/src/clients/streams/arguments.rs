@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
-use holdfast_queue::ids::QueueId;
+use holdfast_queue::ids::{ConsumerId, QueueId};
 use holdfast_queue::meta::interval_ms;
 use holdfast_queue::queue::StreamStart;
 use holdfast_session::Refusal;
@@ -20,6 +20,7 @@ const MOST_FILTER_VALUES: usize = 256;
 
 /// A `basic.consume` of a stream.
 pub(crate) struct Subscription<'a> {
+    pub id: ConsumerId,
     pub queue: &'a str,
     pub vhost: &'a str,
     pub tag: &'a ShortStr,

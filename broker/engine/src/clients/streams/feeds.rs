@@ -78,7 +78,8 @@ impl Supply {
     /// Adds a reader. [`Supply::located`] returns its cursor.
     pub(super) fn enter(
         &mut self,
-        (who, stream): (Who, StreamId),
+        who: Who,
+        stream: StreamId,
         start: StreamStart,
         filter: Option<Filter>,
         cluster: &mut Cluster,

@@ -35,14 +35,15 @@ impl Streams {
         &mut self,
         request: AdminRequestId,
         stream: StreamId,
-        (start, count): (StreamStart, u64),
+        start: StreamStart,
+        count: u64,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         cluster.admin_requests.expect_answer(request, cx);
         self.pages
             .insert(request, Page { stream, cursor: None, count: count.min(MOST_MESSAGES), messages: Vec::new() });
-        self.supply.enter((Who::Page(request), stream), start, None, cluster, cx);
+        self.supply.enter(Who::Page(request), stream, start, None, cluster, cx);
     }
 
     pub(super) fn page_located(&mut self, request: AdminRequestId, cursor: Cursor) {
@@ -59,7 +60,7 @@ impl Streams {
         let (Some(cursor), Some(feed)) = (&mut page.cursor, self.supply.feeds.get(&page.stream)) else { return };
         let room = Room { messages: page.count - page.messages.len() as u64, bytes: u64::MAX };
         if room.messages > 0 && cursor.next < feed.end.committed {
-            if let Some(messages) = self.supply.take((who, cursor), room, as_shown, cluster, cx) {
+            if let Some(messages) = self.supply.take(who, cursor, room, as_shown, cluster, cx) {
                 page.messages.extend(messages);
                 self.supply.wakes.wake(who);
             }

@@ -14,6 +14,7 @@ use super::arguments::{Subscription, Wishes};
 use super::cache::Cached;
 use super::named::{Attempt, Named, Role};
 use super::supply::{Cursor, Room};
+use crate::clients::connections::ClientChannel;
 use crate::clients::consumers::grants::read_up_to;
 use crate::clients::consumers::{Consumer, place_of};
 use crate::clients::{Commands, Connections, Consumers, Streams};
@@ -67,29 +68,36 @@ fn consumers_of(first: ChannelRef, last: ChannelRef) -> (ConsumerId, ConsumerId)
     (ConsumerId { channel: first, number: 0 }, ConsumerId { channel: last, number: u32::MAX })
 }
 
+/// A reader that can take messages now, and how many.
+struct ReadyReader {
+    id: ConsumerId,
+    room: Room,
+}
+
 impl Streams {
     /// Begins a consumer of a stream. The client is answered when the leader has told where it begins, so that `next`
     /// leaves out nothing that is published after the answer.
     pub(in crate::clients) fn read_stream(
         &mut self,
-        (id, consumer): (ConsumerId, Consumer),
+        consumer: Consumer,
         subscription: &Subscription<'_>,
         connections: &mut Connections,
         consumers: &mut Consumers,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<(), Refusal> {
+        let id = subscription.id;
         let Wishes { start, filter, name } = subscription.check(cluster.time.best_time_ms(cx))?;
         let ((conn, channel), stream) = (place_of(&id), StreamId { group: consumer.group, queue: consumer.queue });
         if connections.connected.get(&conn).is_none_or(|client| !client.channels.contains_key(&channel)) {
             return Ok(());
         }
-        consumers.add_consumer((conn, channel), id.number, consumer, connections, cluster, cx);
+        consumers.add_consumer(ClientChannel { conn, channel }, id.number, consumer, connections, cluster, cx);
         let (named, prefetch) = (name.map(|name| Box::new(Named::new(name))), u64::from(subscription.prefetch));
         planted_bug!(ReaderPrefetchIgnored => let prefetch = prefetch + 1);
         let reader = Reader { stream, cursor: None, named, prefetch, last: 0, unsettled: 0, is_cancelled: false };
         self.readers.insert(id, reader);
-        self.supply.enter((Who::Consumer(id), stream), start, filter, cluster, cx);
+        self.supply.enter(Who::Consumer(id), stream, start, filter, cluster, cx);
         Ok(())
     }
 
@@ -153,7 +161,9 @@ impl Streams {
                 match room_of(&id, free, connections, cx)
                     .filter(|_| has_memory && cluster.freshness.lease_fresh_for(stream.group, cx))
                 {
-                    Some(room) => self.deliver_next((id, room), connections, commands, consumers, cluster, cx),
+                    Some(room) => {
+                        self.deliver_next(ReadyReader { id, room }, connections, commands, consumers, cluster, cx)
+                    }
                     None => self.supply.wakes.stall(Who::Consumer(id)),
                 }
             }
@@ -163,7 +173,7 @@ impl Streams {
 
     fn deliver_next(
         &mut self,
-        (id, room): (ConsumerId, Room),
+        ReadyReader { id, room }: ReadyReader,
         connections: &mut Connections,
         commands: &mut Commands,
         consumers: &mut Consumers,
@@ -183,10 +193,10 @@ impl Streams {
             (cached.record.offset, message)
         };
         let taken = match requeued {
-            None => supply.take((who, cursor), room, stamped, cluster, cx),
+            None => supply.take(who, cursor, room, stamped, cluster, cx),
             Some(Attempt { offset, .. }) => {
                 let mut back = Cursor { next: offset, ..cursor.clone() };
-                supply.take((who, &mut back), Room { messages: 1, ..room }, stamped, cluster, cx)
+                supply.take(who, &mut back, Room { messages: 1, ..room }, stamped, cluster, cx)
             }
         };
         let Some(mut messages) = taken else { return };

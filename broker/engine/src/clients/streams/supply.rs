@@ -120,7 +120,8 @@ impl Supply {
     /// Returns `None` if the cursor cannot move now. `who` is woken when it can.
     pub(super) fn take<T>(
         &mut self,
-        (who, cursor): (Who, &mut Cursor),
+        who: Who,
+        cursor: &mut Cursor,
         room: Room,
         mut convert: impl FnMut(&mut Cached) -> T,
         cluster: &mut Cluster,

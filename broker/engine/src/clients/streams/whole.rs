@@ -67,7 +67,7 @@ impl Streams {
             used: cx.now,
         };
         if self.whole.cursors.entry(conn).or_default().insert(stream, kept).is_none() {
-            self.supply.enter((Who::Connection(conn), stream), StreamStart::Next, None, cluster, cx);
+            self.supply.enter(Who::Connection(conn), stream, StreamStart::Next, None, cluster, cx);
         }
     }
 

@@ -21,6 +21,7 @@ use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::arguments::refusal_of;
+use crate::clients::connections::ClientChannel;
 use crate::clients::gate::PermittedQueue;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
@@ -150,7 +151,7 @@ impl Deleter<'_> {
     /// letters that are not stored yet.
     pub(crate) fn queue_counted(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        ClientChannel { conn, channel }: ClientChannel,
         pending: Box<PendingDelete>,
         reply: QueueReply,
         told: Option<Message>,

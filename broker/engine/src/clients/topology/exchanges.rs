@@ -101,11 +101,11 @@ impl PermittedChange {
                 check_room_for_exchange(vhost, name, is_lasting, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
                 if !is_lasting {
                     let object = Object::Exchange { name: name.clone() };
-                    connections.count_short_lived((conn, channel), object, arguments, cluster, cx)?;
+                    connections.count_short_lived(conn, channel, object, arguments, cluster, cx)?;
                 }
             }
             MetaCommand::Bind { vhost, binding, .. } => {
-                connections.check_room_for_binding((conn, channel), vhost, binding, cluster, cx)?
+                connections.check_room_for_binding(conn, channel, vhost, binding, cluster, cx)?
             }
             _ => {}
         }

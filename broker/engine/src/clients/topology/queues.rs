@@ -66,7 +66,7 @@ pub(in crate::clients) fn declare(
     cluster.metadata().map_or(Ok(()), |meta| meta.check_message_groups_exist(&arguments)).map_err(refusal_of)?;
     if !durable || exclusive || auto_delete {
         let object = Object::Queue { name: name.clone(), is_replicated: durable && !exclusive };
-        connections.count_short_lived((conn, channel), object, &arguments, cluster, cx)?;
+        connections.count_short_lived(conn, channel, object, &arguments, cluster, cx)?;
     }
     if durable && !exclusive {
         add_default_type(&vhost, &name, auto_delete, &mut arguments, cluster.metadata());

@@ -145,7 +145,8 @@ impl Connections {
     /// Counts an object that a channel is about to create, or refuses it. One that exists already is always allowed.
     pub(in crate::clients) fn count_short_lived(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        conn: ConnId,
+        channel: ChannelId,
         object: Object,
         arguments: &Arguments,
         cluster: &mut Cluster,
@@ -187,7 +188,8 @@ impl Connections {
     /// Refuses a new binding if the member or the connection has no room for it.
     pub(super) fn check_room_for_binding(
         &mut self,
-        place: (ConnId, ChannelId),
+        conn: ConnId,
+        channel: ChannelId,
         vhost: &str,
         binding: &Binding,
         cluster: &mut Cluster,
@@ -204,6 +206,6 @@ impl Connections {
         }
         // This copy does not keep the client's receive buffer in memory.
         let copy = Binding::from_bytes(&binding.to_bytes()).unwrap_or_else(|_| binding.clone());
-        self.count_short_lived(place, Object::Binding(Box::new(copy)), &binding.arguments, cluster, cx)
+        self.count_short_lived(conn, channel, Object::Binding(Box::new(copy)), &binding.arguments, cluster, cx)
     }
 }

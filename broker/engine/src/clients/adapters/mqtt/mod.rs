@@ -36,9 +36,10 @@ use holdfast_queue::queue::mqtt::{MqttRequest, Search};
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_queue::time::Instant;
 use holdfast_session::mqtt::{Facts, MqttCall, MqttReply, Storage};
-use holdfast_session::{ChannelId, Refusal, Reply};
+use holdfast_session::{Refusal, Reply};
 
 use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::clients::connections::ClientChannel;
 use crate::clients::connections::sessions::Client;
 use crate::clients::consumers::BACKLOG_BYTES;
 use crate::clients::gate::ClientGate;
@@ -63,7 +64,7 @@ pub(crate) struct MqttSessions {
     census: census::Census,
     pub(crate) memory: memory::ReplicaMemory,
     /// Calls that are made again at the next tick.
-    deferred: Vec<((ConnId, ChannelId), MqttCall)>,
+    deferred: Vec<(ClientChannel, MqttCall)>,
     pub(in crate::clients) absences: absences::Absences,
 }
 
@@ -112,13 +113,14 @@ pub(in crate::clients) fn copies_for(queue: QueueId, meta: &MetaMachine) -> u8 {
 impl MqttSessions {
     pub(in crate::clients) fn call(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        from: ClientChannel,
         call: MqttCall,
         connections: &mut Connections,
         commands: &mut Commands,
         cluster: &mut Cluster,
         cx: &Cx,
     ) {
+        let ClientChannel { conn, channel } = from;
         let Some(client) = connections.connected.get_mut(&conn).filter(|client| !client.has_ended()) else { return };
         if let MqttCall::Claim(wish) = &call {
             claims::name_client(Arc::make_mut(&mut client.endpoint.identity), wish.client_id.as_str());
@@ -127,12 +129,12 @@ impl MqttSessions {
             self.release(client, keeps_will, expiry_s, cluster);
         }
         let Some(meta) = cluster.metadata().filter(|_| cluster.lease_fresh(cx)) else {
-            return self.deferred.push(((conn, channel), call));
+            return self.deferred.push((from, call));
         };
         match connections.gate(conn, cluster, cx).and_then(|gate| self.next(&call, gate, connections, cluster, cx)) {
             Err(refusal) => connections.reply(conn, channel, Reply::Failed(refusal), cx),
             Ok(Next::Reply(reply)) => connections.reply(conn, channel, Reply::Mqtt(reply), cx),
-            Ok(Next::Wait) => self.deferred.push(((conn, channel), call)),
+            Ok(Next::Wait) => self.deferred.push((from, call)),
             Ok(Next::Metadata(command)) => {
                 cluster.ask_metadata(*command, Waiter::Call { conn, channel, then: Then::MqttAgain(call.into()) })
             }
@@ -158,7 +160,7 @@ impl MqttSessions {
 
     pub(in crate::clients) fn answered(
         &mut self,
-        (conn, channel): (ConnId, ChannelId),
+        ClientChannel { conn, channel }: ClientChannel,
         then: MqttThen,
         reply: QueueReply,
         content: Option<Message>,

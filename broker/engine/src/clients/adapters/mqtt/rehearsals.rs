@@ -18,6 +18,6 @@ impl MqttSessions {
     }
 
     pub(in crate::clients) fn has_deferred_call(&self, conn: ConnId) -> bool {
-        self.deferred.iter().any(|((of, _), _)| *of == conn)
+        self.deferred.iter().any(|(from, _)| from.conn == conn)
     }
 }
