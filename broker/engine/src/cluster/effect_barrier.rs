@@ -7,11 +7,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_queue::ids::{GroupId, Incarnation, MemberId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::QueueEffect;
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{impossible, invariant};
+use holdfast_queue::{impossible, invariant, planted_bug};
 
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;
@@ -70,10 +68,7 @@ impl EffectBarrier {
     }
 
     pub fn is_paused(&self) -> bool {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::GateIgnored) {
-            return false;
-        }
+        planted_bug!(GateIgnored => return false);
         self.pause.is_some()
     }
 

@@ -2,8 +2,7 @@
 
 use holdfast_queue::ids::{GroupId, MemberId, QueueId};
 use holdfast_queue::meta::Placement;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 
 use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;
@@ -31,8 +30,7 @@ impl Cluster {
 impl FullDisks<'_> {
     fn has_replica_on(self, group: GroupId, member: MemberId) -> bool {
         let info = self.cluster.metadata().and_then(|meta| meta.group(group));
-        #[cfg(feature = "mutants")]
-        let info = info.filter(|it| !is_planted(Mutant::FullFollowerIgnored) || it.target.preferred_leader == member);
+        planted_bug!(FullFollowerIgnored => let info = info.filter(|it| it.target.preferred_leader == member));
         info.is_some_and(|info| info.replicas().any(|replica| replica.member == member))
     }
 

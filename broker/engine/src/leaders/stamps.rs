@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_queue::ids::GroupId;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::Stamp;
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_queue::{Machine, MachineVersion, planted_bug};
 
 use crate::cluster::Cluster;
 use crate::cluster::service::archive_record;
@@ -36,10 +34,7 @@ impl Drifts {
 impl Leaders {
     /// The stamp for an entry that is proposed now.
     pub(super) fn stamp(&mut self, group: GroupId, cluster: &Cluster, cx: &Cx) -> Stamp {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::OwnClockTrusted) {
-            return Stamp::Agreed(cx.wall_ms);
-        }
+        planted_bug!(OwnClockTrusted => return Stamp::Agreed(cx.wall_ms));
         if let Some(last_ms) = self.stopped_time_ms(group, cluster, cx) {
             return Stamp::Adrift(last_ms);
         }

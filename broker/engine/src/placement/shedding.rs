@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_queue::ids::{GroupId, MemberId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
@@ -28,10 +27,7 @@ pub(super) struct Shedding {
 
 impl Placer {
     pub(crate) fn tick_shedding(&mut self, cluster: &mut Cluster, cx: &Cx) {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::SlowLeaderStays) {
-            return;
-        }
+        planted_bug!(SlowLeaderStays => return);
         self.excuse_slow_members(cluster);
         match cluster.fitness_of(cluster.me()).finding() {
             Some(_) => self.shedding.hand_over_next(cluster, cx),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
 use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{Stream, StreamStart, filter_value};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,10 +63,7 @@ holdfast_queue::codec_struct! { Removed { floor, cleaned } }
 
 impl Removed {
     pub(crate) fn of(stream: &Stream) -> Removed {
-        #[cfg(feature = "mutants")]
-        if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::CompactionMissed) {
-            return Removed { floor: stream.floor(), cleaned: 0 };
-        }
+        planted_bug!(CompactionMissed => return Removed { floor: stream.floor(), cleaned: 0 });
         Removed { floor: stream.floor(), cleaned: stream.cleaned().end_at(u64::MAX) }
     }
 

@@ -10,9 +10,7 @@ use bytes::Bytes;
 use holdfast_archive::{Archive, Earlier, Error, Inventory, Kind, Packer, Salt, Sealed, Shipment};
 use holdfast_journal::{EntryReader, GroupKey, Location, ReadError};
 use holdfast_queue::ids::GroupId;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
-use holdfast_queue::{AnyMachine, Machine};
+use holdfast_queue::{AnyMachine, Machine, planted_bug};
 use holdfast_replica::{Content, MachineAt, Record};
 
 use super::archive::ArchiveLane;
@@ -185,10 +183,7 @@ impl ShipNews {
         }
         let skipped_to = piece.records.last().and_then(|last| packer.unchanged_up_to(last.index));
         piece.records.retain(|record| packer.unchanged_up_to(record.index).is_none());
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::SkippedPartsUnlisted) && packed.unchanged_parts > 0 {
-            packer.share(Earlier::default());
-        }
+        planted_bug!(SkippedPartsUnlisted if packed.unchanged_parts > 0 => packer.share(Earlier::default()));
         let on_disk = |record: &Record| match record.content {
             Content::OnDisk(location) => Some(location),
             Content::InMemory(_) => None,

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use holdfast_access::{Gate, Identity, Operation, Resource};
 use holdfast_queue::ids::{GroupId, SessionId};
 use holdfast_queue::meta::{Author, Binding, MetaCommand, MetaMachine};
+use holdfast_queue::planted_bug;
 use holdfast_shovel::plan::{BrokerObject, End, LinkKind, LinkName, Plan};
 use holdfast_shovel::status::State;
 
@@ -70,10 +71,7 @@ impl<'a> LocalExchange<'a> {
 
 /// The queue for a run that begins now.
 pub(super) fn backlog_queue(name: &LinkName, definition: &Definition, cluster: &Cluster, cx: &Cx) -> Option<String> {
-    #[cfg(feature = "mutants")]
-    if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::BacklogEndsWithRun) {
-        return None;
-    }
+    planted_bug!(BacklogEndsWithRun => return None);
     LocalExchange::of(definition, cx)?;
     cluster.metadata()?.backlog_name(&name.vhost, &name.name)
 }

@@ -5,9 +5,7 @@ use std::collections::VecDeque;
 
 use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::meta::{MemberInfo, MetaEffect, MetaMachine};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
-use holdfast_queue::{impossible, invariant};
+use holdfast_queue::{impossible, invariant, planted_bug};
 
 use crate::cluster::Cluster;
 use crate::cluster::membership::admissions::Admissions;
@@ -123,8 +121,7 @@ impl Cluster {
         while let Some((index, effect)) = self.meta_leader.owed_effects.front() {
             let holds_back = matches!(effect, MetaEffect::Reply { .. })
                 && !self.meta_leader.granter.visible_everywhere(*index, members.iter().copied(), now);
-            #[cfg(feature = "mutants")]
-            let holds_back = holds_back && !is_planted(Mutant::AnsweredTooEarly);
+            planted_bug!(AnsweredTooEarly => let holds_back = false);
             if holds_back {
                 break;
             }

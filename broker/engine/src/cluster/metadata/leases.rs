@@ -21,8 +21,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_queue::ids::{BootId, GroupId, MemberId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::time::{Duration, Instant};
 
 pub(crate) const LEASE: Duration = Duration::from_secs(3);
@@ -102,14 +101,10 @@ impl Holder {
     /// Records the lease for the request of `round`. `commit` is the leader's commit index, and `fenced` is ascending.
     pub(crate) fn granted(&mut self, round: u64, commit: u64, fenced: Vec<GroupId>) {
         let Some(sent) = self.sent.remove(&round) else { return };
-        #[cfg(feature = "mutants")]
-        let sent = if is_planted(Mutant::LeaseOverstayed) { sent + LEASE } else { sent };
-        #[cfg(feature = "mutants")]
-        let sent = if is_planted(Mutant::LeaseALittleLong) { sent + MARGIN } else { sent };
-        #[cfg(feature = "mutants")]
-        let commit = if is_planted(Mutant::LeaseBeforeApplied) { 0 } else { commit };
-        #[cfg(feature = "mutants")]
-        let fenced = if is_planted(Mutant::FenceIgnored) { Vec::new() } else { fenced };
+        planted_bug!(LeaseOverstayed => let sent = sent + LEASE);
+        planted_bug!(LeaseALittleLong => let sent = sent + MARGIN);
+        planted_bug!(LeaseBeforeApplied => let commit = 0);
+        planted_bug!(FenceIgnored => let fenced = Vec::new());
         self.granted.retain(|lease| lease.until > sent);
         self.granted.push(Granted { until: sent + LEASE, commit, fenced });
     }
@@ -141,10 +136,7 @@ impl Holder {
     }
 
     pub(crate) fn fresh_for(&self, group: GroupId, now: Instant, applied: u64) -> bool {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::ConfirmedWithoutLease) && !self.fresh(now, applied) {
-            return true;
-        }
+        planted_bug!(ConfirmedWithoutLease if !self.fresh(now, applied) => return true);
         self.granted.iter().any(|lease| lease.counts(now, applied) && lease.fenced.binary_search(&group).is_err())
     }
 
@@ -299,10 +291,7 @@ impl Granter {
             proof.acks.insert(from);
         }
         let is_proven = |proof: &mut Proof| {
-            #[cfg(feature = "mutants")]
-            if is_planted(Mutant::LeaseUnproven) {
-                return true;
-            }
+            planted_bug!(LeaseUnproven => return true);
             let agrees =
                 |half: &Vec<MemberId>| half.iter().filter(|voter| proof.acks.contains(voter)).count() > half.len() / 2;
             halves.iter().all(agrees)

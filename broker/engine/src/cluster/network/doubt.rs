@@ -4,8 +4,7 @@
 //! that dials this member is believed too, unless there is a [`Doubt`].
 
 use holdfast_queue::ids::BootId;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 
 use crate::cluster::network::hello::{DiskProgress, Provenance};
 
@@ -91,10 +90,7 @@ impl Known {
         if let Incumbent::Heard(other) = self.incumbent
             && !is_incumbent
         {
-            #[cfg(feature = "mutants")]
-            if is_planted(Mutant::SecondProcessBelieved) {
-                return None;
-            }
+            planted_bug!(SecondProcessBelieved => return None);
             return (met != Met::AtAddress || other == Met::AtAddress).then_some(Doubt::StillHeard);
         }
         if met == Met::AtAddress || is_registered {
@@ -110,8 +106,7 @@ impl Known {
 
     fn doubt_of_disk(&self, said: Provenance, met: Met) -> Option<Doubt> {
         let lacks_writes = said.disk.map(|disk| disk.sequence) < self.disk.map(|disk| disk.sequence);
-        #[cfg(feature = "mutants")]
-        let lacks_writes = lacks_writes && !is_planted(Mutant::OldDiskBelieved);
+        planted_bug!(OldDiskBelieved => let lacks_writes = false);
         if lacks_writes {
             return Some(Doubt::LacksWrites);
         }

@@ -1,7 +1,6 @@
 //! Compares one second of this member with one of its peers, and tells a slow member from a busy one.
 
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 
 use crate::cx::TICK;
 use crate::protocol::vitals::{Cause, Finding, Vitals};
@@ -39,10 +38,7 @@ pub(super) fn compare(cause: Cause, own: &Vitals, peers: &[Vitals]) -> Verdict {
         return Verdict::Unknown;
     }
     let would_do_better = |peer: &&Vitals| {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::SlowWithoutComparison) {
-            return true;
-        }
+        planted_bug!(SlowWithoutComparison => return true);
         let is_faster = figure_us(cause, peer).is_some_and(|us| us <= certain_us / TIMES_WORSE);
         is_faster
             && match cause {
@@ -93,10 +89,7 @@ fn has_as_much_disk_load(peer: &Vitals, own: &Vitals) -> bool {
 
 /// Whether work explains the late ticks: while they waited, this member used about as much CPU as the peer could.
 fn is_busy(own: &Vitals, peer: &Vitals) -> bool {
-    #[cfg(feature = "mutants")]
-    if is_planted(Mutant::BusyTakenForSlow) {
-        return false;
-    }
+    planted_bug!(BusyTakenForSlow => return false);
     let expected = peer.cpu_limit_millicores.map_or(u64::MAX, |limit| limit / 4 * 3).min(EXPECTED_MILLICORES);
     let between_ticks_us = own.late_us.saturating_add(TICK.as_micros() as u64);
     own.cpu_millicores >= expected.saturating_mul(own.late_us) / between_ticks_us

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::time::{Duration, Instant};
 
 use super::comparison::Verdict;
@@ -86,10 +85,7 @@ impl Diagnosis {
 
     /// See [`crate::protocol::vitals::VitalsReport::relieved_of`].
     pub(super) fn relieved_of(&self, now: Instant) -> Vec<Cause> {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::LoadNeverBlamed) {
-            return Vec::new();
-        }
+        planted_bug!(LoadNeverBlamed => return Vec::new());
         self.symptoms.iter().filter(|(_, symptom)| symptom.has_just_left(now)).map(|(cause, _)| *cause).collect()
     }
 

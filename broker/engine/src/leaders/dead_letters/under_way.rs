@@ -4,11 +4,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_queue::ids::{GroupId, QueueId};
-use holdfast_queue::invariant;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::DeathReason;
 use holdfast_queue::time::Instant;
+use holdfast_queue::{invariant, planted_bug};
 
 use super::SAY_AGAIN;
 use super::numbers::Numbers;
@@ -107,10 +105,7 @@ impl UnderWay {
         let attempt = sent.attempts.iter_mut().find(|attempt| attempt.id == id)?;
         attempt.open = attempt.open.saturating_sub(1);
         let queue = attempt.queue;
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::StoredInOne) {
-            sent.attempts.iter_mut().for_each(|attempt| attempt.open = 0);
-        }
+        planted_bug!(StoredInOne => sent.attempts.iter_mut().for_each(|attempt| attempt.open = 0));
         Some((queue, sent.is_answered()))
     }
 

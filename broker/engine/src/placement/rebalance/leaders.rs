@@ -4,8 +4,7 @@
 
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::{DiskUsage, MetaCommand, Relocation};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::time::Duration;
 
 use super::relocations::CALM_FOR;
@@ -23,8 +22,7 @@ impl Placer {
         let write_age_ms = own.or_else(|| cluster.network.peers.get(member).map(|peer| peer.write_age_ms));
         let is_well = write_age_ms.is_some_and(|age_ms| Duration::from_millis(age_ms) < STALLED);
         let is_slow = cluster.fitness_of(member).finding().is_some();
-        #[cfg(feature = "mutants")]
-        let is_slow = is_slow && !is_planted(Mutant::BalancedToSlowMember);
+        planted_bug!(BalancedToSlowMember => let is_slow = false);
         is_well && !is_slow && !self.rebalance.refusals.is_refused(group, member)
     }
 

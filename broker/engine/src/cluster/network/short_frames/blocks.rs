@@ -5,8 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use holdfast_queue::codec::DecodeError;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use zstd::bulk::{Compressor, Decompressor};
 use zstd::zstd_safe::CParameter;
 
@@ -37,10 +36,7 @@ impl Block {
     }
 
     fn is_of(&self, plain: &[u8]) -> bool {
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::BlocksConfused) {
-            return self.plain.len() == plain.len();
-        }
+        planted_bug!(BlocksConfused => return self.plain.len() == plain.len());
         self.plain == plain
     }
 }
@@ -116,11 +112,7 @@ impl Blocks {
 
     /// A block is forgotten at its second tick.
     pub(super) fn tick(&mut self) {
-        // Within two ticks, blocks of the same size are too rare.
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::BlocksConfused) {
-            return;
-        }
+        planted_bug!(BlocksConfused => return); // Within two ticks, blocks of the same size are too rare.
         self.recent.retain_mut(|block| !std::mem::replace(&mut block.has_seen_tick, true));
         self.recent_bytes = self.recent.iter().map(Block::bytes).sum();
     }

@@ -5,8 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use holdfast_queue::ids::{GroupId, MemberId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::protocol::references::Checksum;
@@ -43,8 +42,7 @@ impl Packs {
     /// Keeps a follower's pack until its entry arrives.
     pub(crate) fn keep_built(&mut self, group: GroupId, contents: Bytes, now: Instant) -> Checksum {
         let checksum = Checksum::of(&contents);
-        #[cfg(feature = "mutants")]
-        let contents = if is_planted(Mutant::OtherPackSpliced) { vec![0; contents.len()].into() } else { contents };
+        planted_bug!(OtherPackSpliced => let contents = vec![0; contents.len()].into());
         // The leader has sent the group's last pack before it asked for this one.
         self.built.retain(|kept| kept.group != group);
         push_within_limit(&mut self.built, Kept { group, contents, checksum, until: now + KEPT_FOR });

@@ -25,10 +25,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_archive::Cut;
 use holdfast_queue::ids::{GroupId, MemberId};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_queue::{Machine, MachineVersion, planted_bug};
 
 use crate::cluster::Cluster;
 use crate::cluster::metadata::leases::first_round;
@@ -168,8 +166,7 @@ impl Points {
             return;
         }
         own.table.add(from, number, notes);
-        #[cfg(feature = "mutants")]
-        let was_closed = was_closed || is_planted(Mutant::LateAnswerCounted);
+        planted_bug!(LateAnswerCounted => let was_closed = true);
         if !was_closed {
             self.pace.failed(attempt.began, cx.now);
             own.attempt = None;
@@ -264,8 +261,7 @@ impl Points {
             let close = PointMessage::Close { attempt: number, limit_ms, asked, known: own.table.known(*member) };
             cluster.network.send(*member, PeerMessage::Point(close), cx);
         }
-        #[cfg(feature = "mutants")]
-        let limit = if is_planted(Mutant::LateAnswerCounted) { NOTES_WITHIN } else { limit };
+        planted_bug!(LateAnswerCounted => let limit = NOTES_WITHIN);
         Some(Attempt { number, began: cx.now, until: cx.now + limit, asked, awaited, phase: Phase::Closing })
     }
 

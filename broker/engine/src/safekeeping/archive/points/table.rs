@@ -9,8 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_archive::{Cut, LogPosition};
 use holdfast_queue::ids::{GroupId, Incarnation, MemberId, ReplicaId};
 use holdfast_queue::meta::GroupInfo;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::planted_bug;
 use holdfast_replica::Note;
 
 use super::Taken;
@@ -112,8 +111,7 @@ impl Table {
     /// to lead the metadata, because it may then not know all groups.
     pub(super) fn cut(&mut self, time_ms: u64, asked: &BTreeSet<MemberId>) -> Option<Taken> {
         let silent: Vec<MemberId> = self.known.keys().filter(|member| !asked.contains(member)).copied().collect();
-        #[cfg(feature = "mutants")]
-        let silent = if is_planted(Mutant::SilentLeaderNotBehind) { Vec::new() } else { silent };
+        planted_bug!(SilentLeaderNotBehind => let silent = Vec::new());
         silent.into_iter().for_each(|member| self.forget(member));
         let newest = self.running(GroupId::META).map(|(_, note)| note.applied).max();
         if !self.has_leader(GroupId::META) || newest != Some(self.followed) {
@@ -145,12 +143,9 @@ impl Table {
         }
         let noted = self.running(group).map(|(_, note)| note.applied).max().unwrap_or(0);
         let index = if is_exact { noted.max(Note::AT_BIRTH) } else { noted };
-        let before = self.cut.places.get(&group).filter(|place| place.incarnation == incarnation);
-        #[cfg(feature = "mutants")]
-        let (before, incarnation) = match self.cut.places.get(&group) {
-            Some(place) if is_planted(Mutant::IncarnationIgnored) => (Some(place), place.incarnation),
-            _ => (before, incarnation),
-        };
+        let last = self.cut.places.get(&group);
+        planted_bug!(IncarnationIgnored => let incarnation = last.map_or(incarnation, |place| place.incarnation));
+        let before = last.filter(|place| place.incarnation == incarnation);
         let moves = index > before.map_or(0, |place| place.index);
         if moves {
             self.cut.places.insert(group, LogPosition { incarnation, index });
