@@ -412,7 +412,7 @@ impl Member {
             }
             AdminAction::Queues { limit } => Ok(Some(AdminReply::Queues(queue_reports(limit, &self.cluster)))),
             AdminAction::QueueAction { vhost, name, action } => {
-                self.placement.queue_action(request, (&vhost, &name), action, &mut self.cluster, &self.cx)?;
+                self.placement.queue_action(request, &vhost, &name, action, &mut self.cluster, &self.cx)?;
                 Ok(None)
             }
             AdminAction::PutReplication { default_min_in_sync_replicas } => {
@@ -466,7 +466,7 @@ impl Member {
             },
             AdminAction::ArchiveBackup { name, allow_partial } => {
                 let coordinator = &mut self.safekeeping.archive.coordinator;
-                let backup = coordinator.back_up((name, allow_partial), &self.cluster, &self.cx)?;
+                let backup = coordinator.back_up(name, allow_partial, &self.cluster, &self.cx)?;
                 Ok(Some(AdminReply::ArchiveBackup(Box::new(backup))))
             }
             AdminAction::ReleaseArchiveBackup { name } => {

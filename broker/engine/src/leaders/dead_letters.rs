@@ -343,7 +343,7 @@ impl Leaders {
             return Ok(Way::Unroutable(format!("the restore into vhost '{}' is not complete yet", info.vhost)));
         }
         if let Some(exchange) = meta.delayed_exchange(letter.queue) {
-            let (message, found) = due::routed(meta, (&info.vhost, exchange), message, draw);
+            let (message, found) = due::routed(meta, &info.vhost, exchange, message, draw);
             return Ok(Way::To(Route { message, targets: targets_of(meta, found), ..Route::default() }));
         }
         let of = || format!("queue '{}' in vhost '{}'", info.name, info.vhost);
@@ -359,7 +359,7 @@ impl Leaders {
         let death = Death { queue: &info.name, reason: letter.reason, at_s: letter.died_ms / 1000 };
         let dead = death.dead_letter(message, exchange, routing_key);
         let copies = if dead.has_new_key { Copies::default() } else { Copies::of(&dead.headers).unwrap_or_default() };
-        let mut found = routes_of(meta, (&info.vhost, exchange), (&dead.message, &dead.headers), &copies, draw);
+        let mut found = routes_of(meta, &info.vhost, exchange, &dead.message, &dead.headers, &copies, draw);
         found.retain(|queue| {
             let goes_round = |name: &str| letter.reason != DeathReason::Rejected && dead.goes_round(name);
             meta.queue(*queue).is_some_and(|target| !goes_round(&target.name))
@@ -528,8 +528,10 @@ impl Publisher<'_> {
 /// The queues to which an exchange routes the message; none if there is no such exchange.
 fn routes_of(
     meta: &MetaMachine,
-    (vhost, exchange): (&str, &str),
-    (message, headers): (&Message, &FieldTable),
+    vhost: &str,
+    exchange: &str,
+    message: &Message,
+    headers: &FieldTable,
     copies: &Copies,
     draw: u64,
 ) -> Vec<QueueId> {
@@ -576,7 +578,7 @@ mod tests {
             if !letters.is_full(group) {
                 letters.attempts += 1;
                 let number = letters.attempts;
-                let attempt = under_way::Attempt::new(number, (GroupId(0), QueueId(1)), SIZE, 1);
+                let attempt = under_way::Attempt::new(number, GroupId(0), QueueId(1), SIZE, 1);
                 letters.wait_in(group);
                 letters.change(group, |letters| letters.under_way.add(number, vec![attempt], true, None));
             }

@@ -5,7 +5,7 @@ use holdfast_queue::queue::{Delivery, QueueEffect};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};
-use crate::cluster::network::to_self::ToSelf;
+use crate::cluster::network::to_self::{AppliedEffect, ToSelf};
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 
@@ -38,16 +38,17 @@ impl Leaders {
             return; // The gateway asks for missed effects when it is back.
         };
         let copies = self.count_copies(group, index, &effect, cluster);
+        let applied = AppliedEffect { group, index, effect, copies };
         if gateway == cluster.me() {
-            return cluster.network.tell_self(ToSelf::Effect { group, index, effect, copies });
+            return cluster.network.tell_self(ToSelf::Effect(applied));
         }
-        let has_room = match &effect {
+        let has_room = match &applied.effect {
             QueueEffect::Deliver { delivery } => {
                 !self.reads.is_behind(&delivery.consumer) && self.pushed.may_push(gateway, delivery.size as usize)
             }
             _ => true,
         };
-        if let Some(effect) = self.for_gateway((group, index), effect, copies, has_room, cluster, cx) {
+        if let Some(effect) = self.for_gateway(applied, has_room, cluster, cx) {
             let message = self.misses.by_reference(PeerMessage::QueueEffect { group, effect }, gateway, cluster, cx);
             cluster.network.send(gateway, message, cx);
         }
@@ -57,13 +58,12 @@ impl Leaders {
     /// number, and asks for the message later.
     pub(crate) fn for_gateway(
         &mut self,
-        (group, index): (GroupId, u64),
-        effect: QueueEffect,
-        copies: u8,
+        applied: AppliedEffect,
         has_room: bool,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Option<GatewayEffect> {
+        let AppliedEffect { group, index, effect, copies } = applied;
         let effect = if has_room { effect } else { number_alone(&effect).unwrap_or(effect) };
         let number = number_alone(&effect);
         // If the message cannot be read now, the gateway also gets only the number.

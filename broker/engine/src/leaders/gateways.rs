@@ -1,6 +1,6 @@
 //! Tells gateways which groups this member leads, and repeats confirms, replies and deliveries that they have missed.
 
-use holdfast_queue::ids::{BootId, ConsumerId, GroupId, MemberId, QueueId};
+use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::queue::{Delivery, Outstanding};
 use holdfast_queue::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::contents::{Unread, delivery_with};
-use crate::leaders::reads::Asked;
+use crate::leaders::reads::{Asked, DeliveriesRequest};
 
 /// The most deliveries in one answer to [`PeerMessage::DeliveriesAfter`], and roughly the most bytes of their messages.
 /// The first delivery is always sent.
@@ -85,15 +85,8 @@ impl Leaders {
     }
 
     /// Sends a gateway the deliveries after `after`, which it may have missed.
-    pub(crate) fn send_outstanding(
-        &mut self,
-        group: GroupId,
-        (queue, consumer): (QueueId, ConsumerId),
-        after: u64,
-        from: MemberId,
-        cluster: &mut Cluster,
-        cx: &mut Cx,
-    ) {
+    pub(crate) fn send_outstanding(&mut self, request: DeliveriesRequest, cluster: &mut Cluster, cx: &mut Cx) {
+        let DeliveriesRequest { group, queue, consumer, after, from } = request;
         if cluster.effect_barrier.is_paused() {
             return cluster.effect_barrier.keep(from, PeerMessage::DeliveriesAfter { group, queue, consumer, after });
         }
@@ -119,12 +112,7 @@ impl Leaders {
                 Err(Unread::OnDisk) => {
                     let rest = missed[at..].iter().map(|delivery| delivery.message);
                     if deliveries.is_empty() {
-                        return self.read_for(
-                            Asked::Deliveries { group, queue, consumer, after, from },
-                            rest,
-                            cluster,
-                            cx,
-                        );
+                        return self.read_for(Asked::Deliveries(request), rest, cluster, cx);
                     }
                     // The gateway asks for the rest, beginning with this delivery.
                     self.read_ahead(group, rest, cluster, cx);

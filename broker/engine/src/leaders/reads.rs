@@ -31,10 +31,20 @@ const TRY_AGAIN: Duration = Duration::from_secs(10);
 /// The most consumers that are remembered as reading from the disk. Deliveries to a forgotten consumer only get slower.
 const MOST_BEHIND: usize = 10_000;
 
+/// The gateway `from` requests a consumer's deliveries with numbers above `after`.
+#[derive(Clone, Copy)]
+pub(crate) struct DeliveriesRequest {
+    pub group: GroupId,
+    pub queue: QueueId,
+    pub consumer: ConsumerId,
+    pub after: u64,
+    pub from: MemberId,
+}
+
 /// A request that is handled again once its messages were read.
 pub(crate) enum Asked {
     /// A gateway's request for deliveries that its consumer has missed.
-    Deliveries { group: GroupId, queue: QueueId, consumer: ConsumerId, after: u64, from: MemberId },
+    Deliveries(DeliveriesRequest),
     /// The answer to a `basic.get`, from the entry at `index`. `call` is the boot and number of the call.
     Get { group: GroupId, index: u64, call: (BootId, u64), effect: QueueEffect },
     /// The publishing of a group's dead letters.
@@ -67,7 +77,7 @@ enum Asker {
 impl Asked {
     fn asker(&self) -> Asker {
         match self {
-            Self::Deliveries { consumer, .. } => Asker::Consumer(*consumer),
+            Self::Deliveries(request) => Asker::Consumer(request.consumer),
             Self::Get { group, call: (boot, seq), .. } => Asker::Get(*group, *boot, *seq),
             Self::DeadLetters { group } => Asker::DeadLetters(*group),
             Self::Pack { group } => Asker::Pack(*group),
@@ -80,7 +90,7 @@ impl Asked {
 
     fn group(&self) -> GroupId {
         match self {
-            Self::Deliveries { group, .. }
+            Self::Deliveries(DeliveriesRequest { group, .. })
             | Self::Get { group, .. }
             | Self::DeadLetters { group }
             | Self::Pack { group }
@@ -253,9 +263,7 @@ impl Leaders {
         };
         self.reads.read.extend(read.payloads);
         match asked {
-            Asked::Deliveries { group, queue, consumer, after, from } => {
-                self.send_outstanding(group, (queue, consumer), after, from, cluster, cx);
-            }
+            Asked::Deliveries(request) => self.send_outstanding(request, cluster, cx),
             Asked::Get { group, index, effect, .. } => {
                 let may_leave = cluster.replicas.hosts().is_some_and(|host| host.may_emit(group, cx.now));
                 if cluster.effect_barrier.holds_back(group, cx.now) || !may_leave {

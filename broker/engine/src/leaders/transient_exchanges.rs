@@ -21,7 +21,7 @@ use crate::leaders::Leaders;
 use crate::seam::Severity;
 
 /// Tells whether a member still runs the boot that is registered for it in the metadata.
-fn still_runs((member, info): (MemberId, &MemberInfo), peers: &Peers, local: &LocalMember) -> bool {
+fn still_runs(member: MemberId, info: &MemberInfo, peers: &Peers, local: &LocalMember) -> bool {
     let is_heard = || peers.get(member).is_some_and(|peer| !peer.suspected);
     info.boot.is_some_and(|boot| boot == local.boot() || (peers.member_of(boot) == Some(member) && is_heard()))
 }
@@ -33,7 +33,7 @@ impl Leaders {
         let Some(meta) = cluster.metadata().filter(|meta| meta.version() >= MachineVersion::TRANSIENT_EXCHANGES) else {
             return;
         };
-        if meta.members().any(|member| still_runs(member, &cluster.network.peers, &cluster.local)) {
+        if meta.members().any(|(member, info)| still_runs(member, info, &cluster.network.peers, &cluster.local)) {
             return;
         }
         let count = meta.transient_exchanges().len();

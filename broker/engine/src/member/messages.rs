@@ -1,7 +1,7 @@
 //! Passes messages of other members, and of this member to itself, to the parts that handle them.
 
 use bytes::Bytes;
-use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_queue::ids::MemberId;
 use holdfast_queue::queue::QueueEffect;
 
 use crate::admin::gathering::IncomingReport;
@@ -12,7 +12,8 @@ use crate::cluster::metadata::freshness::lease_probe;
 use crate::cluster::network::hello::Hello;
 use crate::cluster::network::peer_message::{Frame, PeerMessage};
 use crate::cluster::network::peers::Lane;
-use crate::cluster::network::to_self::ToSelf;
+use crate::cluster::network::to_self::{AppliedEffect, ToSelf};
+use crate::leaders::reads::DeliveriesRequest;
 use crate::member::Member;
 use crate::safekeeping::queue_recovery::QueueRecovery;
 use crate::seam::{ConnId, LinkId, Output, Severity};
@@ -120,7 +121,8 @@ impl Member {
                 self.clients.commands.not_leading(group, from, leader, &mut self.cluster, &mut self.cx)
             }
             PeerMessage::DeliveriesAfter { group, queue, consumer, after } => {
-                self.leaders.send_outstanding(group, (queue, consumer), after, from, &mut self.cluster, &mut self.cx);
+                let request = DeliveriesRequest { group, queue, consumer, after, from };
+                self.leaders.send_outstanding(request, &mut self.cluster, &mut self.cx);
             }
             PeerMessage::Outstanding { group, queue, consumer, through, deliveries } => {
                 if !self.clients.commands.is_of_an_incarnation_that_is_over(group, from, &self.cluster) {
@@ -256,7 +258,7 @@ impl Member {
                     self.leaders.take_own_commands(group, batch, &mut self.cluster, &mut self.cx)
                 }
                 ToSelf::Questions(batch) => self.leaders.take_own_meta_commands(&batch),
-                ToSelf::Effect { group, index, effect, copies } => self.take_own_effect(group, index, effect, copies),
+                ToSelf::Effect(applied) => self.take_own_effect(applied),
                 // Ignore this, because the member already leads the group's next incarnation.
                 ToSelf::StopLeading(group) if self.cluster.leaders.leads(group) => {}
                 ToSelf::StopLeading(group) => self.leaders.no_longer_leads(group, &mut self.cluster),
@@ -286,17 +288,16 @@ impl Member {
         any
     }
 
-    fn take_own_effect(&mut self, group: GroupId, index: u64, effect: QueueEffect, copies: u8) {
-        let has_room = match &effect {
+    fn take_own_effect(&mut self, applied: AppliedEffect) {
+        let group = applied.group;
+        let has_room = match &applied.effect {
             QueueEffect::Deliver { delivery } => {
                 !self.leaders.comes_from_disk(&delivery.consumer)
                     && self.clients.connections.wants_deliveries(place_of(&delivery.consumer).0, &self.cx)
             }
             _ => true,
         };
-        if let Some(effect) =
-            self.leaders.for_gateway((group, index), effect, copies, has_room, &mut self.cluster, &mut self.cx)
-        {
+        if let Some(effect) = self.leaders.for_gateway(applied, has_room, &mut self.cluster, &mut self.cx) {
             self.clients.gateway_effect(group, effect, &mut self.cluster, &mut self.cx);
         }
     }

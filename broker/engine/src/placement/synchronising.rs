@@ -62,7 +62,8 @@ impl Placer {
     pub(crate) fn queue_action(
         &mut self,
         request: AdminRequestId,
-        (vhost, name): (&str, &str),
+        vhost: &str,
+        name: &str,
         action: QueueAction,
         cluster: &mut Cluster,
         cx: &Cx,

@@ -18,6 +18,13 @@ use crate::shovels::Shovels;
 use crate::shovels::rights::acts_as_author;
 use crate::shovels::runs::{Run, RunId};
 
+/// Identifies the source or the destination of a run.
+#[derive(Clone, Copy)]
+pub(super) struct EndId {
+    pub run: RunId,
+    pub side: Side,
+}
+
 #[derive(Default)]
 pub(super) struct Ends {
     source: Option<End>,
@@ -107,13 +114,14 @@ impl Run {
 impl Shovels {
     pub(super) fn connect(
         &mut self,
-        (id, run): (RunId, &mut Run),
-        side: Side,
+        run: &mut Run,
+        end: EndId,
         uri: Box<Uri>,
         clients: &mut Clients,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        let side = end.side;
         self.close(run, side, clients, cluster, cx);
         let is_local = uri.is_local(cx.config.amqp_port);
         if is_local && uri.password_file.is_some() {
@@ -122,7 +130,7 @@ impl Shovels {
             return run.tell(Event::Closed { side, trouble: Trouble { cause, advice } }, cx);
         }
         self.last_end += 1;
-        self.ends.insert(self.last_end, (id, side));
+        self.ends.insert(self.last_end, end);
         if is_local {
             let conn = ConnId::inner(self.last_end);
             let principal = acts_as_author(&uri).then(|| run.terms.rights.principal.clone());
@@ -165,7 +173,7 @@ impl Shovels {
 
     /// The run that has the connection of this number. It is polled in this round.
     fn run_at(&mut self, number: u64) -> Option<(&mut Run, Side)> {
-        let (id, side) = *self.ends.get(&number)?;
+        let EndId { run: id, side } = *self.ends.get(&number)?;
         self.due.insert(id);
         Some((self.runs.get_mut(&id)?, side))
     }

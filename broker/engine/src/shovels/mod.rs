@@ -34,10 +34,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Instant;
 use holdfast_shovel::plan::LinkName;
-use holdfast_shovel::status::Side;
 
 use crowding::Crowding;
 use definitions::Definitions;
+use ends::EndId;
 use runs::{Run, RunId};
 use tending::{Tending, Waiting};
 
@@ -53,7 +53,7 @@ pub(crate) struct Shovels {
     waiting: BTreeMap<LinkName, Waiting>,
     last_run: u64,
     /// The open connections of all runs, by their numbers.
-    ends: BTreeMap<u64, (RunId, Side)>,
+    ends: BTreeMap<u64, EndId>,
     last_end: u64,
     /// The runs that have got an event since they were last polled.
     due: BTreeSet<RunId>,

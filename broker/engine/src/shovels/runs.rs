@@ -19,7 +19,7 @@ use crate::cx::Cx;
 use crate::seam::Severity;
 use crate::shovels::crowding::Holding;
 use crate::shovels::definitions::Definition;
-use crate::shovels::ends::Ends;
+use crate::shovels::ends::{EndId, Ends};
 use crate::shovels::log::LinkLog;
 use crate::shovels::rights::Rights;
 use crate::shovels::seats::{LocalQueue, Seat};
@@ -233,7 +233,9 @@ impl Shovels {
         let mut has_stopped = run.stops_by.is_some_and(|by| cx.now >= by);
         while let Some(action) = run.runner.poll(cx.now.0) {
             match action {
-                Action::Connect { side, uri } => self.connect((id, &mut run), side, uri, clients, cluster, cx),
+                Action::Connect { side, uri } => {
+                    self.connect(&mut run, EndId { run: id, side }, uri, clients, cluster, cx)
+                }
                 Action::Send { side, bytes } => run.send(side, bytes, clients, cx),
                 Action::Pause { side, paused } => run.pause(side, paused, clients, cluster, cx),
                 Action::Close { side } => self.close(&mut run, side, clients, cluster, cx),

@@ -346,6 +346,15 @@ struct Process<'a> {
     startup: Arc<Startup>,
 }
 
+/// What the listeners share with the rest of the process.
+struct SharedParts {
+    clock: Clock,
+    budget: Budget,
+    authenticator: Authenticator,
+    clients: Clients,
+    guard: Arc<Guard>,
+}
+
 /// What only the admin API works with.
 struct AdminParts {
     brake: JournalBrake,
@@ -431,7 +440,7 @@ impl Process<'_> {
         let reconfiguration = Reconfiguration::new(self.file, self.config, memory_limit, targets);
         self.runtimes.http.spawn(reconfiguration.clone().watch());
         let admin = AdminParts { brake: journal.brake(), holds, watermark, source, reconfiguration };
-        let shared = (clock, budget, authenticator.clone(), clients, guard);
+        let shared = SharedParts { clock, budget, authenticator: authenticator.clone(), clients, guard };
         self.serve(listeners, &inbox, &peers, &metrics, shared, admin)?;
         let encoder = Encoder::start(inbox.control.clone())
             .map_err(|error| internal("cannot start the thread that writes states down", &error))?;
@@ -548,7 +557,7 @@ impl Process<'_> {
         inbox: &Inbox,
         peers: &Peers,
         metrics: &Arc<NodeMetrics>,
-        (clock, budget, authenticator, clients, guard): (Clock, Budget, Authenticator, Clients, Arc<Guard>),
+        SharedParts { clock, budget, authenticator, clients, guard }: SharedParts,
         AdminParts { brake, holds, watermark, source, reconfiguration }: AdminParts,
     ) -> Result<(), Failure> {
         let Runtimes { sockets, links, http, .. } = self.runtimes;

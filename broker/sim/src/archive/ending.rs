@@ -95,7 +95,7 @@ pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, Violation> 
     }
     let time_ms = archived.rng.range(first.time_ms, last.time_ms);
     let (disk, restore) = archived.read(&head, &Target::Time(time_ms))?;
-    archived.begin_cluster((disk, restore), None, plan)?;
+    archived.begin_cluster(disk, restore, None, plan)?;
     Ok(archived.audit.points.len() as u64)
 }
 
@@ -225,7 +225,7 @@ pub(crate) fn succeed(world: &mut World, plan: &Plan) -> Result<Summary, Violati
     if restore.point() != Some(claim.point) {
         return Err(Violation(format!("the successor has {:?}, and has claimed {:?}", restore.point(), claim.point)));
     }
-    archived.begin_cluster((disk, restore), Some(claim.promotion), plan)?;
+    archived.begin_cluster(disk, restore, Some(claim.promotion), plan)?;
     summary.points = archived.audit.points.len() as u64;
     Ok(summary)
 }
@@ -261,7 +261,8 @@ impl Archived {
     /// Founds a new cluster. If its point is exact, consumers must get just the messages of that point.
     fn begin_cluster(
         &mut self,
-        (disk, restore): (SimDisk, ArchiveRestore<SimDisk>),
+        disk: SimDisk,
+        restore: ArchiveRestore<SimDisk>,
         promotion: Option<Promotion>,
         plan: &Plan,
     ) -> Result<(), Violation> {

@@ -40,7 +40,8 @@ impl<'a> Reader<'a> {
     /// Begins on channel 2.
     async fn begin(
         client: &'a Streamer,
-        (stream, filter): (Stream, Option<&'static str>),
+        stream: Stream,
+        filter: Option<&'static str>,
         start: Start,
         prefetch: u16,
     ) -> Result<Self, Stop> {
@@ -100,7 +101,7 @@ pub(super) async fn read(client: &Streamer) -> Result<(), Stop> {
     };
     let filter = if amqp.chance(25) { amqp.pick(&FILTERS) } else { None };
     let prefetch = amqp.pick(&[1, 3, 20, 200]);
-    let mut reader = Reader::begin(client, (stream, filter), start, prefetch).await?;
+    let mut reader = Reader::begin(client, stream, filter, start, prefetch).await?;
     let (until_us, mut held) = (amqp.now_us() + amqp.range(0, 2 * SECOND_US), 0);
     while amqp.now_us() < until_us && !amqp.is_draining() {
         let Some(got) = reader.next(false).await? else { continue };
@@ -127,7 +128,7 @@ pub(super) async fn read(client: &Streamer) -> Result<(), Stop> {
 /// Follows the end of [`Stream::Kept`], and publishes a result for each message at once.
 pub(super) async fn relay(client: &Streamer) -> Result<(), Stop> {
     let writer = client.writer(&[Stream::Kept, Stream::Results]).await?;
-    let mut reader = Reader::begin(client, (Stream::Kept, None), Start::Next, 50).await?;
+    let mut reader = Reader::begin(client, Stream::Kept, None, Start::Next, 50).await?;
     while !client.amqp.is_draining() {
         if let Some(got) = reader.next(false).await? {
             writer.publish(Stream::Results, got.offset);
@@ -160,7 +161,7 @@ async fn audit_once(client: &Streamer) -> Result<(), Stop> {
     for stream in [Stream::Kept, Stream::Sized, Stream::Results, Stream::Aged] {
         let last = writer.publish(stream, None);
         writer.hear_all().await?;
-        let mut reader = Reader::begin(client, (stream, None), Start::First, 200).await?;
+        let mut reader = Reader::begin(client, stream, None, Start::First, 200).await?;
         while let Some(got) = reader.next(true).await?.filter(|got| got.id != last) {
             reader.channel.ack(got.tag);
         }
@@ -171,7 +172,7 @@ async fn audit_once(client: &Streamer) -> Result<(), Stop> {
     }
     if client.book().has_true_clocks {
         // A reader that acknowledges nothing must not keep retention from emptying the stream.
-        let reader = Reader::begin(client, (Stream::Aged, None), Start::First, 1).await?;
+        let reader = Reader::begin(client, Stream::Aged, None, Start::First, 1).await?;
         amqp.pause((AGE_S + 1) * SECOND_US).await?;
         if let (left @ 1.., _) = writer.channel.declare(Stream::Aged.name(), true, table([])).await? {
             return Err(Stop::Broken(format!("{left} messages are still there a second after their age")));

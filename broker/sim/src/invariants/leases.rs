@@ -136,9 +136,11 @@ impl Leases {
     /// When the frame has an effect or grants a lease without a proof.
     pub fn sent(
         &mut self,
-        (member, to): (usize, usize),
+        member: usize,
+        to: usize,
         frame: &Bytes,
-        (round_us, now_us): (u64, u64),
+        round_us: u64,
+        now_us: u64,
         processes: &[Process],
     ) -> Result<(), Violation> {
         let Some(host) = host_of(&processes[member]) else { return Ok(()) };
@@ -179,7 +181,7 @@ impl Leases {
     }
 
     /// Reads a frame that arrives at a member.
-    pub fn arrived(&mut self, (from, member): (usize, usize), frame: &Bytes, processes: &[Process]) {
+    pub fn arrived(&mut self, from: usize, member: usize, frame: &Bytes, processes: &[Process]) {
         let (Some(sender), Some(host)) = (host_of(&processes[from]), host_of(&processes[member])) else { return };
         let known = knowledge_of(&mut self.processes, member, &processes[member]);
         let own = overhear(sender.me(), host.me(), frame.clone()).into_iter().filter(|one| one.to == host.me());

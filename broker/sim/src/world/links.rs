@@ -77,7 +77,7 @@ impl World {
         let delay = self.conditions.delay_us(now, &mut self.network_rng);
         let Some(state) = self.links.get_mut(&link.0) else { return Ok(()) };
         let round_us = self.processes[member].unfinished_round_us.unwrap_or(now);
-        self.invariants.leases.sent((member, state.other(member)), &bytes, (round_us, now), &self.processes)?;
+        self.invariants.leases.sent(member, state.other(member), &bytes, round_us, now, &self.processes)?;
         let wire = self.conditions.wire_us(state.ends, bytes.len(), now);
         let at = state.arrival(member, now, wire, delay + self.conditions.lag_us(state.ends, now));
         self.schedule(at, Event::Frame { link: link.0, from: member, bytes });
@@ -103,7 +103,7 @@ impl World {
             return Ok(());
         }
         link.stalled_since_us = None;
-        self.invariants.leases.arrived((from, to), &bytes, &self.processes);
+        self.invariants.leases.arrived(from, to, &bytes, &self.processes);
         self.give(to, Input::LinkFrame { link: LinkId(id), bytes })
     }
 

@@ -9,6 +9,14 @@ use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueReply};
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::waiting::{Tracked, Waiter};
 
+/// An effect of the entry at `index`, before the leader has added the message that it refers to.
+pub(crate) struct AppliedEffect {
+    pub group: GroupId,
+    pub index: u64,
+    pub effect: QueueEffect,
+    pub copies: u8,
+}
+
 pub(crate) enum ToSelf {
     Message(PeerMessage),
     /// From the gateway to a group's leader.
@@ -16,12 +24,7 @@ pub(crate) enum ToSelf {
     /// From a member to the leader of the metadata.
     Questions(Batch<MetaCommand>),
     /// From a group's leader to the gateway. The body of a delivered message is read only when the effect is handled.
-    Effect {
-        group: GroupId,
-        index: u64,
-        effect: QueueEffect,
-        copies: u8,
-    },
+    Effect(AppliedEffect),
     /// This member's replica of the group is about to be destroyed.
     StopLeading(GroupId),
     Answer(Waiter, MetaReply),

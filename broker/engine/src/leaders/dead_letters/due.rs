@@ -12,14 +12,15 @@ use crate::amqp::messages::{Copies, detached};
 /// Returns the message for its target queues, and these queues.
 pub(super) fn routed(
     meta: &MetaMachine,
-    (vhost, exchange): (&str, &str),
+    vhost: &str,
+    exchange: &str,
     message: Message,
     draw: u64,
 ) -> (Message, Vec<QueueId>) {
     let properties = Properties::parse(message.properties.clone()).unwrap_or_default();
     let headers = without_delay(properties.headers().ok().flatten().unwrap_or_default());
     let copies = Copies::of(&headers).unwrap_or_default();
-    let found = routes_of(meta, (vhost, exchange), (&message, &headers), &copies, draw);
+    let found = routes_of(meta, vhost, exchange, &message, &headers, &copies, draw);
     let properties = properties.with_headers(Some(copies.rest.as_ref().unwrap_or(&headers))).into_bytes();
     (detached(Message { properties, ..message }), found)
 }

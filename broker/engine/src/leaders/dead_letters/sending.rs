@@ -207,7 +207,8 @@ impl Publisher<'_> {
         self.gateway.track_request(target.group, command, sending.size, awaited, target.copies, self.cluster);
         sending.attempts.push(Attempt::new(
             attempt,
-            (target.group, target.queue),
+            target.group,
+            target.queue,
             sending.size,
             self.cluster.freshness.applied(),
         ));

@@ -27,7 +27,7 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    pub(super) fn new(id: u64, (group, queue): (GroupId, QueueId), size: usize, metadata: u64) -> Self {
+    pub(super) fn new(id: u64, group: GroupId, queue: QueueId, size: usize, metadata: u64) -> Self {
         Self { id, group, queue, open: 2, size, metadata }
     }
 

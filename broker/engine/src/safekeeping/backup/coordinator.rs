@@ -10,6 +10,7 @@ use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::time::{Duration, Instant};
 
 use super::attempt::{Attempt, Step, View};
+use super::sealing::HoldRequest;
 use super::{Backup, BarrierReport};
 use crate::api::barrier::BarrierRequest;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
@@ -120,6 +121,15 @@ fn say_to(members: BTreeSet<MemberId>, message: &BarrierMessage, network: &mut N
     }
 }
 
+/// The fields of a [`BarrierMessage::Answer`].
+struct BarrierResponse {
+    barrier: u64,
+    round: u32,
+    busy: bool,
+    led: Vec<Led>,
+    groups: Vec<GroupId>,
+}
+
 impl Backup {
     /// The request is answered when the barrier has ended.
     pub(crate) fn begin_barrier(
@@ -166,11 +176,12 @@ impl Backup {
                 self.barrier_asked(from, barrier, round, closes, cluster, cx)
             }
             BarrierMessage::Answer { barrier, round, busy, led, groups } => {
-                self.barrier_answered(from, (barrier, round), busy, (led, groups), cluster, cx);
+                self.barrier_answered(from, BarrierResponse { barrier, round, busy, led, groups }, cluster, cx);
             }
             BarrierMessage::End { barrier, cut, .. } if cut.is_empty() => self.barrier_ended(barrier, cluster, cx),
             BarrierMessage::End { barrier, hold, hold_ms, cut } => {
-                self.seal(from, barrier, (hold, hold_ms), cut, cluster, cx)
+                let hold = HoldRequest { name: hold, duration: Duration::from_millis(hold_ms) };
+                self.seal(from, barrier, hold, cut, cluster, cx)
             }
             BarrierMessage::Sealed { barrier, part } => self.sealed(from, barrier, part, cluster, cx),
             BarrierMessage::Manifest { barrier, hold, manifest } => {
@@ -181,15 +192,8 @@ impl Backup {
         }
     }
 
-    fn barrier_answered(
-        &mut self,
-        from: MemberId,
-        (barrier, round): (u64, u32),
-        busy: bool,
-        (led, groups): (Vec<Led>, Vec<GroupId>),
-        cluster: &mut Cluster,
-        cx: &mut Cx,
-    ) {
+    fn barrier_answered(&mut self, from: MemberId, response: BarrierResponse, cluster: &mut Cluster, cx: &mut Cx) {
+        let BarrierResponse { barrier, round, busy, led, groups } = response;
         let Some(Coordination { phase: Phase::Cutting(attempt), .. }) = self.coordination.as_mut() else {
             return;
         };

@@ -37,6 +37,12 @@ const SAY_EVERY: Duration = Duration::from_secs(30);
 /// The groups' history stays on disk for at most this long while the files are not held yet.
 const HISTORY_FOR: Duration = Duration::from_secs(30);
 
+/// The hold that a coordinator asks this member to make.
+pub(super) struct HoldRequest {
+    pub name: String,
+    pub duration: Duration,
+}
+
 /// A cut that this member is sealing or has sealed.
 pub(crate) struct Sealing {
     barrier: u64,
@@ -144,7 +150,7 @@ impl Backup {
         &mut self,
         from: MemberId,
         barrier: u64,
-        hold: (String, u64),
+        hold: HoldRequest,
         places: Vec<GroupCut>,
         cluster: &mut Cluster,
         cx: &mut Cx,
@@ -161,13 +167,13 @@ impl Backup {
         // coordinator is suspected, give up its hold now.
         let silent: Vec<MemberId> =
             cluster.network.peers.iter().filter(|(_, peer)| peer.suspected).map(|(id, _)| id).collect();
-        self.let_go(|it| it.coordinator == from || (it.hold == hold.0 && silent.contains(&it.coordinator)), cx);
+        self.let_go(|it| it.coordinator == from || (it.hold == hold.name && silent.contains(&it.coordinator)), cx);
         self.sealings.push(Sealing {
             barrier,
             coordinator: from,
             run: cluster.network.peers.get(from).map(|peer| peer.boot),
-            hold: hold.0,
-            hold_for: Duration::from_millis(hold.1),
+            hold: hold.name,
+            hold_for: hold.duration,
             places,
             until: cx.now + APPLIED_WITHIN,
             ordered: false,

@@ -230,7 +230,7 @@ impl QueueRecovery {
             let Some(survey) = self.surveys.remove(&round) else { continue };
             match survey.purpose.clone() {
                 Purpose::Asked { request, scope, plan_hash } => {
-                    if let Err(error) = self.surveyed(request, (&scope, plan_hash.as_deref()), &survey, cluster, cx) {
+                    if let Err(error) = self.surveyed(request, &scope, plan_hash.as_deref(), &survey, cluster, cx) {
                         cluster.admin_requests.reply(request, Err(error), cx);
                     }
                 }
@@ -243,7 +243,8 @@ impl QueueRecovery {
     fn surveyed(
         &mut self,
         request: AdminRequestId,
-        (scope, plan_hash): (&QueueScope, Option<&str>),
+        scope: &QueueScope,
+        plan_hash: Option<&str>,
         survey: &Survey,
         cluster: &mut Cluster,
         cx: &mut Cx,

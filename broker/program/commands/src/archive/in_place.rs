@@ -275,7 +275,7 @@ impl Read {
         loader.wait_for_groups().await?;
         for (name, original) in loader.streams() {
             match source(original) {
-                Some(source) => loader.bring(&name, source, &self.reader).await?,
+                Some((group, original)) => loader.bring(&name, group, original, &self.reader).await?,
                 None => loader.bring_empty(&name).await?,
             }
         }

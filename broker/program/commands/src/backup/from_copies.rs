@@ -231,7 +231,7 @@ impl Copies {
                     let what = format!("stream '{}' in vhost '{}'", stream.name, stream.vhost);
                     let Some(copy) = self.of(group, &what)? else { continue };
                     let group = copy.group(group).map_err(damaged)?;
-                    loader.bring(&name, (&group, original), copy.reader()).await?;
+                    loader.bring(&name, &group, original, copy.reader()).await?;
                 }
                 None if metadata.is_some() => loader.bring_empty(&name).await?,
                 None => {}

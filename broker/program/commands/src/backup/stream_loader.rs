@@ -112,7 +112,8 @@ impl<'a> StreamLoader<'a> {
     pub async fn bring(
         &mut self,
         name: &str,
-        (group, original): (&ArchivedGroup, QueueId),
+        group: &ArchivedGroup,
+        original: QueueId,
         reader: &impl EntryReader,
     ) -> Result<(), Failure> {
         let Some(stream) = group.machine.stream(original) else { return self.bring_empty(name).await };

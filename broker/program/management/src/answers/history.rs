@@ -41,7 +41,8 @@ impl Management {
         asked: &Asked,
         queue: Option<(String, String)>,
         figures: &QueueFigures,
-        (lengths, stats): (&mut Json, &mut Json),
+        lengths: &mut Json,
+        stats: &mut Json,
     ) -> Result<(), Refusal> {
         let (of_lengths, of_stats) = (span(asked, "lengths")?, span(asked, "msg_rates")?);
         if of_lengths.is_none() && of_stats.is_none() {

@@ -62,7 +62,8 @@ impl Management {
     /// Lists the connections that the caller sees and that are wanted.
     async fn list_connections(
         &self,
-        (caller, asked): (&Caller, &Asked),
+        caller: &Caller,
+        asked: &Asked,
         is_wanted: impl Fn(&ClientReport) -> bool,
     ) -> Answer {
         let wanted = async { Ok(self.seen_by(caller).await?.into_iter().filter(|(_, it)| is_wanted(it)).collect()) };
@@ -70,7 +71,7 @@ impl Management {
     }
 
     /// Lists parts of the connections that the caller sees: of those to this virtual host, or of all.
-    async fn list_parts(&self, (caller, asked): (&Caller, &Asked), vhost: Option<&str>, parts: Parts) -> Answer {
+    async fn list_parts(&self, caller: &Caller, asked: &Asked, vhost: Option<&str>, parts: Parts) -> Answer {
         let listing = Listing::of(&asked.0)?;
         let _turn = turn().await;
         let mut clients = self.seen_by(caller).await?;
@@ -101,15 +102,18 @@ impl Management {
     /// Adds to channels of one client where they publish to and consume from.
     async fn add_paths(
         &self,
-        asked: (&Caller, &Asked),
+        caller: &Caller,
+        asked: &Asked,
         (member, client): &Known,
         channels: &mut [Json],
     ) -> Result<(), Refusal> {
         let end = PathEnd::Connection { conn: client.conn };
-        let Some(paths) = self.paths(asked, &["publishes", "fills", "deliveries"], end).await? else { return Ok(()) };
+        let Some(paths) = self.paths(caller, asked, &["publishes", "fills", "deliveries"], end).await? else {
+            return Ok(());
+        };
         for json in channels {
             let number = json["number"].as_u64().and_then(|number| u16::try_from(number).ok()).unwrap_or_default();
-            paths.add_to_channel((member, client.conn, number), json);
+            paths.add_to_channel(member, client.conn, number, json);
         }
         Ok(())
     }
@@ -305,12 +309,12 @@ fn consumers_among(clients: &[Known]) -> impl Iterator<Item = Consumer<'_>> {
 }
 
 async fn connections(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    management.list_connections((&caller, &asked), |_| true).await
+    management.list_connections(&caller, &asked, |_| true).await
 }
 
 async fn connections_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
     caller.sees(&vhost)?;
-    management.list_connections((&caller, &asked), |client| client.vhost == vhost).await
+    management.list_connections(&caller, &asked, |client| client.vhost == vhost).await
 }
 
 async fn connection(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
@@ -319,7 +323,7 @@ async fn connection(State(management): Shared, caller: Caller, Path(name): Path<
 }
 
 async fn connections_of(State(management): Shared, caller: Caller, Path(user): Path<String>, asked: Asked) -> Answer {
-    management.list_connections((&caller, &asked), |client| client.user == user).await
+    management.list_connections(&caller, &asked, |client| client.user == user).await
 }
 
 /// Refuses users who want to close other users' connections, unless they are administrators.
@@ -361,19 +365,19 @@ async fn close_all_of(
 }
 
 async fn channels(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    management.list_parts((&caller, &asked), None, Parts::Channels).await
+    management.list_parts(&caller, &asked, None, Parts::Channels).await
 }
 
 async fn channels_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
     caller.sees(&vhost)?;
-    management.list_parts((&caller, &asked), Some(&vhost), Parts::Channels).await
+    management.list_parts(&caller, &asked, Some(&vhost), Parts::Channels).await
 }
 
 async fn channels_of(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
     let known = management.named(&caller, &name).await?;
     let channels = channels_among(std::slice::from_ref(&known));
     let mut channels: Vec<Json> = channels.map(|channel| whole(|out| write_channel(&channel, out))).collect();
-    management.add_paths((&caller, &asked), &known, &mut channels).await?;
+    management.add_paths(&caller, &asked, &known, &mut channels).await?;
     list(channels, &asked)
 }
 
@@ -385,15 +389,15 @@ async fn channel(State(management): Shared, caller: Caller, Path(name): Path<Str
     let mut json = whole(|out| write_channel(&(&known, found), out));
     let consumers = found.consumers.iter().map(|consumer| whole(|out| write_consumer(&(&known, found, consumer), out)));
     json["consumer_details"] = consumers.collect();
-    management.add_paths((&caller, &asked), &known, std::slice::from_mut(&mut json)).await?;
+    management.add_paths(&caller, &asked, &known, std::slice::from_mut(&mut json)).await?;
     one(json, &asked)
 }
 
 async fn consumers(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    management.list_parts((&caller, &asked), None, Parts::Consumers).await
+    management.list_parts(&caller, &asked, None, Parts::Consumers).await
 }
 
 async fn consumers_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
     caller.sees(&vhost)?;
-    management.list_parts((&caller, &asked), Some(&vhost), Parts::Consumers).await
+    management.list_parts(&caller, &asked, Some(&vhost), Parts::Consumers).await
 }

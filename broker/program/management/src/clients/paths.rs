@@ -30,7 +30,8 @@ impl Management {
     /// only their own channels.
     pub(crate) async fn paths(
         &self,
-        (caller, asked): (&Caller, &Asked),
+        caller: &Caller,
+        asked: &Asked,
         fields: &[&str],
         end: PathEnd,
     ) -> Result<Option<Paths>, Refusal> {
@@ -108,7 +109,7 @@ impl Paths {
 
     /// Adds to the details of a channel to which exchanges it publishes, which queues get its messages, and from which
     /// queues it gets messages. RabbitMQ has no `fills`.
-    pub(crate) fn add_to_channel(&self, (member, conn, number): (&str, u64, u16), channel: &mut Json) {
+    pub(crate) fn add_to_channel(&self, member: &str, conn: u64, number: u16, channel: &mut Json) {
         let vhost = channel["vhost"].as_str().unwrap_or_default();
         let is_its = |of: &str, place: &ChannelPlace| (of, place.conn, place.channel) == (member, conn, number);
         let publishes = self

@@ -389,9 +389,9 @@ impl Import {
             "parameters" => {
                 let (vhost, component, name) =
                     (self.vhost_of(object)?, text(object, "component")?, text(object, "name")?);
-                return match of_link((&component, &vhost, &name)) {
+                return match of_link(&component, &vhost, &name) {
                     Some(name) => self.management.import_link_parameter(name, &object["value"], self.pause).await,
-                    None => self.management.set_parameter(vhost, (&component, name), &object["value"]).await,
+                    None => self.management.set_parameter(vhost, &component, name, &object["value"]).await,
                 };
             }
             "exchanges" | "queues" | "bindings" => match declared(kind, object)? {

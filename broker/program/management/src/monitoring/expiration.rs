@@ -101,7 +101,7 @@ pub(crate) async fn check(
         expiring(&management.member, listener, ends, until)
     });
     let found: Vec<Json> = found.collect();
-    if found.is_empty() { ok() } else { failed("Certificates expiring", ("expired", json!(found))) }
+    if found.is_empty() { ok() } else { failed("Certificates expiring", "expired", json!(found)) }
 }
 
 #[cfg(test)]

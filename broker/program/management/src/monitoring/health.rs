@@ -44,9 +44,9 @@ pub(crate) fn ok() -> Answer {
     answer(json!({ "status": "ok" }))
 }
 
-pub(crate) fn failed(reason: &str, more: (&str, Json)) -> Answer {
+pub(crate) fn failed(reason: &str, field: &str, value: Json) -> Answer {
     let mut body = json!({ "status": "failed", "reason": reason });
-    body[more.0] = more.1;
+    body[field] = value;
     Ok((StatusCode::SERVICE_UNAVAILABLE, axum::Json(body)).into_response())
 }
 
@@ -57,7 +57,7 @@ fn judge_alarms(alarms: Vec<Alarm>) -> Answer {
         let on = resources.into_iter().filter(|(_, is_on)| *is_on);
         found.extend(on.map(|(resource, _)| json!({ "node": alarm.member, "resource": resource })));
     }
-    if found.is_empty() { ok() } else { failed("There are alarms in effect", ("alarms", json!(found))) }
+    if found.is_empty() { ok() } else { failed("There are alarms in effect", "alarms", json!(found)) }
 }
 
 async fn alarms(State(management): Shared, _: Caller) -> Answer {
@@ -74,7 +74,7 @@ async fn is_in_service(State(management): Shared, _: Caller) -> Answer {
     let health = management.health().await?;
     match health.ready && health.quorum {
         true => ok(),
-        false => failed("this member does not serve clients now", ("node", json!(management.member))),
+        false => failed("this member does not serve clients now", "node", json!(management.member)),
     }
 }
 
@@ -85,7 +85,7 @@ async fn serves_clients(State(management): Shared, caller: Caller) -> Answer {
         archive.superseded.is_some() || archive.hand_over.is_some_and(|last| !is_over(last.stage))
     });
     match is_closed {
-        true => failed("this cluster is handed over or superseded", ("node", json!(management.member))),
+        true => failed("this cluster is handed over or superseded", "node", json!(management.member)),
         false => is_in_service(State(management), caller).await,
     }
 }
@@ -100,7 +100,7 @@ async fn member_is_in_service(State(management): Shared, caller: Caller, Path(na
     match named.iter().any(|member| member.live && member.ready) {
         true => ok(),
         false if named.is_empty() => Err(Refusal::missing()),
-        false => failed("that member does not answer, or does not serve clients now", ("node", json!(name))),
+        false => failed("that member does not answer, or does not serve clients now", "node", json!(name)),
     }
 }
 
@@ -108,7 +108,7 @@ async fn member_is_in_service(State(management): Shared, caller: Caller, Path(na
 async fn virtual_hosts(State(management): Shared, _: Caller) -> Answer {
     match management.health().await?.quorum {
         true => ok(),
-        false => failed("the metadata have no majority", ("virtual-hosts", json!([]))),
+        false => failed("the metadata have no majority", "virtual-hosts", json!([])),
     }
 }
 
@@ -138,14 +138,14 @@ async fn is_quorum_critical(State(management): Shared, _: Caller) -> Answer {
         }
     }
     let reason = "There are queues that would lose their quorum if the target node is shut down";
-    if critical.is_empty() { ok() } else { failed(reason, ("queues", json!(critical))) }
+    if critical.is_empty() { ok() } else { failed(reason, "queues", json!(critical)) }
 }
 
 async fn protocol_listener(State(management): Shared, _: Caller, Path(protocol): Path<String>) -> Answer {
     if management.listeners.iter().any(|(known, _)| *known == listener_protocol(&protocol)) {
         return answer(json!({ "status": "ok", "protocol": protocol }));
     }
-    failed("No active listener", ("missing", json!(protocol)))
+    failed("No active listener", "missing", json!(protocol))
 }
 
 async fn port_listener(State(management): Shared, _: Caller, Path(port): Path<String>) -> Answer {
@@ -153,7 +153,7 @@ async fn port_listener(State(management): Shared, _: Caller, Path(port): Path<St
     if management.listeners.iter().any(|(_, address)| address.port() == port) {
         return answer(json!({ "status": "ok", "port": port }));
     }
-    failed("No active listener", ("missing", json!(port)))
+    failed("No active listener", "missing", json!(port))
 }
 
 /// Publishes a message and gets it back.
@@ -175,7 +175,7 @@ async fn aliveness(State(management): Shared, caller: Caller, Path(vhost): Path<
     let got = session.call(Method::BasicGet { queue: short(TEST_QUEUE)?, no_ack: true }).await?;
     let is_there = matches!(got, Method::BasicGetOk { .. });
     session.close().await?;
-    if is_there { ok() } else { failed("the message did not come back", ("queue", json!(TEST_QUEUE))) }
+    if is_there { ok() } else { failed("the message did not come back", "queue", json!(TEST_QUEUE)) }
 }
 
 #[cfg(test)]

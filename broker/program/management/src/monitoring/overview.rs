@@ -71,7 +71,7 @@ async fn overview(State(management): Shared, caller: Caller, asked: Asked) -> An
     }
     if caller.is_monitor() {
         // The samples cover all virtual hosts, also those that other callers may not see.
-        management.add_history(&asked, None, &sum, (&mut queue_totals, &mut stats)).await?;
+        management.add_history(&asked, None, &sum, &mut queue_totals, &mut stats).await?;
     }
     let kinds = [
         "direct",

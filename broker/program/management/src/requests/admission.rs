@@ -136,12 +136,12 @@ impl Management {
         }
         caller.sees(vhost)?;
         match (need, more) {
-            (Need::Queue(operation), _) => self.may(&caller, vhost, operation, (ObjectKind::Queue, name)).await,
-            (Need::Exchange(operation), _) => self.may(&caller, vhost, operation, (ObjectKind::Exchange, name)).await,
+            (Need::Queue(operation), _) => self.may(&caller, vhost, operation, ObjectKind::Queue, name).await,
+            (Need::Exchange(operation), _) => self.may(&caller, vhost, operation, ObjectKind::Exchange, name).await,
             (Need::Binding, [kind, destination]) => {
                 let kind = if kind == "e" { ObjectKind::Exchange } else { ObjectKind::Queue };
-                self.may(&caller, vhost, Operation::BindTo, (kind, destination)).await?;
-                self.may(&caller, vhost, Operation::RouteFrom, (ObjectKind::Exchange, name)).await
+                self.may(&caller, vhost, Operation::BindTo, kind, destination).await?;
+                self.may(&caller, vhost, Operation::RouteFrom, ObjectKind::Exchange, name).await
             }
             _ => Ok(()),
         }
@@ -153,7 +153,8 @@ impl Management {
         caller: &Caller,
         vhost: &str,
         operation: Operation,
-        (kind, name): (ObjectKind, &str),
+        kind: ObjectKind,
+        name: &str,
     ) -> Result<(), Refusal> {
         let user = &caller.identity.name;
         // An administrator with a certificate is no user, and has no permissions.

@@ -48,7 +48,7 @@ fn limits_parameter(vhost: &VhostReport) -> Json {
 }
 
 /// The name of a parameter, if it is one of a shovel or of federation.
-pub(crate) fn of_link((component, vhost, name): (&str, &str, &str)) -> Option<ParameterName> {
+pub(crate) fn of_link(component: &str, vhost: &str, name: &str) -> Option<ParameterName> {
     Some(ParameterName { vhost: vhost.to_owned(), component: Component::from_name(component)?, name: name.to_owned() })
 }
 
@@ -71,7 +71,8 @@ impl Management {
     pub(crate) async fn set_parameter(
         &self,
         vhost: String,
-        (component, name): (&str, String),
+        component: &str,
+        name: String,
         value: &Json,
     ) -> Result<(), Refusal> {
         match (component, name.as_str()) {
@@ -93,10 +94,12 @@ impl Management {
     async fn parameter(
         &self,
         caller: &Caller,
-        (component, vhost, name): (&str, &str, &str),
+        component: &str,
+        vhost: &str,
+        name: &str,
     ) -> Result<Option<Json>, Refusal> {
         let vhosts = caller.sees(vhost)?;
-        if let Some(name) = of_link((component, vhost, name)) {
+        if let Some(name) = of_link(component, vhost, name) {
             return Ok(self.link_parameter(&name).await?.map(|parameter| shown_to(caller, &name, &parameter)));
         }
         let parameters = self.parameters(caller, &vhosts).await?;
@@ -133,7 +136,7 @@ async fn parameter(
     Path((component, vhost, name)): Named,
     asked: Asked,
 ) -> Answer {
-    let found = management.parameter(&caller, (&component, &vhost, &name)).await?;
+    let found = management.parameter(&caller, &component, &vhost, &name).await?;
     one(found.ok_or_else(Refusal::missing)?, &asked)
 }
 
@@ -150,24 +153,24 @@ async fn put_parameter(
     Path((component, vhost, name)): Named,
     body: Bytes,
 ) -> Answer {
-    if let Some(name) = of_link((&component, &vhost, &name)) {
+    if let Some(name) = of_link(&component, &vhost, &name) {
         caller.makes_policies_in(&vhost)?;
         let was_there = management.link_parameter(&name).await?.is_some();
         management.put_link_parameter(&caller, name, &parse::<ParameterBody>(&body)?.value).await?;
         return put(was_there);
     }
     caller.need_administrator()?;
-    let was_there = management.parameter(&caller, (&component, &vhost, &name)).await?.is_some();
-    management.set_parameter(vhost, (&component, name), &parse::<ParameterBody>(&body)?.value).await?;
+    let was_there = management.parameter(&caller, &component, &vhost, &name).await?.is_some();
+    management.set_parameter(vhost, &component, name, &parse::<ParameterBody>(&body)?.value).await?;
     put(was_there)
 }
 
 async fn delete_parameter(State(management): Shared, caller: Caller, Path((component, vhost, name)): Named) -> Answer {
-    if let Some(name) = of_link((&component, &vhost, &name)) {
+    if let Some(name) = of_link(&component, &vhost, &name) {
         return management.delete_link_parameter(&caller, name).await;
     }
     caller.need_administrator()?;
-    management.parameter(&caller, (&component, &vhost, &name)).await?.ok_or_else(Refusal::missing)?;
+    management.parameter(&caller, &component, &vhost, &name).await?.ok_or_else(Refusal::missing)?;
     if component == OPERATOR_POLICY {
         management.ask(AdminAction::DeletePolicy { kind: PolicyKind::Operator, vhost, name }).await?;
     } else {

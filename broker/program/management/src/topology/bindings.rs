@@ -226,7 +226,11 @@ impl Management {
     async fn binding(
         &self,
         caller: &Caller,
-        (vhost, source, kind, destination, key): (&str, &str, &str, &str, &str),
+        vhost: &str,
+        source: &str,
+        kind: &str,
+        destination: &str,
+        key: &str,
     ) -> Result<Binding, Refusal> {
         let ends = Ends::new(source, kind, destination)?;
         let bindings = self.bindings(caller.sees(vhost)?, Some(ends.destination)).await?;
@@ -241,7 +245,7 @@ async fn binding(
     Path((vhost, source, kind, destination, key)): Named,
     asked: Asked,
 ) -> Answer {
-    let binding = management.binding(&caller, (&vhost, &source, &kind, &destination, &key)).await?;
+    let binding = management.binding(&caller, &vhost, &source, &kind, &destination, &key).await?;
     one(binding_json(&vhost, &binding), &asked)
 }
 
@@ -250,7 +254,7 @@ async fn unbind(
     caller: Caller,
     Path((vhost, source, kind, destination, key)): Named,
 ) -> Answer {
-    let binding = management.binding(&caller, (&vhost, &source, &kind, &destination, &key)).await?;
+    let binding = management.binding(&caller, &vhost, &source, &kind, &destination, &key).await?;
     let routing_key = ShortStr::new(binding.routing_key).map_err(|error| Refusal::bad(error.to_string()))?;
     let (source, arguments) = (short(&binding.source)?, tables::to_wire(&binding.arguments)?);
     let method = match &binding.destination {

@@ -41,7 +41,8 @@ impl Management {
     async fn exchange(
         &self,
         caller: &Caller,
-        (vhost, name): (&str, &str),
+        vhost: &str,
+        name: &str,
         counted: bool,
     ) -> Result<Option<ExchangeDetail>, Refusal> {
         let exchanges = self.exchanges(caller.sees(vhost)?, counted).await?;
@@ -82,10 +83,10 @@ async fn exchange(
     Path((vhost, name)): Path<(String, String)>,
     asked: Asked,
 ) -> Answer {
-    let found = management.exchange(&caller, (&vhost, &name), true).await?.ok_or_else(Refusal::missing)?;
+    let found = management.exchange(&caller, &vhost, &name, true).await?.ok_or_else(Refusal::missing)?;
     let mut json = exchange_json(&found);
     let end = PathEnd::Exchange { vhost, name: found.name };
-    if let Some(paths) = management.paths((&caller, &asked), &["incoming", "outgoing"], end).await? {
+    if let Some(paths) = management.paths(&caller, &asked, &["incoming", "outgoing"], end).await? {
         paths.add_to_exchange(&mut json);
     }
     one(json, &asked)
@@ -97,7 +98,7 @@ async fn put_exchange(
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
 ) -> Answer {
-    let was_there = management.exchange(&caller, (&vhost, &name), false).await?.is_some();
+    let was_there = management.exchange(&caller, &vhost, &name, false).await?.is_some();
     let body: Json = parse(&body)?;
     let declare = Method::ExchangeDeclare {
         exchange: short(exchange_name(&name))?,
@@ -119,7 +120,7 @@ async fn delete_exchange(
     Path((vhost, name)): Path<(String, String)>,
     asked: Asked,
 ) -> Answer {
-    management.exchange(&caller, (&vhost, &name), false).await?.ok_or_else(Refusal::missing)?;
+    management.exchange(&caller, &vhost, &name, false).await?.ok_or_else(Refusal::missing)?;
     let (exchange, if_unused) = (short(exchange_name(&name))?, flag(&asked, "if-unused"));
     Amqp::call_once(&management, &caller, &vhost, Method::ExchangeDelete { exchange, if_unused, no_wait: false })
         .await?;

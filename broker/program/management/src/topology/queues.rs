@@ -224,7 +224,7 @@ async fn queue(
     });
     if let Some(figures) = &found.figures {
         let mut stats = json["message_stats"].take();
-        management.add_history(&asked, Some((vhost.clone(), name.clone())), figures, (&mut json, &mut stats)).await?;
+        management.add_history(&asked, Some((vhost.clone(), name.clone())), figures, &mut json, &mut stats).await?;
         json["message_stats"] = stats;
     }
     let consumers = async {
@@ -235,7 +235,7 @@ async fn queue(
         }
     };
     let end = PathEnd::Queue { vhost: vhost.clone(), name: name.clone() };
-    let paths = management.paths((&caller, &asked), &["incoming", "publishers", "deliveries"], end);
+    let paths = management.paths(&caller, &asked, &["incoming", "publishers", "deliveries"], end);
     let (consumers, paths) = tokio::try_join!(consumers, paths)?;
     json["consumer_details"] = Json::Array(consumers);
     if let Some(paths) = paths {

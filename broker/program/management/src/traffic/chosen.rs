@@ -24,7 +24,8 @@ const MOST: usize = 1000;
 /// Returns the id of a message. Only the first [`SHOWN_BYTES`] of the body have an influence on its hash.
 pub(crate) fn id_of(
     place: MessageRef,
-    (exchange, routing_key): (&str, &str),
+    exchange: &str,
+    routing_key: &str,
     properties: &Properties,
     body_bytes: u64,
     body: &[u8],
@@ -141,7 +142,7 @@ mod tests {
         let none = BasicProperties { delivery_mode: Some(2), ..BasicProperties::default() }.encode();
         let long = vec![b'x'; SHOWN_BYTES + 1];
         let id = |exchange, key, properties: &Properties, body: &[u8]| {
-            id_of(PLACE, (exchange, key), properties, body.len() as u64, body)
+            id_of(PLACE, exchange, key, properties, body.len() as u64, body)
         };
         let first = id("e", "k", &none, b"body");
         assert!(first.starts_with("000000000abc00000007") && first.len() == DIGITS, "{first}");
@@ -161,11 +162,11 @@ mod tests {
             id("e", "k", &BasicProperties::default().encode(), b"body"),
             id("e", "k", &with_headers(&[("a", 1)]), b"body"),
             id("e", "k", &none, b"bodz"),
-            id_of(MessageRef { sub: 8, ..PLACE }, ("e", "k"), &none, 4, b"body"),
+            id_of(MessageRef { sub: 8, ..PLACE }, "e", "k", &none, 4, b"body"),
         ];
         assert!(!others.contains(&first), "{others:?}");
         let shown = &long[..SHOWN_BYTES];
-        assert_eq!(id("e", "k", &none, &long), id_of(PLACE, ("e", "k"), &none, long.len() as u64, shown));
+        assert_eq!(id("e", "k", &none, &long), id_of(PLACE, "e", "k", &none, long.len() as u64, shown));
         assert_ne!(id("e", "k", &none, &long), id("e", "k", &none, shown));
     }
 

@@ -70,7 +70,7 @@ fn waiting_json(waiting: &WaitingMessage) -> Json {
     let properties = Properties::parse(message.properties.clone()).unwrap_or_default();
     let (payload, encoding) = payload_of(&message.body, None, true);
     json!({
-        "id": id_of(waiting.at, (&exchange, &routing_key), &properties, waiting.body_bytes, &message.body),
+        "id": id_of(waiting.at, &exchange, &routing_key, &properties, waiting.body_bytes, &message.body),
         "exchange": exchange,
         "routing_key": routing_key,
         "properties": properties_json(&properties),
@@ -156,7 +156,7 @@ impl Errand {
         let Taken { place, exchange, routing_key, content, .. } = taken;
         let Content { properties, body } = content;
         if let Some(chosen) = self.chosen() {
-            let id = |place| id_of(place, (exchange, &routing_key.to_string()), properties, body.len() as u64, body);
+            let id = |place| id_of(place, exchange, &routing_key.to_string(), properties, body.len() as u64, body);
             if !place.is_some_and(|place| chosen.find(place, || id(place))) {
                 return Step::Passes;
             }
@@ -591,7 +591,7 @@ mod tests {
                 body: Bytes::from_static(b"body"),
             },
         };
-        let id = id_of(place, ("e", "k"), &taken("orders").content.properties, 4, b"body");
+        let id = id_of(place, "e", "k", &taken("orders").content.properties, 4, b"body");
         let to =
             |key: &str| Step::Moves(Destination { exchange: String::new(), routing_key: ShortStr::truncated(key) });
         let move_of = |json: Json| Errand::Move(serde_json::from_value(json).unwrap());

@@ -311,8 +311,10 @@ async fn file(
 ) -> Answer<calls::PutRestoreFile> {
     restore.blank(&headers).await?;
     let Ok(_permit) = restore.room.acquire().await else { return Err(surprise()) };
-    let wanted = (backup.clone(), member.clone(), name.clone());
-    let incoming = restore.with_state(move |this, state| this.expect(state, &wanted)).await?;
+    let incoming = {
+        let (backup, member, name) = (backup.clone(), member.clone(), name.clone());
+        restore.with_state(move |this, state| this.expect(state, &backup, &member, &name)).await?
+    };
     let Some(incoming) = incoming else { return done() };
     let came = || restore.heard_of(&backup, &member);
     receive(incoming, body, came).await?;
@@ -328,7 +330,9 @@ impl Restore {
     fn expect(
         &self,
         state: &mut RestoreState,
-        (backup, member, name): &(String, String, String),
+        backup: &str,
+        member: &str,
+        name: &str,
     ) -> Result<Option<Incoming>, Refusal> {
         state.refuse_work()?;
         let received = state.of(backup)?;

@@ -42,7 +42,8 @@ impl LetGo {
 pub fn read<F: FileSystem>(
     member: String,
     hold: F,
-    (files, places): (Vec<HeldFile>, Vec<GroupCut>),
+    files: Vec<HeldFile>,
+    places: Vec<GroupCut>,
     let_go: LetGo,
     known: Arc<Mutex<KnownSums>>,
     done: impl FnOnce(Result<Bytes, String>) + Send + 'static,

@@ -236,7 +236,7 @@ impl<F: HoldingFileSystem> HoldThread<F> {
         let begun = noted.and_then(|()| {
             let (id, kept) = (id.clone(), let_go.clone());
             let done = move |part| drop(back.send(Job::Read(Read { barrier, hold: id, let_go: kept, part })));
-            hold_reading::read(note.member, hold, (files, places), let_go.clone(), self.known.clone(), done)
+            hold_reading::read(note.member, hold, files, places, let_go.clone(), self.known.clone(), done)
                 .map_err(|error| format!("there is no thread to read it: {error}"))
         });
         begun.err().map(|why| self.described(Read { barrier, hold: id, let_go, part: Err(why) }))

@@ -68,6 +68,13 @@ pub(crate) struct ClientHandle {
     pub reset: CancellationToken,
 }
 
+/// Where a client's connection comes from. One from inside this process has no socket.
+struct ClientOrigin<A> {
+    from: A,
+    socket: Option<SocketDetails>,
+    port: Port,
+}
+
 /// Shared by all client listeners.
 #[derive(Clone)]
 pub struct Clients {
@@ -203,7 +210,7 @@ impl Clients {
         let socket = describe(&stream, None);
         let port = self.port_of(Port::Plain, &stream, None);
         let (reader, writer) = stream.into_split();
-        self.connection((reader, writer), (from, Some(socket)), port, gone, Some(stranger)).await;
+        self.connection(reader, writer, ClientOrigin { from, socket: Some(socket), port }, gone, Some(stranger)).await;
     }
 
     async fn encrypted(&self, acceptor: TlsAcceptor, stream: TcpStream, from: SocketAddr, stranger: Stranger) {
@@ -217,7 +224,14 @@ impl Clients {
                 let socket = describe(stream.get_ref().0, Some(stream.get_ref().1));
                 let port = self.port_of(Port::Tls { user }, stream.get_ref().0, stream.get_ref().1.server_name());
                 let (reader, writer) = tokio::io::split(stream);
-                self.connection((reader, writer), (from, Some(socket)), port, gone, Some(stranger)).await;
+                self.connection(
+                    reader,
+                    writer,
+                    ClientOrigin { from, socket: Some(socket), port },
+                    gone,
+                    Some(stranger),
+                )
+                .await;
             }
             Err(error) if error.kind() == io::ErrorKind::TimedOut => {
                 tracing::info!(client = %from, "the TLS handshake took too long")
@@ -238,15 +252,9 @@ impl Clients {
         tokio::spawn(async move {
             let _permit = permit;
             let (reader, writer) = tokio::io::split(far);
-            clients
-                .connection(
-                    (reader, writer),
-                    (InsideClient::SHOWN_AS, None),
-                    Port::Inside { client: client.into(), positions: told },
-                    std::future::pending(),
-                    None,
-                )
-                .await;
+            let port = Port::Inside { client: client.into(), positions: told };
+            let origin = ClientOrigin { from: InsideClient::SHOWN_AS, socket: None, port };
+            clients.connection(reader, writer, origin, std::future::pending(), None).await;
         });
         Some(InsideConnection { stream: near, positions })
     }
@@ -255,9 +263,9 @@ impl Clients {
     /// ready, because the client's host does not answer any more.
     async fn connection(
         &self,
-        (mut reader, writer): (impl AsyncRead + Unpin, impl AsyncWrite + Send + 'static),
-        (from, socket): (impl Display, Option<SocketDetails>),
-        port: Port,
+        mut reader: impl AsyncRead + Unpin,
+        writer: impl AsyncWrite + Send + 'static,
+        ClientOrigin { from, socket, port }: ClientOrigin<impl Display>,
         gone: impl Future<Output = ()>,
         stranger: Option<Stranger>,
     ) {
@@ -482,9 +490,8 @@ mod tests {
         let (near, far) = tokio::io::duplex(1000);
         tokio::spawn(async move {
             let (reader, writer) = tokio::io::split(far);
-            clients
-                .connection((reader, writer), ("127.0.0.1:1", None), Port::Plain, std::future::pending(), None)
-                .await;
+            let origin = ClientOrigin { from: "127.0.0.1:1", socket: None, port: Port::Plain };
+            clients.connection(reader, writer, origin, std::future::pending(), None).await;
         });
         let Arrival::Client { handle, .. } = next(lanes).await else { panic!("a new client first") };
         (near, handle)

@@ -247,7 +247,7 @@ impl Peers {
         }
         known.is_known();
         let origin = LinkOrigin::Accepted { from: from.to_string() };
-        self.link((stream, socket), origin, CancellationToken::new()).await;
+        self.link(stream, socket, origin, CancellationToken::new()).await;
         Ok(())
     }
 
@@ -275,7 +275,7 @@ impl Peers {
                     let began = Instant::now();
                     let origin = LinkOrigin::Dialled { address: address.clone() };
                     let socket = stream.get_ref().0.get_ref().as_raw_fd();
-                    self.link((stream, socket), origin, stop.child_token()).await;
+                    self.link(stream, socket, origin, stop.child_token()).await;
                     if began.elapsed() > BACKOFF_LAST {
                         backoff = BACKOFF_FIRST;
                         continue;
@@ -326,7 +326,8 @@ impl Peers {
     /// encrypted stream on this socket.
     async fn link(
         &self,
-        (stream, socket): (impl AsyncRead + AsyncWrite + Send + 'static, RawFd),
+        stream: impl AsyncRead + AsyncWrite + Send + 'static,
+        socket: RawFd,
         origin: LinkOrigin,
         stop: CancellationToken,
     ) {

@@ -119,16 +119,25 @@ struct Files {
 }
 
 /// The contents of the files at one time.
-type Found = Result<(Pem, Option<ClientPem>), Failure>;
+#[derive(PartialEq)]
+struct FileContents {
+    members: Pem,
+    clients: Option<ClientPem>,
+}
+
+type Found = Result<FileContents, Failure>;
 
 impl Files {
     fn read(&self) -> Found {
-        Ok((Pem::read(&self.members)?, self.clients.as_ref().map(ClientPem::read).transpose()?))
+        Ok(FileContents {
+            members: Pem::read(&self.members)?,
+            clients: self.clients.as_ref().map(ClientPem::read).transpose()?,
+        })
     }
 
-    fn parse(&self, (members, clients): &(Pem, Option<ClientPem>)) -> Result<(Certificates, Configurations), Failure> {
-        let certificates = Certificates::parse(&self.members, members)?;
-        let configurations = Configurations::of(&certificates, self.clients.as_ref().zip(clients.as_ref()))?;
+    fn parse(&self, contents: &FileContents) -> Result<(Certificates, Configurations), Failure> {
+        let certificates = Certificates::parse(&self.members, &contents.members)?;
+        let configurations = Configurations::of(&certificates, self.clients.as_ref().zip(contents.clients.as_ref()))?;
         Ok((certificates, configurations))
     }
 }
@@ -192,7 +201,7 @@ impl Renewal {
         self.judged = found;
     }
 
-    fn fitting(&self, found: &(Pem, Option<ClientPem>)) -> Result<Configurations, Failure> {
+    fn fitting(&self, found: &FileContents) -> Result<Configurations, Failure> {
         let (certificates, configurations) = self.files.parse(found)?;
         certificates.check()?;
         Ok(configurations)

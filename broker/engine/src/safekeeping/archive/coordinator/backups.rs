@@ -91,8 +91,10 @@ impl Backups {
     /// Begins a backup, or says how far it is.
     pub(super) fn wish(
         &mut self,
-        (name, allow_partial): (String, bool),
-        (head, next_cut): (&Head, u64),
+        name: String,
+        allow_partial: bool,
+        head: &Head,
+        next_cut: u64,
         cluster: &Cluster,
     ) -> Result<ArchiveBackup, AdminError> {
         if self.releases.contains_key(&name) {

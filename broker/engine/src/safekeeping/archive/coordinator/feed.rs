@@ -12,6 +12,7 @@ use holdfast_queue::time::{Duration, Instant};
 use super::backups::Backups;
 use super::bulletins::{Bulletins, Facts, Kept};
 use super::cuts::Cuts;
+use super::listener::InheritedState;
 use super::orders::Orders;
 use super::pages::{Pages, Progress, Uses};
 use super::status::{Shown, report_lost_pages};
@@ -22,7 +23,6 @@ use super::{Parts, Recorder};
 use crate::cluster::service;
 use crate::cluster::service::archive_record;
 use crate::cx::config::ArchiveSettings;
-use crate::figures::ArchiveStatus;
 use crate::protocol::shipping::ShipReport;
 use crate::seam::archive_pages::PageNews;
 
@@ -56,9 +56,15 @@ struct Round {
     is_hurried: bool,
 }
 
+/// The term in which this member leads group 0, and its boot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Tenure {
+    pub(super) term: u64,
+    pub(super) boot: BootId,
+}
+
 pub(super) struct Feed {
-    /// The term as the leader of group 0, and the boot.
-    pub(super) tenure: (u64, BootId),
+    pub(super) tenure: Tenure,
     pub(super) settings: ArchiveSettings,
     pub(super) pages: Pages,
     pub(super) writer: Writer,
@@ -90,13 +96,8 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    /// `cuts`, `status` and `bulletin` are what this member last heard from a coordinator.
-    pub(super) fn new(
-        tenure: (u64, BootId),
-        settings: ArchiveSettings,
-        (cuts, status, bulletin): (Cuts, ArchiveStatus, u64),
-        now: Instant,
-    ) -> Self {
+    pub(super) fn new(tenure: Tenure, settings: ArchiveSettings, inherited: InheritedState, now: Instant) -> Self {
+        let InheritedState { cuts, status, bulletin } = inherited;
         Self {
             tenure,
             is_starting: !settings.continuous,
@@ -267,13 +268,13 @@ impl Feed {
         }
         if self.round.is_open && now >= self.order_entries_at {
             let needs = self.cuts.needs(head, self.round.target);
-            let is_all = self.orders.order_entries(needs, !self.settings.continuous, (head, members), parts);
+            let is_all = self.orders.order_entries(needs, !self.settings.continuous, head, members, parts);
             self.order_entries_at = if is_all { NEVER } else { now + ORDER_AGAIN };
         }
         // Without a continuous archive, the orders of entries bring the states of all groups that have changed.
         let is_base_next = self.settings.continuous || !self.is_starting;
         if head.is_making_base() && is_base_next && now >= self.order_states_at {
-            let is_all = self.orders.order_states(self.cuts.newest(), (head, members), parts);
+            let is_all = self.orders.order_states(self.cuts.newest(), head, members, parts);
             self.order_states_at = if is_all { NEVER } else { now + ORDER_AGAIN };
         }
         if self.round.is_open && (!self.orders.awaits_entries() || now.since(self.round.since) >= self.interval()) {
@@ -300,7 +301,7 @@ impl Feed {
     fn write(&mut self, head: &Head, turn: Turn, ends_round: bool, parts: &mut Parts<'_>) {
         let now = parts.cx.now;
         let shipments = if ends_round { &self.orders.shipments[..] } else { &[] };
-        let token = self.writer.token((&self.settings.url, head), shipments, parts.cluster, parts.cx);
+        let token = self.writer.token(&self.settings.url, head, shipments, parts.cluster, parts.cx);
         let (Some((token, count)), Some(author)) = (token, self.author(parts)) else { return };
         let (cuts, mut numbers) = if ends_round { self.cuts.whole(self.horizon()) } else { Default::default() };
         let overdue_ms = match now.since(self.progress) >= OVERDUE_AFTER {
@@ -407,6 +408,6 @@ impl Feed {
         self.update_status(parts);
         let (status, backups) = self.shown.parts();
         let facts = Facts { kept, head: self.pages.head().map(|head| &**head), cuts: &self.cuts, status, backups };
-        self.bulletins.send(self.tenure.0, facts, parts.cluster, parts.cx);
+        self.bulletins.send(self.tenure.term, facts, parts.cluster, parts.cx);
     }
 }

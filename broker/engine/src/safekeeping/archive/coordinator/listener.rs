@@ -31,11 +31,18 @@ pub(super) struct Listener {
     logged: Option<(Option<HandOver>, Option<Superseded>)>,
 }
 
+/// What this member last heard from a coordinator, before it became the coordinator itself.
+pub(super) struct InheritedState {
+    pub(super) cuts: Cuts,
+    pub(super) status: ArchiveStatus,
+    pub(super) bulletin: u64,
+}
+
 impl Listener {
     /// What a new coordinator goes on from.
-    pub(super) fn hand_on(&mut self) -> (Cuts, ArchiveStatus, u64) {
+    pub(super) fn hand_on(&mut self) -> InheritedState {
         self.is_in_step = false;
-        (std::mem::take(&mut self.cuts), self.status.clone(), self.last.1)
+        InheritedState { cuts: std::mem::take(&mut self.cuts), status: self.status.clone(), bulletin: self.last.1 }
     }
 
     pub(super) fn told(&self) -> &ArchiveStatus {

@@ -39,7 +39,7 @@ use crate::figures::{ArchivePoint, ArchiveStatus};
 use crate::protocol::archive::{Bulletin, Receipt};
 use crate::seam::archive_pages::PageNews;
 use crate::waiting::Waiter;
-use feed::Feed;
+use feed::{Feed, Tenure};
 use listener::Listener;
 
 /// A hand-over is given up if its page is not stored within this time.
@@ -101,7 +101,7 @@ impl Coordinator {
                 && meta.archive().closed_by().is_none_or(|url| url == settings.url)
         });
         let term = parts.cluster.leaders.own_term(GroupId::META).filter(|_| may_write);
-        let tenure = term.map(|term| (term, parts.cluster.local.boot()));
+        let tenure = term.map(|term| Tenure { term, boot: parts.cluster.local.boot() });
         if self.feed.as_ref().map(|feed| feed.tenure) == tenure {
             return;
         }
@@ -163,7 +163,7 @@ impl Coordinator {
     }
 
     pub(crate) fn receipt(&mut self, from: MemberId, receipt: Receipt) {
-        if let Some(feed) = self.feed.as_mut().filter(|feed| feed.tenure.0 == receipt.term) {
+        if let Some(feed) = self.feed.as_mut().filter(|feed| feed.tenure.term == receipt.term) {
             feed.bulletins.receipt(from, receipt);
         }
     }

@@ -124,7 +124,8 @@ impl Orders {
         &mut self,
         needs: BTreeMap<(GroupId, Incarnation), u64>,
         whole: bool,
-        (head, members): (&Head, &BTreeSet<MemberId>),
+        head: &Head,
+        members: &BTreeSet<MemberId>,
         parts: &mut Parts<'_>,
     ) -> bool {
         let mut shipped = BTreeMap::new();
@@ -139,14 +140,15 @@ impl Orders {
             let from = if shipped.is_none() && owed.contains(&group) { 0 } else { after };
             (after < to).then_some(Lack { group, incarnation, after: from, to })
         });
-        self.order(lacks.collect(), false, (head, members), parts)
+        self.order(lacks.collect(), false, head, members, parts)
     }
 
     /// Orders the states that the base in progress lacks of the groups in `newest`. Returns as [`Self::order_entries`].
     pub(super) fn order_states(
         &mut self,
         newest: &Cut,
-        (head, members): (&Head, &BTreeSet<MemberId>),
+        head: &Head,
+        members: &BTreeSet<MemberId>,
         parts: &mut Parts<'_>,
     ) -> bool {
         let ranges = self.shipments.iter().flat_map(|shipment| &shipment.ranges);
@@ -158,14 +160,15 @@ impl Orders {
             None => newest.behind.contains(&lack.group),
         };
         let lacks = head.base_lacks().filter(|lack| exists(lack) && !coming.contains(&lack.group));
-        self.order(lacks.collect(), true, (head, members), parts)
+        self.order(lacks.collect(), true, head, members, parts)
     }
 
     fn order(
         &mut self,
         lacks: Vec<Lack>,
         for_base: bool,
-        (head, members): (&Head, &BTreeSet<MemberId>),
+        head: &Head,
+        members: &BTreeSet<MemberId>,
         parts: &mut Parts<'_>,
     ) -> bool {
         let now = parts.cx.now;

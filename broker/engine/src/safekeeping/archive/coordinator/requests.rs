@@ -67,7 +67,8 @@ impl Coordinator {
     /// Begins a backup, or says how far it is.
     pub(crate) fn back_up(
         &mut self,
-        (name, allow_partial): (String, bool),
+        name: String,
+        allow_partial: bool,
         cluster: &Cluster,
         cx: &Cx,
     ) -> Result<ArchiveBackup, AdminError> {
@@ -75,7 +76,7 @@ impl Coordinator {
         let feed = self.open_feed(cluster, cx)?;
         let head = feed.pages.head().filter(|_| feed.course.is_some()).cloned();
         let head = head.ok_or_else(|| feed.not_yet(cluster, cx))?;
-        let mut backup = feed.backups.wish((name, allow_partial), (&head, feed.next_cut()), cluster)?;
+        let mut backup = feed.backups.wish(name, allow_partial, &head, feed.next_cut(), cluster)?;
         let hindrance =
             feed.objection.clone().or(feed.pages.trouble(cx.now).or(feed.orders.trouble()).map(|it| it.text));
         if let Some(waits_for) = backup.waits_for.as_mut() {

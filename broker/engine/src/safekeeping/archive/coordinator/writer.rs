@@ -26,7 +26,8 @@ impl Writer {
     /// Returns the token of the next page, and how many of `shipments` it may list. `None` while a token is committed.
     pub(super) fn token(
         &mut self,
-        (url, head): (&str, &Head),
+        url: &str,
+        head: &Head,
         shipments: &[Shipment],
         cluster: &mut Cluster,
         cx: &mut Cx,
