@@ -11,6 +11,12 @@ use holdfast_session::mqtt::{MqttCall, Storage};
 
 use crate::seam::{AdminRequestId, ConnId, LinkId};
 
+/// A command whose sender waits both for its durability and for the group's response.
+pub(crate) struct TrackedRequest {
+    pub tracked: Tracked,
+    pub waiter: Waiter,
+}
+
 /// A command whose sender must be told when it is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tracked {

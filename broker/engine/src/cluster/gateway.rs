@@ -8,7 +8,7 @@ use holdfast_queue::queue::QueueCommand;
 use crate::amqp::reply_address::ReplyAddress;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::waiting::{Tracked, Waiter};
+use crate::waiting::{Tracked, TrackedRequest, Waiter};
 
 pub(crate) trait Gateway {
     /// Sends a command that carries a message, and whose answer nobody needs.
@@ -35,7 +35,7 @@ pub(crate) trait Gateway {
         group: GroupId,
         command: QueueCommand,
         size: usize,
-        awaited: (Tracked, Waiter),
+        awaited: TrackedRequest,
         copies: u8,
         cluster: &mut Cluster,
     );

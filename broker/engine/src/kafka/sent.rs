@@ -14,7 +14,7 @@ use crate::cluster::Cluster;
 use crate::protocol::streams::StreamId;
 use crate::seam::ConnId;
 use crate::seam::kafka::Holder;
-use crate::waiting::{Tracked, Waiter};
+use crate::waiting::{Tracked, TrackedRequest, Waiter};
 
 /// Longer than an election. A partition without a leader then fails, so that it does not stop its whole connection.
 const LEADERLESS_AFTER: Duration = Duration::from_secs(2);
@@ -70,7 +70,7 @@ impl Sent {
         }
         self.commands
             .insert(self.last, Command { sender, group: to.group, reply: None, is_stored: false, bytes: size as u64 });
-        let awaited = (Tracked::Kafka(self.last), Waiter::Kafka(self.last));
+        let awaited = TrackedRequest { tracked: Tracked::Kafka(self.last), waiter: Waiter::Kafka(self.last) };
         clients.commands.track_request(to.group, command, size, awaited, to.copies, cluster);
         self.last
     }

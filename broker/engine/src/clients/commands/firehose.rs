@@ -22,7 +22,7 @@ use crate::cluster::full_disks::Destination;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
-use crate::waiting::{Tracked, Waiter};
+use crate::waiting::{Tracked, TrackedRequest, Waiter};
 
 /// The most bytes of copies that may wait for their queues. Members with little memory allow less.
 const UNDER_WAY_BYTES: usize = 16 << 20;
@@ -144,7 +144,7 @@ impl Commands {
         let tracked = Tracked::Trace { size };
         if may_refuse {
             let command = QueueCommand::Offer { queue, message };
-            self.track_request(group, command, size, (tracked, Waiter::Nobody), 0, cluster);
+            self.track_request(group, command, size, TrackedRequest { tracked, waiter: Waiter::Nobody }, 0, cluster);
         } else {
             self.track(group, QueueCommand::Publish { queue, message }, size, tracked, 0, cluster);
         }

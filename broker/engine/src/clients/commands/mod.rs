@@ -34,7 +34,7 @@ use crate::cluster::network::to_self::ToSelf;
 use crate::cluster::sequence::{Attachment, GatewaySequence};
 use crate::cx::Cx;
 use crate::protocol::groups::FIRST_LATER_TERM;
-use crate::waiting::{Tracked, Waiter};
+use crate::waiting::{Tracked, TrackedRequest, Waiter};
 
 pub(crate) type QueueSequence = GatewaySequence<QueueCommand, Tracked, Waiter>;
 
@@ -79,7 +79,7 @@ impl Commands {
         group: GroupId,
         command: QueueCommand,
         size: usize,
-        (tracked, waiter): (Tracked, Waiter),
+        TrackedRequest { tracked, waiter }: TrackedRequest,
         copies: u8,
         cluster: &mut Cluster,
     ) {

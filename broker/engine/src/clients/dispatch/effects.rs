@@ -17,7 +17,7 @@ use crate::cluster::network::peer_message::GatewayEffect;
 use crate::cluster::network::to_self::ToSelf;
 use crate::cx::Cx;
 use crate::protocol::groups::incarnation_of_term;
-use crate::waiting::{Tracked, Waiter};
+use crate::waiting::{Tracked, TrackedRequest, Waiter};
 
 impl Clients {
     /// Calls [`Clients::check_barriers`] for each connection that had a publish or a settlement end in this round.
@@ -239,7 +239,7 @@ impl Gateway for Clients {
         group: GroupId,
         command: QueueCommand,
         size: usize,
-        awaited: (Tracked, Waiter),
+        awaited: TrackedRequest,
         copies: u8,
         cluster: &mut Cluster,
     ) {

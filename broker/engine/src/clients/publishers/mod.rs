@@ -51,7 +51,7 @@ use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::protocol::quotas::Amount;
 use crate::seam::ConnId;
-use crate::waiting::{Tracked, Waiter};
+use crate::waiting::{Tracked, TrackedRequest, Waiter};
 
 /// A message up to this size is copied if it must wait for a leader. Otherwise, it would keep the whole receive buffer
 /// in memory.
@@ -349,8 +349,8 @@ impl Commands {
             (None, None) => QueueCommand::Publish { queue, message },
         };
         if let Some(exchange) = offered_by {
-            let tracked = (tracked, Waiter::Offer { conn, channel, seq, queue, exchange });
-            self.track_request(group, command, size, tracked, copies, cluster);
+            let waiter = Waiter::Offer { conn, channel, seq, queue, exchange };
+            self.track_request(group, command, size, TrackedRequest { tracked, waiter }, copies, cluster);
         } else {
             self.track(group, command, size, tracked, copies, cluster);
         }

@@ -11,7 +11,7 @@ use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::leaders::contents::Unread;
 use crate::leaders::dead_letters::room::reaches_leader_of;
 use crate::seam::Severity;
-use crate::waiting::{Tracked, Waiter};
+use crate::waiting::{Tracked, TrackedRequest, Waiter};
 
 /// Stands for the clients that await a letter as a direct reply. No queue has this number.
 const REPLIES: QueueId = QueueId(0);
@@ -202,7 +202,10 @@ impl Publisher<'_> {
     fn attempt(&mut self, sending: &mut Sending, target: &Target, if_full: Option<IfFull>) {
         self.leaders.dead_letters.attempts += 1;
         let (group, number, attempt) = (sending.from, sending.number, self.leaders.dead_letters.attempts);
-        let awaited = (Tracked::DeadLetter { group, number, attempt }, Waiter::DeadLetter { group, number, attempt });
+        let awaited = TrackedRequest {
+            tracked: Tracked::DeadLetter { group, number, attempt },
+            waiter: Waiter::DeadLetter { group, number, attempt },
+        };
         let command = sending.command(target.queue, if_full);
         self.gateway.track_request(target.group, command, sending.size, awaited, target.copies, self.cluster);
         sending.attempts.push(Attempt::new(

@@ -25,7 +25,7 @@ use crate::cluster::{Cluster, service};
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
-use crate::waiting::{Tracked, Waiter};
+use crate::waiting::{Tracked, TrackedRequest, Waiter};
 
 /// The work of a tick. A session that is looked at counts 1, and a command [`COMMAND_WORK`].
 const TICK_WORK: usize = 4096;
@@ -198,7 +198,8 @@ impl Absences {
         let (Some((group, copies)), Some(absence)) = (target, self.seen.get_mut(&of)) else { return };
         let is_durable = cluster.replicas.transient_owner(group).is_none();
         absence.unstored += usize::from(is_durable);
-        let awaited = (Tracked::Will { of: is_durable.then_some(of) }, Waiter::Nobody);
+        let awaited =
+            TrackedRequest { tracked: Tracked::Will { of: is_durable.then_some(of) }, waiter: Waiter::Nobody };
         let size = OVERHEAD_BYTES + message.properties.len() + message.body.len();
         commands.track_request(group, QueueCommand::Offer { queue, message }, size, awaited, copies, cluster);
     }

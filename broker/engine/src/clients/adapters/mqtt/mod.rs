@@ -49,7 +49,7 @@ use crate::cluster::full_disks::Destination;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
-use crate::waiting::{MqttThen, Then, Tracked, Waiter};
+use crate::waiting::{MqttThen, Then, Tracked, TrackedRequest, Waiter};
 pub(in crate::clients) use conversions::stored_mark;
 use conversions::{reply_of, stored_steps};
 
@@ -148,10 +148,10 @@ impl MqttSessions {
                 };
                 for Order { command, bytes, copies, then } in orders {
                     // As for a settlement, the reply waits until the command is on enough disks.
-                    let awaited = (
-                        Tracked::Settle { conn, channel, number: open.settles.begin(1) },
-                        Waiter::Call { conn, channel, then: Then::Mqtt(then) },
-                    );
+                    let awaited = TrackedRequest {
+                        tracked: Tracked::Settle { conn, channel, number: open.settles.begin(1) },
+                        waiter: Waiter::Call { conn, channel, then: Then::Mqtt(then) },
+                    };
                     commands.track_request(group, command, OVERHEAD_BYTES + bytes, awaited, copies, cluster);
                 }
             }
