@@ -18,8 +18,15 @@
 pub mod api;
 pub mod api_error;
 pub mod api_server;
+pub mod backup_recovery;
 pub mod broker_admin;
 pub mod certificates;
+pub mod cluster_view;
 pub mod controllers;
+pub mod formats;
 pub mod lease;
+pub mod pods;
+pub mod reconciler;
+pub mod resources;
+mod secrets;
 pub mod telemetry;

@@ -8,8 +8,9 @@ use holdfast::{
     api_error::{in_words, with_causes},
     api_server::{CALL_LIMIT, Clients},
     broker_admin::HttpAdmin,
-    controllers::{Context, DEFAULT_CONTROLLER_NAME, Namespaces, Recorder, Runner, Settings, all_kinds},
+    controllers::all_kinds,
     lease::{Election, Token},
+    reconciler::{Context, DEFAULT_CONTROLLER_NAME, Namespaces, Recorder, Runner, Settings},
     telemetry::{self, Telemetry},
 };
 use kube::{Api, Client, Config, api::ListParams, runtime::events::Reporter};

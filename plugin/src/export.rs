@@ -6,10 +6,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use holdfast::{
     api::v1alpha1::{BackupPhase, MessageQueueBackup, keepsake_annotations},
-    controllers::{
-        messagequeuebackup::copy::outcome_of,
-        snapshots::{imported_content_name, snapshot_kind, volume_snapshots},
-    },
+    controllers::messagequeuebackup::copy::outcome_of,
+    resources::snapshots::{imported_content_name, snapshot_kind, volume_snapshots},
 };
 use kube::{
     Api, Resource, ResourceExt,
@@ -148,7 +146,7 @@ fn lasting(entries: &BTreeMap<String, String>) -> BTreeMap<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast::{api::v1alpha1::MessageQueueBackupStatus, controllers::outcome::Outcome};
+    use holdfast::{api::v1alpha1::MessageQueueBackupStatus, resources::outcome::Outcome};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast::controllers::{Runner, all_kinds};
+use holdfast::{controllers::all_kinds, reconciler::Runner};
 use tokio::{task::JoinHandle, time::Instant};
 
 use super::{

@@ -70,9 +70,8 @@ use fake_brokers::FakeBrokers;
 use holdfast::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus},
     broker_admin::{BrokerAdmin, Health},
-    controllers::{
-        Context, DEFAULT_CONTROLLER_NAME, Error, Namespaces, Recorder, Settings, messagequeuecluster::reconcile,
-    },
+    controllers::messagequeuecluster::reconcile,
+    reconciler::{Context, DEFAULT_CONTROLLER_NAME, Error, Namespaces, Recorder, Settings},
 };
 use jiff::Timestamp;
 use kube::Client;

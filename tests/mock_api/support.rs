@@ -10,7 +10,7 @@ use std::{
     },
 };
 
-use holdfast::controllers::quantity::quantity_bytes;
+use holdfast::formats::quantity::quantity_bytes;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt;
 use jiff::Timestamp;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast::{
     api::v1alpha1::MessageQueueCluster,
-    controllers::cluster_view::{
+    cluster_view::{
         observe::{MemberFacts, ObservedCluster},
         validate::validate,
     },

@@ -4,14 +4,16 @@
 use holdfast::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueRestore, SnapshotReading},
     broker_admin::Health,
+    cluster_view::{
+        observe::{MemberFacts, ObservedCluster, VolumeFacts},
+        validate::validate,
+    },
     controllers::{
-        Settings,
-        cluster_view::{
-            observe::{MemberFacts, ObservedCluster, VolumeFacts},
-            validate::validate,
-        },
         messagequeuecluster::{build::build, plan::plan},
         messagequeuerestore::build::{abandoner, loader},
+    },
+    reconciler::Settings,
+    resources::{
         object::Object,
         snapshots::{Source, SourceSnapshot},
     },

@@ -1,6 +1,6 @@
 //! What a new cluster takes from the spec of its original.
 
-use holdfast::controllers::platform;
+use holdfast::pods::platform;
 use serde_json::Value;
 
 /// With these, both clusters would write to one store or ask for one address, or the copy would send its clients to the

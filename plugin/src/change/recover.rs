@@ -8,7 +8,7 @@ use holdfast::{
     api::v1alpha1::{
         ConditionType, MessageQueueCluster, MessageQueueRecovery, Reason, RecoveryForecast, RecoveryPhase,
     },
-    controllers::counted::counted,
+    formats::counted::counted,
 };
 use jiff::Timestamp;
 use kube::{

@@ -4,8 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use futures::future::{join_all, try_join_all};
-use holdfast::api::v1alpha1::MessageQueueCluster;
-use holdfast::controllers::cluster_view::observe::{MemberFacts, ObservedCluster, PodFacts};
+use holdfast::{
+    api::v1alpha1::MessageQueueCluster,
+    cluster_view::observe::{MemberFacts, ObservedCluster, PodFacts},
+};
 use holdfast_admin::{ADMIN_PORT, AdminClient, Call, CallError, Group, Hold, calls};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::{Api, ResourceExt as _};

@@ -5,9 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use holdfast::api::v1alpha1::{CertificateLoginMode, ConditionType, MessageQueueCluster};
-use holdfast::controllers::cluster_view::observe::ObservedCluster;
-use holdfast::controllers::messagequeuecluster::plan::others_unfit;
+use holdfast::{
+    api::v1alpha1::{CertificateLoginMode, ConditionType, MessageQueueCluster},
+    cluster_view::observe::ObservedCluster,
+    controllers::messagequeuecluster::plan::others_unfit,
+};
 use holdfast_admin::{Group, Queue, Without};
 
 /// The names of drills' queues begin with this.

@@ -6,8 +6,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use holdfast::api::v1alpha1::BROKER_CONTAINER;
-use holdfast::controllers::quantity::quantity;
+use holdfast::{api::v1alpha1::BROKER_CONTAINER, formats::quantity::quantity};
 use http::Request;
 use serde::Serialize;
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use holdfast::{
     api::v1alpha1::{ConditionType, VerificationResult},
-    controllers::counted::counted,
+    formats::counted::counted,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

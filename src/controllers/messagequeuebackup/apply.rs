@@ -10,10 +10,6 @@ use kube::{
 };
 
 use super::{
-    super::{
-        Context, Doing, Error, finalizer,
-        snapshots::{cover, volume_snapshots},
-    },
     archived, build,
     observe::{BackedUpFacts, BrokerFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep, HOLD},
@@ -24,7 +20,11 @@ use crate::{
         UNFINISHED_FINALIZER,
     },
     broker_admin::{AdminError, ArchiveBackup, Barrier, BarrierRequest},
-    controllers::blocker::Blocker,
+    reconciler::{Context, Doing, Error, blocker::Blocker},
+    resources::{
+        finalizer,
+        snapshots::{cover, volume_snapshots},
+    },
 };
 
 /// What a pass has done. The status reports only these steps.

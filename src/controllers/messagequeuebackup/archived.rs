@@ -4,17 +4,14 @@
 use jiff::Timestamp;
 
 use super::{
-    super::{
-        Context, Error,
-        archive_writer::{ArchiveWriter, Keeper, Leader},
-        blocker::Blocker,
-    },
     apply::{Found, is_there},
     plan::{BackupStep, abandon, left},
 };
 use crate::{
     api::v1alpha1::{ArchivedBackup, BackupTotals, LeftOut, MessageQueueBackup, MessageQueueBackupStatus, Reason},
+    backup_recovery::archive_writer::{ArchiveWriter, Keeper, Leader},
     broker_admin::{AdminError, ArchiveBackup, ArchiveBackupRequest, ArchiveState, ArchiveStatus},
+    reconciler::{Context, Error, blocker::Blocker},
 };
 
 /// Where the attempt that begins now will put the backup.

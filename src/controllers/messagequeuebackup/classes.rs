@@ -9,12 +9,11 @@ use kube::{
     api::{DynamicObject, ListParams},
 };
 
-use super::super::{
-    Doing, Error,
-    blocker::Blocker,
-    snapshots::{cover::COPIES, snapshot_kind},
+use crate::{
+    api::v1alpha1::{LEFT_ANNOTATION, MessageQueueBackup, Names, Reason, SnapshotMembers},
+    reconciler::{Doing, Error, blocker::Blocker},
+    resources::snapshots::{cover::COPIES, snapshot_kind},
 };
-use crate::api::v1alpha1::{LEFT_ANNOTATION, MessageQueueBackup, Names, Reason, SnapshotMembers};
 
 const DEFAULT_ANNOTATION: &str = "snapshot.storage.kubernetes.io/is-default-class";
 /// Annotations of a claim that name the CSI driver of its volume. The second one is from older versions of Kubernetes.

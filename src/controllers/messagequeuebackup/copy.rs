@@ -7,20 +7,24 @@ use jiff::Timestamp;
 use kube::{ResourceExt, runtime::controller::Action};
 
 use super::{
-    super::{
-        Context, Error,
-        conditions::{Truth, Verdict, merged},
-        elapsed,
-        outcome::{self, OUTCOME_ANNOTATION, Outcome, RunsOnce, ended, of_copy},
-        snapshots::Copies,
-        status::write_status,
-    },
     plan::{PATIENCE, SOON},
     status::completed,
 };
-use crate::api::v1alpha1::{
-    BackupPhase, ConditionType, MessageQueueBackup, MessageQueueBackupStatus, Reason, SCHEDULE_LABEL,
-    VerificationResult, VerificationStatus, scheduled_annotations,
+use crate::{
+    api::v1alpha1::{
+        BackupPhase, ConditionType, MessageQueueBackup, MessageQueueBackupStatus, Reason, SCHEDULE_LABEL,
+        VerificationResult, VerificationStatus, scheduled_annotations,
+    },
+    reconciler::{
+        Context, Error,
+        conditions::{Truth, Verdict, merged},
+        elapsed,
+        status::write_status,
+    },
+    resources::{
+        outcome::{self, OUTCOME_ANNOTATION, Outcome, RunsOnce, ended, of_copy},
+        snapshots::Copies,
+    },
 };
 
 /// Time between two checks of a failed copy, whose snapshots may still be imported.

@@ -8,22 +8,19 @@ use kube::{
     api::{DynamicObject, ListParams},
 };
 
-use super::{
-    super::{
-        Context, Doing, Error,
-        archive_writer::{ArchiveWriter, stands_aside},
-        blocker::Blocker,
-        cluster_view::observe::brokers_of,
-        outcome::is_copied_backup,
-        snapshots::{snapshot_kind, volume_snapshots},
-    },
-    classes::Classes,
-};
+use super::classes::Classes;
 use crate::{
     api::v1alpha1::{
         BACKUP_UID_LABEL, BackupMethod, BackupPhase, MessageQueueBackup, MessageQueueCluster, Names, SnapshotStatus,
     },
+    backup_recovery::archive_writer::{ArchiveWriter, stands_aside},
     broker_admin::{Endpoint, Health},
+    cluster_view::observe::brokers_of,
+    reconciler::{Context, Doing, Error, blocker::Blocker},
+    resources::{
+        outcome::is_copied_backup,
+        snapshots::{snapshot_kind, volume_snapshots},
+    },
 };
 
 #[derive(Clone, Debug, Default)]
@@ -170,7 +167,7 @@ async fn cluster_facts(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp)
         cluster_id: status.cluster_id,
         uid: mqc.uid().unwrap_or_default(),
         members: status.member_count,
-        storage_size: crate::controllers::cluster_view::auto_grow::grown_size(ctx, mqc).await?,
+        storage_size: crate::cluster_view::auto_grow::grown_size(ctx, mqc).await?,
         storage_class: mqc.spec.storage.storage_class_name.clone(),
         // The image for the verification. A failed roll may have put an image into `status.image` that cannot start.
         image: status.ready_image.or(status.image),

@@ -7,11 +7,11 @@ use jiff::Timestamp;
 use kube::{Api, ResourceExt, api::ListParams};
 use uuid::Uuid;
 
-use super::{super::Context, plan::HOLD};
+use super::plan::HOLD;
 use crate::{
     api::v1alpha1::{MessageQueueBackup, MessageQueueCluster},
     broker_admin::Endpoint,
-    controllers::elapsed,
+    reconciler::{Context, elapsed},
 };
 
 /// Time between two checks of a cluster's holds.

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{BackupPhase, HoldUntil, MessageQueueBackup, MessageQueueBackupStatus, Reason, SnapshotStatus},
-    controllers::{blocker::Blocker, elapsed},
+    reconciler::{blocker::Blocker, elapsed},
 };
 
 /// Time between passes while brokers hold files. Short, so that they release the files soon after the last snapshot was

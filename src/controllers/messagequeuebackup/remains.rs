@@ -9,19 +9,19 @@ use kube::{
     runtime::{controller::Action, events::EventType},
 };
 
-use super::{
-    super::{
+use super::status::completed;
+use crate::{
+    api::v1alpha1::{
+        BACKUP_UID_LABEL, BackupPhase, ConditionType, MessageQueueBackup, MessageQueueBackupStatus,
+        MessageQueueCluster, Reason, Remains,
+    },
+    backup_recovery::archive_writer::ArchiveWriter,
+    reconciler::{
         Context, Doing, Error,
-        archive_writer::ArchiveWriter,
         conditions::{Truth, Verdict, merged},
-        snapshots::gone,
         status::{announce, write_status},
     },
-    status::completed,
-};
-use crate::api::v1alpha1::{
-    BACKUP_UID_LABEL, BackupPhase, ConditionType, MessageQueueBackup, MessageQueueBackupStatus, MessageQueueCluster,
-    Reason, Remains,
+    resources::snapshots::gone,
 };
 
 /// Time between two checks of a complete backup. Its schedule also checks the snapshots before it deletes any backup.

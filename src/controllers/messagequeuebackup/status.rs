@@ -4,13 +4,6 @@ use jiff::Timestamp;
 use kube::{Resource, runtime::events::EventType};
 
 use super::{
-    super::{
-        Context, Error,
-        conditions::{Truth, Verdict, merged},
-        counted::counted,
-        outcome::of_copy,
-        status::{announce, write_status},
-    },
     apply::{Found, StepOutcome},
     archived,
     observe::{BackedUpFacts, ObservedBackup},
@@ -22,7 +15,14 @@ use crate::{
         MessageQueueBackupStatus, Reason, SnapshotStatus,
     },
     broker_admin::Barrier,
-    controllers::{blocker::Blocker, snapshots::cover},
+    formats::counted::counted,
+    reconciler::{
+        Context, Error,
+        blocker::Blocker,
+        conditions::{Truth, Verdict, merged},
+        status::{announce, write_status},
+    },
+    resources::{outcome::of_copy, snapshots::cover},
 };
 
 /// Writes the status if it changed, and publishes Events.

@@ -9,14 +9,12 @@ use kube::{
     runtime::{controller::Action, events::EventType},
 };
 
-use super::super::{
-    Context, Doing, Error,
-    archive_writer::{ArchiveWriter, Keeper},
-    elapsed, finalizer,
-    outcome::is_copied_backup,
-    status::announce,
+use crate::{
+    api::v1alpha1::{MessageQueueBackup, MessageQueueCluster, Reason, UNFINISHED_FINALIZER},
+    backup_recovery::archive_writer::{ArchiveWriter, Keeper},
+    reconciler::{Context, Doing, Error, elapsed, status::announce},
+    resources::{finalizer, outcome::is_copied_backup},
 };
-use crate::api::v1alpha1::{MessageQueueBackup, MessageQueueCluster, Reason, UNFINISHED_FINALIZER};
 
 /// How long the release is retried after the backup was deleted. While the object exists, there is no limit.
 const DELETION_PATIENCE: Duration = Duration::from_secs(120);

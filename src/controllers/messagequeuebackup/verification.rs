@@ -11,18 +11,18 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::super::{
-    Context, DEFAULT_CONTROLLER_NAME, Doing, Error, elapsed,
-    jobs::observe::BLANK,
-    snapshots::existing_class,
-    status::{announce, write_status},
-};
 use crate::{
     api::v1alpha1::{
         BackedUpCluster, BackupTotals, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupStatus,
         MessageQueueCluster, Reason, StoreCredentials, VERIFICATION_LABEL, VerificationResult, VerificationStatus,
     },
-    controllers::{platform, pod_template::merge::merge, quantity::quantity_bytes},
+    formats::quantity::quantity_bytes,
+    pods::{platform, pod_template::merge::merge},
+    reconciler::{
+        Context, DEFAULT_CONTROLLER_NAME, Doing, Error, elapsed,
+        status::{announce, write_status},
+    },
+    resources::{jobs::observe::BLANK, snapshots::existing_class},
 };
 
 /// Time between two checks of the verifying cluster.

@@ -5,15 +5,14 @@ use std::{sync::Arc, time::Duration};
 
 use kube::runtime::controller::Action;
 
-use super::{
-    super::{
+use super::{plan::HOLD, reconcile};
+use crate::{
+    api::v1alpha1::MessageQueueBackup,
+    reconciler::{
         Context, Error,
         runner::{Kind, LONGEST_PAUSE},
     },
-    plan::HOLD,
-    reconcile,
 };
-use crate::api::v1alpha1::MessageQueueBackup;
 
 impl Kind for MessageQueueBackup {
     async fn reconcile(backup: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {

@@ -6,13 +6,15 @@ use kube::{
 };
 
 use super::{
-    super::{Context, Doing, Error},
     observe::ObservedSchedule,
     plan::{DeletionCause, SchedulePlan},
 };
-use crate::api::v1alpha1::{
-    MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueBackupSpec, Reason, SCHEDULE_LABEL,
-    SINCE_VERIFIED_ANNOTATION, object_labels, scheduled_annotations,
+use crate::{
+    api::v1alpha1::{
+        MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueBackupSpec, Reason, SCHEDULE_LABEL,
+        SINCE_VERIFIED_ANNOTATION, object_labels, scheduled_annotations,
+    },
+    reconciler::{Context, Doing, Error},
 };
 
 #[derive(Debug, Default)]

@@ -11,9 +11,9 @@ use prometheus_client::{
     metrics::gauge::ConstGauge,
 };
 
-use super::super::calendar::{Calendar, NextBackup};
-use crate::api::v1alpha1::{
-    BackupMention, ConditionType, MessageQueueBackupSchedule, MessageQueueBackupScheduleStatus,
+use crate::{
+    api::v1alpha1::{BackupMention, ConditionType, MessageQueueBackupSchedule, MessageQueueBackupScheduleStatus},
+    formats::calendar::{Calendar, NextBackup},
 };
 
 #[derive(Debug)]

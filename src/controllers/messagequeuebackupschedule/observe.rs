@@ -3,21 +3,17 @@
 use jiff::Timestamp;
 use kube::{Api, ResourceExt, api::ListParams};
 
-use super::super::{
-    Context, Doing, Error,
-    archive_writer::{ArchiveWriter, Keeper, stands_aside},
-    blocker::Blocker,
-    finalizer,
-    jobs::observe::lacks_manifest,
-    outcome::is_copied_backup,
-    snapshots::gone,
+use crate::{
+    api::v1alpha1::{
+        BackupPhase, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueCluster,
+        MessageQueueRestore, RecoverySource, Remains, RestoreSource, SCHEDULE_LABEL, SINCE_VERIFIED_ANNOTATION,
+        UNFINISHED_FINALIZER, VerificationResult, VerificationStatus,
+    },
+    backup_recovery::archive_writer::{ArchiveWriter, Keeper, stands_aside},
+    broker_admin::Endpoint,
+    reconciler::{Context, Doing, Error, blocker::Blocker},
+    resources::{finalizer, jobs::observe::lacks_manifest, outcome::is_copied_backup, snapshots::gone},
 };
-use crate::api::v1alpha1::{
-    BackupPhase, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueCluster,
-    MessageQueueRestore, RecoverySource, Remains, RestoreSource, SCHEDULE_LABEL, SINCE_VERIFIED_ANNOTATION,
-    UNFINISHED_FINALIZER, VerificationResult, VerificationStatus,
-};
-use crate::broker_admin::Endpoint;
 
 /// The chart's admission policy rejects the deletion of a backup with this annotation.
 const PROTECTION_ANNOTATION: &str = "holdfast.dev/deletion-protection";

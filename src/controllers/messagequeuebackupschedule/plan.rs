@@ -9,7 +9,6 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{
-    super::calendar::{Calendar, CalendarError},
     observe::{BackupFacts, ObservedSchedule},
     retention::{self, Candidate},
 };
@@ -17,7 +16,8 @@ use crate::{
     api::v1alpha1::{
         BackupPhase, ConcurrencyPolicy, MessageQueueBackupSchedule, Reason, RetentionSpec, VerificationResult,
     },
-    controllers::blocker::Blocker,
+    formats::calendar::{Calendar, CalendarError},
+    reconciler::blocker::Blocker,
 };
 
 /// The longest time between two passes. If somebody changes the clock, a backup may be due earlier than expected.

@@ -4,19 +4,21 @@ use jiff::Timestamp;
 use kube::{Resource, ResourceExt, runtime::events::EventType};
 
 use super::{
-    super::{
-        Context, Error,
-        conditions::{Truth, Verdict, merged},
-        counted::counted,
-        status::{announce, write_status},
-    },
     apply::ScheduleOutcome,
     observe::{BackupFacts, ObservedSchedule},
     plan::{self, SchedulePlan},
 };
-use crate::api::v1alpha1::{
-    BackupMention, BackupPhase, ConditionType, MessageQueueBackupSchedule, MessageQueueBackupScheduleStatus, Reason,
-    VerificationResult, VerificationStatus,
+use crate::{
+    api::v1alpha1::{
+        BackupMention, BackupPhase, ConditionType, MessageQueueBackupSchedule, MessageQueueBackupScheduleStatus,
+        Reason, VerificationResult, VerificationStatus,
+    },
+    formats::counted::counted,
+    reconciler::{
+        Context, Error,
+        conditions::{Truth, Verdict, merged},
+        status::{announce, write_status},
+    },
 };
 
 /// Writes the status if it changed.

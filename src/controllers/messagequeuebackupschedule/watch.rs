@@ -7,15 +7,14 @@ use kube::{
     runtime::{Controller, WatchStreamExt, controller::Action, reflector::ObjectRef, watcher},
 };
 
-use super::{
-    super::{
+use super::{metrics::BackupMetrics, reconcile};
+use crate::{
+    api::v1alpha1::{MessageQueueBackup, MessageQueueBackupSchedule, SCHEDULE_LABEL},
+    reconciler::{
         Context, Error, Namespaces,
         runner::{Kind, PAGE},
     },
-    metrics::BackupMetrics,
-    reconcile,
 };
-use crate::api::v1alpha1::{MessageQueueBackup, MessageQueueBackupSchedule, SCHEDULE_LABEL};
 
 impl Kind for MessageQueueBackupSchedule {
     fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespaces: &Namespaces) -> Controller<Self> {

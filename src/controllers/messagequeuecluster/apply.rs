@@ -14,10 +14,7 @@ use kube::{
 use serde_json::json;
 
 use super::{
-    super::{
-        Context, Doing, Error, blocker::Blocker, copied_secret, counted::counted, delete_jobs,
-        messagequeuebackup::orphans,
-    },
+    super::messagequeuebackup::orphans,
     build::Children,
     canary, default_user, leave, links,
     observe::{DefinitionsFile, ObservedCluster},
@@ -31,6 +28,10 @@ use crate::{
     api::v1alpha1::{DefinitionsStatus, MessageQueueCluster, REQUESTED_SIZE_ANNOTATION, Reason, SERVING_LABEL},
     api_error::in_words,
     broker_admin::{AdminError, Credentials, Endpoint},
+    formats::counted::counted,
+    reconciler::{Context, Doing, Error, blocker::Blocker},
+    resources::jobs::delete_jobs,
+    secrets::copied_secret,
 };
 
 mod live;

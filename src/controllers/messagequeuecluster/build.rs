@@ -10,13 +10,17 @@ use kube::Resource;
 use serde_json::{Value, json};
 
 use super::{
-    super::{Error, cluster_view::authentication::KEYS, object::Object},
     observe::ObservedCluster,
     plan::ClusterPlan,
     sizes::Resize,
     validate::{ValidatedCluster, Validation},
 };
-use crate::api::v1alpha1::{MessageQueueCluster, OPTIONAL_ANNOTATION};
+use crate::{
+    api::v1alpha1::{MessageQueueCluster, OPTIONAL_ANNOTATION},
+    cluster_view::authentication::KEYS,
+    reconciler::Error,
+    resources::object::Object,
+};
 
 mod client_cas;
 mod live;

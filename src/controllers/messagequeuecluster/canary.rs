@@ -2,17 +2,14 @@
 
 use holdfast_admin::{CANARY_FEATURE, Canary, CanaryState};
 
-use super::{
-    super::{
+use super::{apply::ApplyOutcome, observe::ObservedCluster, plan::ClusterPlan, validate::ValidatedCluster};
+use crate::{
+    api::v1alpha1::Reason,
+    reconciler::{
         Context,
         conditions::{Truth, Verdict},
     },
-    apply::ApplyOutcome,
-    observe::ObservedCluster,
-    plan::ClusterPlan,
-    validate::ValidatedCluster,
 };
-use crate::api::v1alpha1::Reason;
 
 pub async fn release(ctx: &Context, observed: &ObservedCluster, plan: &ClusterPlan, outcome: &mut ApplyOutcome) {
     for number in &plan.rollout.release {

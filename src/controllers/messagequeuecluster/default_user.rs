@@ -6,14 +6,16 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{
-    super::{Context, Error, cluster_view::authentication::stores_verifiers},
     apply::ApplyOutcome,
-    observe::{ObservedCluster, SecretFacts, text},
+    observe::{ObservedCluster, SecretFacts},
     plan::ClusterPlan,
 };
 use crate::{
     api::v1alpha1::{Binding, MessageQueueCluster, MessageQueueClusterStatus, Reason},
     broker_admin::{AdminError, Credentials, Endpoint, Managing},
+    cluster_view::authentication::stores_verifiers,
+    reconciler::{Context, Error},
+    secrets::text,
 };
 
 /// Follows the Secret's version in the status if the password has got SCRAM verifiers.

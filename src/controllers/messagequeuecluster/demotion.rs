@@ -21,20 +21,23 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    super::{
+    leave::delete_object,
+    observe::{Memory, ObservedCluster},
+    plan::ClusterPlan,
+    validate::Validation,
+};
+use crate::{
+    api::v1alpha1::{
+        CLUSTER_ID_ANNOTATION, ConditionType, DEMOTED_ANNOTATION, EARLIER_ARCHIVES_ANNOTATION, EarlierArchive,
+        FOUNDER_ANNOTATION, LEAST_EPOCH_ANNOTATION, MEMBER_UUID_ANNOTATION, MessageQueueCluster,
+        MessageQueueClusterStatus, Reason, STANDBY_ANNOTATION, StandbyStatus,
+    },
+    reconciler::{
         Context, Doing, Error,
         conditions::{Truth, Verdict, merged},
         status::{announce, write_status},
     },
-    leave::delete_object,
-    observe::{Memory, ObservedCluster, text},
-    plan::ClusterPlan,
-    validate::Validation,
-};
-use crate::api::v1alpha1::{
-    CLUSTER_ID_ANNOTATION, ConditionType, DEMOTED_ANNOTATION, EARLIER_ARCHIVES_ANNOTATION, EarlierArchive,
-    FOUNDER_ANNOTATION, LEAST_EPOCH_ANNOTATION, MEMBER_UUID_ANNOTATION, MessageQueueCluster, MessageQueueClusterStatus,
-    Reason, STANDBY_ANNOTATION, StandbyStatus,
+    secrets::text,
 };
 
 mod check;

@@ -4,7 +4,7 @@
 use super::{observe::ObservedCluster, validate::ValidatedCluster};
 use crate::{
     api::v1alpha1::{MessageQueueClusterStatus, Reason},
-    controllers::blocker::Blocker,
+    reconciler::blocker::Blocker,
 };
 
 /// Names the diverged replicas of the members that respond, and the remedy.

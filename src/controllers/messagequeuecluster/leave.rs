@@ -17,7 +17,6 @@ use kube::{
 use serde_json::json;
 
 use super::{
-    super::{Context, Doing, Error},
     apply::ApplyOutcome,
     observe::ObservedCluster,
     plan::{Leave, LeaveStep},
@@ -26,6 +25,7 @@ use super::{
 use crate::{
     api::v1alpha1::{LEFT_AND_DELETED, LEFT_ANNOTATION, Names, Reason, RequestKind},
     broker_admin::{AdminError, ExpectedMember, Queue},
+    reconciler::{Context, Doing, Error},
 };
 
 /// At most this many policies are reported, and this many queues for each.

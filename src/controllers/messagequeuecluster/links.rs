@@ -1,15 +1,13 @@
 //! Shovels and federation links that a restore has paused: resumes them as the spec says, and reports them.
 
-use super::{
-    super::{
+use super::{apply::ApplyOutcome, observe::ObservedCluster, validate::ValidatedCluster};
+use crate::{
+    api::v1alpha1::{ConditionType, MessageQueueCluster, Reason},
+    reconciler::{
         Context,
         conditions::{Truth, Verdict},
     },
-    apply::ApplyOutcome,
-    observe::ObservedCluster,
-    validate::ValidatedCluster,
 };
-use crate::api::v1alpha1::{ConditionType, MessageQueueCluster, Reason};
 
 pub async fn resume(ctx: &Context, cluster: &ValidatedCluster, observed: &ObservedCluster, outcome: &mut ApplyOutcome) {
     let due = observed.quorum_member().filter(|(_, health)| cluster.resumes_links && health.links_paused_by_restore);

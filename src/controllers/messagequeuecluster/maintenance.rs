@@ -14,10 +14,10 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterSpec, Reason},
-    controllers::{
+    cluster_view::deferred::Deferred,
+    reconciler::{
         Context, Error,
         blocker::Blocker,
-        cluster_view::deferred::Deferred,
         conditions::{Truth, Verdict},
     },
 };

@@ -8,9 +8,8 @@ use std::{
 use jiff::Timestamp;
 
 use super::{
-    super::{blocker::Blocker, cluster_view::auto_grow, digest::hex_digest},
     default_user::{self, FormerUsers},
-    observe::{DefinitionsFile, ObservedCluster, Standing, VolumeFacts, text},
+    observe::{DefinitionsFile, ObservedCluster, Standing, VolumeFacts},
     sizes::{self, Resize},
     validate::{ValidatedCluster, Validation},
 };
@@ -19,7 +18,10 @@ use crate::{
         ConditionType, LEAF_ANNOTATION, MOST_REPLICAS, MessageQueueCluster, MessageQueueClusterStatus, Reason,
     },
     broker_admin::ExpectedMember,
-    controllers::elapsed,
+    cluster_view::auto_grow,
+    formats::digest::hex_digest,
+    reconciler::{blocker::Blocker, elapsed},
+    secrets::text,
 };
 
 mod archive_restore;

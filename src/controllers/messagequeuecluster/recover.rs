@@ -4,12 +4,6 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{
-    super::{
-        Context, Error,
-        blocker::Blocker,
-        counted::counted,
-        forced_recovery::{self, NotPrepared, Ready, carry_out, while_frozen},
-    },
     apply::ApplyOutcome,
     observe::{self, ObservedCluster},
     plan::recovery::{Recovery, disks},
@@ -17,7 +11,10 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Reason},
+    backup_recovery::forced_recovery::{self, NotPrepared, Ready, carry_out, while_frozen},
     broker_admin::{Endpoint, QuorumLoss, RecoveryPlan},
+    formats::counted::counted,
+    reconciler::{Context, Error, blocker::Blocker},
 };
 
 /// A message names at most this many queues, and counts the others.

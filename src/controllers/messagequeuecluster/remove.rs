@@ -15,7 +15,6 @@ use kube::{Api, ResourceExt, api::PostParams};
 use serde_json::{Value, json};
 
 use super::{
-    super::{Context, Doing, Error, elapsed},
     apply::ApplyOutcome,
     observe::{ObservedCluster, ask_again},
     plan::{PodRemoval, others_unfit, others_unready},
@@ -23,6 +22,7 @@ use super::{
 use crate::{
     api::v1alpha1::{BROKER_CONTAINER, MessageQueueCluster, Reason},
     broker_admin::Without,
+    reconciler::{Context, Doing, Error, elapsed},
 };
 
 const FEW_REPLICAS: &str = "has replicas of queues that have too few to continue without it";

@@ -9,23 +9,25 @@ use kube::{
 };
 
 use super::{
-    super::{
-        Context, Error,
-        blocker::Blocker,
-        conditions::merged,
-        elapsed, installed_crds,
-        status::{event, publish, write_status},
-    },
     apply::ApplyOutcome,
     default_user, diverged, drained_zones, links,
     observe::{MemberFacts, ObservedCluster},
     plan::{BootstrapGuard, ClusterPlan, LeaveStep, RebalanceStep, rollout},
     validate::{ValidatedCluster, Validation},
 };
-use crate::api::v1alpha1::{
-    Binding, ConditionType, Decision, DecisionOutcome, FailoverStatus, LeavingStatus, MemberStatus,
-    MessageQueueCluster, MessageQueueClusterStatus, QuorumStatus, Reason, ReplicationStatus, RestoreStatus,
-    SmallQueueWait,
+use crate::{
+    api::v1alpha1::{
+        Binding, ConditionType, Decision, DecisionOutcome, FailoverStatus, LeavingStatus, MemberStatus,
+        MessageQueueCluster, MessageQueueClusterStatus, QuorumStatus, Reason, ReplicationStatus, RestoreStatus,
+        SmallQueueWait,
+    },
+    reconciler::{
+        Context, Error,
+        blocker::Blocker,
+        conditions::merged,
+        elapsed, installed_crds,
+        status::{event, publish, write_status},
+    },
 };
 
 mod archives;

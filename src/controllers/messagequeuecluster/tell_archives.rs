@@ -1,7 +1,6 @@
 //! The calls to brokers about archives. A refusal does not end the pass: its remedy may be the roll that follows.
 
 use super::{
-    super::{Context, blocker::Blocker},
     apply::ApplyOutcome,
     build::Children,
     observe::ObservedCluster,
@@ -11,6 +10,7 @@ use super::{
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Reason},
     broker_admin::{AdminError, ApplySourceRequest, SourceOrder, Until},
+    reconciler::{Context, blocker::Blocker},
 };
 
 pub async fn tell(

@@ -12,16 +12,12 @@ use kube::{
     api::{ApiResource, DeleteParams, DynamicObject, Preconditions},
 };
 
-use super::{
-    super::{
-        Context, Doing, Error,
-        applied::key,
-        ownership::{Ownership, controller_of, ownership_of},
-    },
-    observe::ObservedCluster,
-    validate::ValidatedCluster,
+use super::{observe::ObservedCluster, validate::ValidatedCluster};
+use crate::{
+    api::v1alpha1::{MANAGER, MessageQueueCluster, OPTIONAL_ANNOTATION},
+    reconciler::{Context, Doing, Error, applied::key},
+    resources::ownership::{Ownership, controller_of, ownership_of},
 };
-use crate::api::v1alpha1::{MANAGER, MessageQueueCluster, OPTIONAL_ANNOTATION};
 
 /// Objects of others with the same names stay, such as a disruption budget that the user has written instead.
 pub async fn delete(

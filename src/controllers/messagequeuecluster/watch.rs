@@ -24,16 +24,15 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 
-use super::{
-    super::{
+use super::{metrics::ClusterMetrics, reconcile};
+use crate::{
+    api::v1alpha1::{APP_NAME, MANAGER, MessageQueueCluster},
+    reconciler::{
         Context, Error, Namespaces,
         cache::{Coverage, cached_first},
         runner::{Kind, PAGE},
     },
-    metrics::ClusterMetrics,
-    reconcile,
 };
-use crate::api::v1alpha1::{APP_NAME, MANAGER, MessageQueueCluster};
 
 /// Changes within this time start one pass.
 const DEBOUNCE: Duration = Duration::from_millis(150);

@@ -5,15 +5,12 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::{
-    super::{
-        Context, Error,
-        outcome::{OUTCOME_ANNOTATION, Outcome, RunsOnce, is_ours, of_copy},
-        status::write_status,
-    },
-    status::{self, Said},
+use super::status::{self, Said};
+use crate::{
+    api::v1alpha1::{MessageQueueRecovery, MessageQueueRecoveryStatus, Reason, RecoveryPhase},
+    reconciler::{Context, Error, status::write_status},
+    resources::outcome::{OUTCOME_ANNOTATION, Outcome, RunsOnce, is_ours, of_copy},
 };
-use crate::api::v1alpha1::{MessageQueueRecovery, MessageQueueRecoveryStatus, Reason, RecoveryPhase};
 
 impl RunsOnce for MessageQueueRecovery {
     fn cluster_name(&self) -> &str {

@@ -1,10 +1,11 @@
 //! Decides the next step of a recovery. Pure.
 
-use super::{super::cluster_view::observe::ObservedCluster, status::Said};
-use crate::api::v1alpha1::{
-    MessageQueueCluster, MessageQueueRecoverySpec, MessageQueueRecoveryStatus, Reason, RecoveryPhase,
+use super::status::Said;
+use crate::{
+    api::v1alpha1::{MessageQueueCluster, MessageQueueRecoverySpec, MessageQueueRecoveryStatus, Reason, RecoveryPhase},
+    broker_admin::QuorumLoss,
+    cluster_view::observe::ObservedCluster,
 };
-use crate::broker_admin::QuorumLoss;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Situation {

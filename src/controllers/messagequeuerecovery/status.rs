@@ -4,15 +4,13 @@ use jiff::Timestamp;
 use kube::Resource;
 use serde_json::json;
 
-use super::super::{
-    conditions::{Truth, Verdict, merged},
-    counted::{counted, there_are},
-};
 use crate::{
     api::v1alpha1::{
         ConditionType, MessageQueueRecovery, MessageQueueRecoveryStatus, Reason, RecoveryForecast, RecoveryPhase,
     },
     broker_admin::{Endpoint, RecoveryPlan},
+    formats::counted::{counted, there_are},
+    reconciler::conditions::{Truth, Verdict, merged},
 };
 
 /// The most bytes of queues' names in the forecast. The API server stores no object of more than 1.5 MiB.

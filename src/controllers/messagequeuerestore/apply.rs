@@ -6,12 +6,15 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, ResourceExt};
 
 use super::{
-    super::{Context, Error, delete_jobs, finalizer, object::Object, ownership},
     build,
     observe::{ObservedRestore, loaders_of},
     plan::{RestorePlan, RestoreStep},
 };
-use crate::api::v1alpha1::{MessageQueueRestore, RESTORE_FINALIZER};
+use crate::{
+    api::v1alpha1::{MessageQueueRestore, RESTORE_FINALIZER},
+    reconciler::{Context, Error},
+    resources::{finalizer, jobs::delete_jobs, object::Object, ownership},
+};
 
 pub async fn apply(
     ctx: &Context,

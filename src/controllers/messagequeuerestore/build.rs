@@ -3,22 +3,19 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, ResourceExt};
 
-use super::{
-    super::{
-        archive_store::{Access, MountedArchive},
-        cluster_view::validate::ValidatedCluster,
-        jobs::{
-            Errand, admin_args,
-            archive::{self, Scratch},
-            backup_args, job,
-        },
-        object::Object,
-        snapshots::Source,
+use super::plan::{loader_name, read_together};
+use crate::{
+    api::v1alpha1::{
+        ArchiveReading, BROKER_CONTAINER, MessageQueueRestore, Names, RESTORE_UID_LABEL, SnapshotReading, object_labels,
     },
-    plan::{loader_name, read_together},
-};
-use crate::api::v1alpha1::{
-    ArchiveReading, BROKER_CONTAINER, MessageQueueRestore, Names, RESTORE_UID_LABEL, SnapshotReading, object_labels,
+    backup_recovery::jobs::{
+        Errand, admin_args,
+        archive::{self, Scratch},
+        backup_args, job,
+    },
+    cluster_view::validate::ValidatedCluster,
+    pods::archive_store::{Access, MountedArchive},
+    resources::{object::Object, snapshots::Source},
 };
 
 /// `app.kubernetes.io/component` of the Jobs.

@@ -6,17 +6,17 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    super::{
+use super::status::done;
+use crate::{
+    api::v1alpha1::{
+        MessageQueueRestore, MessageQueueRestoreSpec, MessageQueueRestoreStatus, Reason, RestoreFailure, RestorePhase,
+    },
+    reconciler::{
         Context, Error,
         conditions::{Truth, Verdict, merged},
-        outcome::{OUTCOME_ANNOTATION, Outcome, RunsOnce, ended, is_ours, of_copy},
         status::write_status,
     },
-    status::done,
-};
-use crate::api::v1alpha1::{
-    MessageQueueRestore, MessageQueueRestoreSpec, MessageQueueRestoreStatus, Reason, RestoreFailure, RestorePhase,
+    resources::outcome::{OUTCOME_ANNOTATION, Outcome, RunsOnce, ended, is_ours, of_copy},
 };
 
 #[derive(Serialize, Deserialize)]

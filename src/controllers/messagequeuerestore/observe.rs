@@ -6,19 +6,20 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use kube::{Api, ResourceExt};
 
-use super::super::{
-    Context, Doing, Error,
-    blocker::Blocker,
+use crate::{
+    api::v1alpha1::{
+        ArchiveReading, ConditionType, MemberStatus, MessageQueueCluster, MessageQueueRestore, Names,
+        RESTORE_UID_LABEL, Reason, RestorePhase,
+    },
     cluster_view::{
         observe::{MemberFacts, ObservedCluster, StatefulSetFacts},
         validate::{ValidatedCluster, validate},
     },
-    jobs::observe::{Loaders, loaders},
-    snapshots::Copies,
-};
-use crate::api::v1alpha1::{
-    ArchiveReading, ConditionType, MemberStatus, MessageQueueCluster, MessageQueueRestore, Names, RESTORE_UID_LABEL,
-    Reason, RestorePhase,
+    reconciler::{Context, Doing, Error, blocker::Blocker},
+    resources::{
+        jobs::observe::{Loaders, loaders},
+        snapshots::Copies,
+    },
 };
 
 mod archive;

@@ -9,22 +9,21 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::Deserialize;
 
-use super::{
-    super::snapshots::cover::{among, cover},
-    observe::ObservedRestore,
-};
+use super::observe::ObservedRestore;
 use crate::{
     api::v1alpha1::{
         ArchiveReading, LostMessagesStatus, MessageQueueRestore, MessageQueueRestoreStatus, ReadingState, Reason,
         RestorePhase, SnapshotReading,
     },
-    controllers::{
-        blocker::Blocker,
-        cluster_view::validate::ValidatedCluster,
-        digest::hex_digest,
-        elapsed,
+    cluster_view::validate::ValidatedCluster,
+    formats::digest::hex_digest,
+    reconciler::{blocker::Blocker, elapsed},
+    resources::{
         jobs::observe::{LoaderFacts, TOO_OLD},
-        snapshots::Copies,
+        snapshots::{
+            Copies,
+            cover::{among, cover},
+        },
     },
 };
 

@@ -3,19 +3,19 @@
 use jiff::Timestamp;
 use kube::{Resource, runtime::events::EventType};
 
-use super::{
-    super::{
+use super::plan::{RestorePlan, RestoreStep};
+use crate::{
+    api::v1alpha1::{
+        ArchiveReading, ConditionType, LeftOut, LostMessages, LostMessagesStatus, MessageQueueRestore,
+        MessageQueueRestoreStatus, ReadingState, Reason, RestoreFailure, RestorePhase, SnapshotReading,
+    },
+    formats::counted::counted,
+    reconciler::{
         Context, Error,
         blocker::Blocker,
         conditions::{Truth, Verdict, merged},
-        counted::counted,
         status::{announce, write_status},
     },
-    plan::{RestorePlan, RestoreStep},
-};
-use crate::api::v1alpha1::{
-    ArchiveReading, ConditionType, LeftOut, LostMessages, LostMessagesStatus, MessageQueueRestore,
-    MessageQueueRestoreStatus, ReadingState, Reason, RestoreFailure, RestorePhase, SnapshotReading,
 };
 
 /// Writes the status if it changed, and publishes Events.

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use k8s_openapi::api::batch::v1::Job;
 use kube::runtime::{Controller, WatchStreamExt, controller::Action, watcher};
 
-use super::{
-    super::{Context, Error, Namespaces, runner::Kind},
-    reconcile,
+use super::reconcile;
+use crate::{
+    api::v1alpha1::{MessageQueueRestore, RESTORE_UID_LABEL},
+    reconciler::{Context, Error, Namespaces, runner::Kind},
 };
-use crate::api::v1alpha1::{MessageQueueRestore, RESTORE_UID_LABEL};
 
 impl Kind for MessageQueueRestore {
     fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespaces: &Namespaces) -> Controller<Self> {

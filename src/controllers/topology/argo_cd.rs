@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use kube::api::ObjectMeta;
 
 use super::declared::Declared;
-use crate::{api::v1alpha1::MessageQueueCluster, controllers::elapsed};
+use crate::{api::v1alpha1::MessageQueueCluster, reconciler::elapsed};
 
 pub(super) const DEFAULT_GRACE: Duration = Duration::from_secs(120);
 /// Further deletions extend an object's wait up to this many grace periods.

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     broker_admin::{AdminError, Credentials},
-    controllers::{Context, Error},
+    reconciler::{Context, Error},
 };
 
 const NAME: &str = "holdfast-topology";

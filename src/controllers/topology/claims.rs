@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Reason},
-    controllers::Error,
+    reconciler::Error,
 };
 
 const MARK: &str = "namespace:";

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     broker_admin::AdminError,
-    controllers::{Context, Error, elapsed},
+    reconciler::{Context, Error, elapsed},
 };
 
 /// The first machine version that can close queues.

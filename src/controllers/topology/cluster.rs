@@ -17,13 +17,10 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, Reason},
+    backup_recovery::archive_writer::stands_aside,
     broker_admin::{AdminError, Credentials, Endpoint, Managing},
-    controllers::{
-        Context, Doing, Error, Namespaces,
-        archive_writer::stands_aside,
-        blocker::Blocker,
-        cluster_view::{authentication, observe::brokers_of, shovels},
-    },
+    cluster_view::{authentication, observe::brokers_of, shovels},
+    reconciler::{Context, Doing, Error, Namespaces, blocker::Blocker},
 };
 
 pub(super) enum Reach {

@@ -11,10 +11,9 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{MADE_FOR_ANNOTATION, Names, Reason},
-    controllers::{
-        Error, copied_secret,
-        ownership::{Ownership, controller_of, ownership_of},
-    },
+    reconciler::Error,
+    resources::ownership::{Ownership, controller_of, ownership_of},
+    secrets::copied_secret,
 };
 
 pub(super) async fn redirect(pass: &Pass<'_>) -> Result<(), Error> {

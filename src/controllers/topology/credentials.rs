@@ -18,14 +18,16 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{APP_NAME, MADE_FOR_ANNOTATION, MANAGER, MessageQueueCluster, Reason},
-    controllers::{
-        cluster_view::{metadata::Metadata, observe::text},
-        copied_secret,
-        digest::hex_digest,
+    cluster_view::metadata::Metadata,
+    formats::digest::hex_digest,
+    resources::{
         object::Object,
         ownership::{self, Basis, Ownership, controller_of, ownership_of},
-        protocol_logins,
+    },
+    secrets::{
+        copied_secret, protocol_logins,
         secret_text::{LONGEST_PASSWORD, one_line},
+        text,
     },
 };
 

@@ -29,7 +29,7 @@ use crate::{
         topology::{NameReference, TopologyStatus, VhostLimits},
     },
     broker_admin::AdminError,
-    controllers::{
+    reconciler::{
         Error,
         blocker::Blocker,
         conditions::{Truth, Verdict},

@@ -22,7 +22,7 @@ use super::{
 use crate::{
     api::v1alpha1::Reason,
     broker_admin::AdminError,
-    controllers::{Error, blocker::Blocker, status::announce},
+    reconciler::{Error, blocker::Blocker, status::announce},
 };
 
 /// A deleted object that is the last one for its thing, and may delete it.

@@ -8,7 +8,7 @@ use super::{
     declared::Declared,
     kinds::{Key, Listed, Source},
 };
-use crate::controllers::Error;
+use crate::reconciler::Error;
 
 /// Call this before the objects' status gets the new names.
 pub(super) async fn release(

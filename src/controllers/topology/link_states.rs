@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::Reason,
-    controllers::conditions::{Truth, Verdict},
+    reconciler::conditions::{Truth, Verdict},
 };
 
 const PATH: &str = "/api/links?columns=vhost,name,kind,resource,state,error,advice";

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Pass, declared::Declared, locked, record::Hold};
 use crate::{
     api::v1alpha1::{ConditionType, Reason},
-    controllers::{blocker::Blocker, elapsed},
+    reconciler::{blocker::Blocker, elapsed},
 };
 
 const EXPECTED_FOR: Duration = Duration::from_secs(60);

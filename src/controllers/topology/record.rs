@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{ConditionType, Reason, STATUS_MANAGER, topology::TopologyStatus},
-    controllers::{
+    reconciler::{
         Doing, Error,
         blocker::Blocker,
         conditions::{Truth, Verdict, merged},

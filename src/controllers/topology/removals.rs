@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::Reason,
-    controllers::{Error, elapsed},
+    reconciler::{Error, elapsed},
 };
 
 /// Deletions within this time belong together.

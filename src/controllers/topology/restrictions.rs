@@ -13,7 +13,7 @@ use super::{
     record::Hold,
     team_limits, tombstones,
 };
-use crate::{api::v1alpha1::Reason, controllers::Error};
+use crate::{api::v1alpha1::Reason, reconciler::Error};
 
 /// A restriction that is not in effect.
 pub(super) struct Unapplied<'a> {

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{MADE_FOR_ANNOTATION, Reason},
-    controllers::{Doing, elapsed},
+    reconciler::{Doing, elapsed},
 };
 
 /// A little less than two times between passes, so that every second pass reads.

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, TeamSpec},
-    controllers::{Context, Doing, Error},
+    reconciler::{Context, Doing, Error},
 };
 
 #[derive(Default)]

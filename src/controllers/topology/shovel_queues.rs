@@ -20,7 +20,7 @@ use crate::{
         ConditionType, Reason,
         topology::{DeclaredQueue, TopologyStatus},
     },
-    controllers::{blocker::Blocker, elapsed},
+    reconciler::{blocker::Blocker, elapsed},
 };
 
 /// For this time after a shovel's creation, a `Queue` may still follow in the same apply.

@@ -15,11 +15,8 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, topology::NameReference},
-    controllers::{
-        Doing, Error,
-        blocker::Blocker,
-        ownership::{Ownership, ownership_of},
-    },
+    reconciler::{Doing, Error, blocker::Blocker},
+    resources::ownership::{Ownership, ownership_of},
 };
 
 /// Returns the objects that it has not handled.

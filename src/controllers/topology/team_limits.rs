@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, TeamSpec, topology::VhostLimits},
-    controllers::{Context, Error},
+    reconciler::{Context, Error},
 };
 
 /// The global parameter that lists the virtual hosts whose limits come from the spec. Those of others are left alone.

@@ -24,10 +24,9 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{APP_NAME, MessageQueueCluster},
-    controllers::{
-        Context, Doing, Error,
-        digest::hex_digest,
-        elapsed,
+    formats::digest::hex_digest,
+    reconciler::{Context, Doing, Error, elapsed},
+    resources::{
         object::Object,
         ownership::{self, Basis, controller_of},
     },

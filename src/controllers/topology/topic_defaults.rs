@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{cluster::Cluster, declared::Declared, kinds::Request, record::Hold};
 use crate::{
     api::v1alpha1::{KafkaTopicsSpec, MessageQueueCluster, MessageQueueClusterSpec, Reason},
-    controllers::cluster_view::broker_settings::TOPICS_VARIABLE,
+    cluster_view::broker_settings::TOPICS_VARIABLE,
 };
 
 /// The machine version of the first release that accepts defaults in that request.

@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::MessageQueueCluster,
-    controllers::{Context, Namespaces, namespaces::status_of},
+    reconciler::{Context, Namespaces, namespaces::status_of},
 };
 
 /// Changes within this time start one pass, such as those of one `kubectl apply`.

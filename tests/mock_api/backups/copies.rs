@@ -1,6 +1,6 @@
 //! Backup objects that are created again without their status.
 
-use holdfast::{api::v1alpha1::VerificationResult, controllers::snapshots::Copies};
+use holdfast::{api::v1alpha1::VerificationResult, resources::snapshots::Copies};
 
 use super::*;
 

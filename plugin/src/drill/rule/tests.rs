@@ -1,4 +1,4 @@
-use holdfast::controllers::cluster_view::observe::{MemberFacts, PodFacts};
+use holdfast::cluster_view::observe::{MemberFacts, PodFacts};
 use holdfast_admin::{Alarm, Health, MemberState, Replica};
 use serde_json::{Value, json};
 

@@ -22,11 +22,9 @@ use super::{
 use crate::{
     api::v1alpha1::{BROKER_CONTAINER, MessageQueueCluster, Reason},
     api_error::in_words,
-    controllers::{
-        Context, Doing, Error,
-        cluster_view::pod_resize::{RESIZE_ANNOTATION, ResizeRecord, ResizeState},
-        object::Object,
-    },
+    cluster_view::pod_resize::{RESIZE_ANNOTATION, ResizeRecord, ResizeState},
+    reconciler::{Context, Doing, Error},
+    resources::object::Object,
 };
 
 pub async fn apply(

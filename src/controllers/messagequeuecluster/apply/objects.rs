@@ -21,7 +21,9 @@ use super::{
 use crate::{
     api::v1alpha1::{MANAGER, MessageQueueCluster, Reason},
     api_error::in_words,
-    controllers::{Context, Doing, Error, applied::key, digest::hex_digest, object::Object, ownership},
+    formats::digest::hex_digest,
+    reconciler::{Context, Doing, Error, applied::key},
+    resources::{object::Object, ownership},
 };
 
 #[derive(Default)]

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::super::observe::ObservedCluster;
 use crate::{
     api::v1alpha1::{Names, RESTART_BASELINE_ANNOTATION},
-    controllers::{Context, Doing, Error},
+    reconciler::{Context, Doing, Error},
 };
 
 /// A patch of its own, since a StatefulSet is applied only when it may get the present template.

@@ -7,12 +7,15 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::super::{
-    super::elapsed,
-    observe::{MemberFacts, ObservedCluster, text},
+    observe::{MemberFacts, ObservedCluster},
     plan::ClusterPlan,
     validate::ValidatedCluster,
 };
-use crate::certificates::{certificates_in, fingerprint};
+use crate::{
+    certificates::{certificates_in, fingerprint},
+    reconciler::elapsed,
+    secrets::text,
+};
 
 /// On the connection Secret: since when it has these former CAs.
 pub const OVERLAP_ANNOTATION: &str = "holdfast.dev/ca-overlap-since";

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::INPUTS_ANNOTATION,
-    controllers::cluster_view::live::{RECORD_ANNOTATION, TemplateRecord},
+    cluster_view::live::{RECORD_ANNOTATION, TemplateRecord},
 };
 
 /// A kubelet refreshes a mounted ConfigMap about once a minute, but at once when an annotation of the pod changes.

@@ -10,10 +10,8 @@ use super::{
 };
 use crate::{
     api::v1alpha1::object_labels,
-    controllers::{
-        jobs::{Errand, admin_args, backup_args, data, job, manifest},
-        snapshots::Source,
-    },
+    backup_recovery::jobs::{Errand, admin_args, backup_args, data, job, manifest},
+    resources::snapshots::Source,
 };
 
 /// The Jobs that send the backup's snapshots. Empty without a source.

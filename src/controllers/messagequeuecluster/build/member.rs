@@ -13,10 +13,8 @@ use crate::{
         BROKER_CONTAINER, EARLY_UPDATE_ANNOTATION, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION, PLACEMENT_ANNOTATION,
         SERVING_LABEL, SOURCE_ANNOTATION, TRIED_ZONES_ANNOTATION, WhenUnsatisfiable, keepsake_annotations,
     },
-    controllers::{
-        cluster_view::live::{RECORD_ANNOTATION, REVISION_ANNOTATION},
-        pod_template::{DATA_PATH, TLS_PATH, merge::merge, security_context},
-    },
+    cluster_view::live::{RECORD_ANNOTATION, REVISION_ANNOTATION},
+    pods::pod_template::{DATA_PATH, TLS_PATH, merge::merge, security_context},
 };
 
 const CONFIG_PATH: &str = "/etc/holdfast/config";

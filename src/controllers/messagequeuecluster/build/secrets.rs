@@ -11,8 +11,7 @@ use serde_json::{Value, json};
 
 use super::{
     super::{
-        super::{Error, protocol_logins},
-        observe::{ObservedCluster, text},
+        observe::ObservedCluster,
         plan::{BootstrapGuard, ClusterPlan, LeafPlan, NAMES_ANNOTATION, RENEW_ANNOTATION, certified},
         validate::ValidatedCluster,
     },
@@ -24,6 +23,8 @@ use crate::{
     api::v1alpha1::{BOOTSTRAP_SERVERS, BOOTSTRAP_SERVERS_TLS, LEAF_ANNOTATION, OPTIONAL_ANNOTATION, uri_host},
     broker_admin::Credentials,
     certificates::{self, KeyedCertificate},
+    reconciler::Error,
+    secrets::{protocol_logins, text},
 };
 
 const PASSWORD_LENGTH: usize = 24;

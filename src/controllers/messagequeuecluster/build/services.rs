@@ -8,10 +8,13 @@ use k8s_openapi::api::{
 use serde_json::{Value, json};
 
 use super::{
-    super::{super::cluster_view::exposure, observe::ObservedCluster, plan::ClusterPlan, validate::ValidatedCluster},
+    super::{observe::ObservedCluster, plan::ClusterPlan, validate::ValidatedCluster},
     Object, shared,
 };
-use crate::api::v1alpha1::{AdditionalService, NodePorts, OPTIONAL_ANNOTATION, SERVING_LABEL, ServiceSpec};
+use crate::{
+    api::v1alpha1::{AdditionalService, NodePorts, OPTIONAL_ANNOTATION, SERVING_LABEL, ServiceSpec},
+    cluster_view::exposure,
+};
 
 /// The account has no token, because brokers never call the Kubernetes API.
 pub fn account(cluster: &ValidatedCluster) -> Object {

@@ -10,15 +10,13 @@ use serde_json::json;
 use super::super::{archives::add_section, plan::demotion::refused, validate::ValidatedCluster};
 use crate::{
     api::v1alpha1::{DemoteSpec, EarlierArchive, MessageQueueCluster, Reason, object_labels},
-    controllers::{
-        Context, Error,
-        archive_store::{Access, MountedArchive},
-        blocker::Blocker,
-        delete_jobs,
-        digest::hex_digest,
+    backup_recovery::jobs::{self, Errand, archive::Scratch},
+    formats::digest::hex_digest,
+    pods::archive_store::{Access, MountedArchive},
+    reconciler::{Context, Error, blocker::Blocker},
+    resources::{
         jobs::{
-            self, Errand,
-            archive::Scratch,
+            delete_jobs,
             observe::{LoaderFacts, loaders},
         },
         object::Object,

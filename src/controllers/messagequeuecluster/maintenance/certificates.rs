@@ -10,7 +10,8 @@ use kube::Api;
 use crate::{
     api::v1alpha1::{ListenersSpec, MessageQueueCluster, MessageQueueClusterSpec},
     certificates,
-    controllers::{Context, Doing, Error, cluster_view::observe::text, elapsed},
+    reconciler::{Context, Doing, Error, elapsed},
+    secrets::text,
 };
 
 /// Time for the rolling restart, and for a person if it fails.

@@ -12,11 +12,8 @@ use super::super::{
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueClusterSpec},
-    controllers::{
-        Settings,
-        cluster_view::deferred::{Deferred, EarlyUpdate},
-        elapsed,
-    },
+    cluster_view::deferred::{Deferred, EarlyUpdate},
+    reconciler::{Settings, elapsed},
 };
 
 /// Why the member cannot run. After an eviction, a short time without a pod or a node is normal.

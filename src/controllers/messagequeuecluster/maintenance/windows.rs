@@ -4,10 +4,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     api::v1alpha1::MaintenanceSpec,
-    controllers::{
-        calendar::{Calendar, CalendarError},
-        conditions::whole_seconds,
-    },
+    formats::calendar::{Calendar, CalendarError},
+    reconciler::conditions::whole_seconds,
 };
 
 #[derive(Debug, thiserror::Error)]

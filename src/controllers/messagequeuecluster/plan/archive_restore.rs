@@ -7,7 +7,8 @@ use super::{
 use crate::{
     api::v1alpha1::{MessageQueueClusterStatus, Reason},
     broker_admin::{SourceStage, Until},
-    controllers::{archive_store::place, blocker::Blocker},
+    pods::archive_store::place,
+    reconciler::blocker::Blocker,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]

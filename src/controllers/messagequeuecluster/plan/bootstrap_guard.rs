@@ -18,12 +18,13 @@
 use std::collections::BTreeSet;
 
 use super::super::{
-    observe::{self, MemberFacts, ObservedCluster},
+    observe::{MemberFacts, ObservedCluster},
     validate::ValidatedCluster,
 };
 use crate::{
     api::v1alpha1::{Founder, MessageQueueClusterStatus},
     broker_admin::{Health, MemberState},
+    secrets::text,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -235,7 +236,7 @@ fn majority_lost(
 
 /// Is the id in the status, in the Secret and on every volume?
 fn is_recorded(status: &MessageQueueClusterStatus, observed: &ObservedCluster, id: &str) -> bool {
-    let in_secret = observed.secrets.identity.as_ref().and_then(|s| observe::text(s, "clusterId"));
+    let in_secret = observed.secrets.identity.as_ref().and_then(|s| text(s, "clusterId"));
     status.cluster_id.as_deref() == Some(id)
         && in_secret.as_deref() == Some(id)
         && observed

@@ -11,7 +11,8 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{DemoteSpec, EarlierArchive, MessageQueueCluster, Promote, Reason},
-    controllers::{blocker::Blocker, digest::hex_digest},
+    formats::digest::hex_digest,
+    reconciler::blocker::Blocker,
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use super::super::{archives::key, observe::ObservedCluster, validate::ValidatedC
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Reason},
     broker_admin::HandOverStage::{Closing, GivenUp, HandedOver, TakenBack, TakingBack},
-    controllers::blocker::Blocker,
+    reconciler::blocker::Blocker,
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

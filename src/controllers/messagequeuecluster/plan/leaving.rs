@@ -30,7 +30,7 @@ use super::{
 use crate::{
     api::v1alpha1::{DeletionPolicy, MessageQueueClusterStatus, Reason},
     broker_admin::{ExpectedMember, MoveState, Rebalance, SpaceShortage},
-    controllers::blocker::Blocker,
+    reconciler::blocker::Blocker,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,10 +7,8 @@ use jiff::Timestamp;
 use super::pod_resize::{self, PodResize};
 use crate::{
     api::v1alpha1::Reason,
-    controllers::{
-        blocker::Blocker,
-        cluster_view::{observe::ObservedCluster, validate::ValidatedCluster},
-    },
+    cluster_view::{observe::ObservedCluster, validate::ValidatedCluster},
+    reconciler::blocker::Blocker,
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,15 +8,13 @@ use jiff::Timestamp;
 use super::super::maintenance::early::{has_template, why_down};
 use crate::{
     api::v1alpha1::Reason,
-    controllers::{
-        blocker::Blocker,
-        cluster_view::{
-            broker_settings::broker_overrides,
-            observe::{MemberFacts, ObservedCluster, PodFacts},
-            pod_resize::{ResizeState, Resizing, Resources},
-            validate::{ValidatedCluster, Validation},
-        },
+    cluster_view::{
+        broker_settings::broker_overrides,
+        observe::{MemberFacts, ObservedCluster, PodFacts},
+        pod_resize::{ResizeState, Resizing, Resources},
+        validate::{ValidatedCluster, Validation},
     },
+    reconciler::blocker::Blocker,
 };
 
 /// For a resize that the kubelet defers, or that would lower the limit below the memory in use.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::super::{diverged, observe::ObservedCluster, validate::ValidatedCluster};
-use crate::controllers::{blocker::Blocker, elapsed};
+use crate::reconciler::{blocker::Blocker, elapsed};
 
 /// Time before a refused recovery is tried again. Each attempt reads whole disks.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);

@@ -7,7 +7,7 @@ use super::{
     super::{archives::Beginning, observe::ObservedCluster, validate::ValidatedCluster},
     class_change,
 };
-use crate::{api::v1alpha1::MessageQueueClusterStatus, controllers::counted::counted};
+use crate::{api::v1alpha1::MessageQueueClusterStatus, formats::counted::counted};
 
 const ON_REQUEST: &str = "the annotation holdfast.dev/replace-member names it";
 

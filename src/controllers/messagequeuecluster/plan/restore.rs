@@ -8,10 +8,9 @@ use super::super::{
 use crate::{
     api::v1alpha1::{Reason, RestoreStatus},
     broker_admin::{AdminError, RestoreProgress, RestoreState},
-    controllers::{
-        blocker::Blocker,
-        counted::counted,
-        digest::hex_digest,
+    formats::{counted::counted, digest::hex_digest},
+    reconciler::blocker::Blocker,
+    resources::{
         jobs::observe::LoaderFacts,
         snapshots::{Source, SourceSnapshot},
     },

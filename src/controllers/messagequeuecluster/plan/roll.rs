@@ -17,7 +17,8 @@ use super::super::{
 use crate::{
     api::v1alpha1::Names,
     broker_admin::{Health, MemberState},
-    controllers::{counted::counted, elapsed},
+    formats::counted::counted,
+    reconciler::elapsed,
 };
 
 /// If a member has had no pod for this long, its template is at fault. For example, a quota may refuse the pod.

@@ -16,7 +16,7 @@ use crate::{
     api::v1alpha1::{
         CanarySpec, CheckedMember, MessageQueueCluster, MessageQueueClusterSpec, Reason, RolloutStatus, UpdateStatus,
     },
-    controllers::{blocker::Blocker, elapsed},
+    reconciler::{blocker::Blocker, elapsed},
 };
 
 mod members;

@@ -7,8 +7,9 @@ use super::super::{
 };
 use crate::{
     api::v1alpha1::Reason,
+    backup_recovery::archive_advice::Mistake,
     broker_admin::{Health, Promotion, SourceProgress, SourceTrouble, Until},
-    controllers::{archive_advice::Mistake, blocker::Blocker},
+    reconciler::blocker::Blocker,
 };
 
 /// What the member is told.

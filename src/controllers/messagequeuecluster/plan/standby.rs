@@ -15,7 +15,7 @@ use super::{
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Promote, Reason},
     broker_admin::{Promotion, SourceStage, SourceTrouble, Until},
-    controllers::blocker::Blocker,
+    reconciler::blocker::Blocker,
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

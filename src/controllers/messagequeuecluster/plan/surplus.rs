@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use super::super::{
-    super::elapsed,
     observe::{MemberFacts, ObservedCluster},
     validate::ValidatedCluster,
 };
+use crate::reconciler::elapsed;
 
 /// The member that leaves next, if there are too many. It is the first of these:
 ///

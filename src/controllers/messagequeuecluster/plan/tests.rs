@@ -5,12 +5,15 @@ use std::{net::IpAddr, sync::OnceLock};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
-use super::{super::observe::*, super::validate, *};
+use super::{
+    super::{observe::*, validate},
+    *,
+};
 use crate::{
     api::v1alpha1::Founder,
     broker_admin::{AdminError, GroupCounts, Health, KnownMember, MemberState},
     certificates::{self, KeyedCertificate},
-    controllers::Settings,
+    reconciler::Settings,
 };
 
 mod bootstrap_guard;

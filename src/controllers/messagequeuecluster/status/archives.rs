@@ -4,7 +4,6 @@ use jiff::Timestamp;
 use kube::runtime::events::{Event, EventType};
 
 use super::super::{
-    super::{archive_store::place, counted::counted, status::event},
     archives::Beginning,
     observe::ObservedCluster,
     plan::{BootstrapGuard, ClusterPlan},
@@ -16,6 +15,9 @@ use crate::{
         Reason, RestoreStatus, StandbyStatus,
     },
     broker_admin::{ArchiveBackup, ArchivePoint, ArchiveState, Promotion, SourceProgress},
+    formats::counted::counted,
+    pods::archive_store::place,
+    reconciler::status::event,
 };
 
 /// RFC 3339, with milliseconds if there are any, so that it can be used as the time of a restore.

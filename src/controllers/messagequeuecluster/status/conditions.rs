@@ -3,20 +3,20 @@
 use jiff::Timestamp;
 
 use super::super::{
-    super::{
-        blocker::Blocker,
-        conditions::{Truth, Verdict},
-        counted::{counted, there_are},
-    },
     canary, diverged,
     observe::{MemberFacts, ObservedCluster},
     plan::{BootstrapGuard, ClusterPlan},
     validate::ValidatedCluster,
 };
-use crate::controllers::cluster_view::exposure;
 use crate::{
     api::v1alpha1::{ConditionType, DeletionPolicy, MOST_REPLICAS, Reason},
     broker_admin::{AdminError, MemberState},
+    cluster_view::exposure,
+    formats::counted::{counted, there_are},
+    reconciler::{
+        blocker::Blocker,
+        conditions::{Truth, Verdict},
+    },
 };
 
 mod alarms;

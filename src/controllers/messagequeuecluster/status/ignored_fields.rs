@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use crate::{
     api::v1alpha1::{ConditionType, ListenersSpec, MessageQueueClusterSpec, Reason},
-    controllers::{
+    pods::pod_template::merge::without_removals,
+    reconciler::{
         blocker::Blocker,
         conditions::{Truth, Verdict},
-        pod_template::merge::without_removals,
     },
 };
 

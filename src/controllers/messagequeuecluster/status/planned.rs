@@ -4,13 +4,17 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 
-use super::super::{
-    super::elapsed,
-    observe::{MemberFacts, ObservedCluster, Standing},
-    validate::ValidatedCluster,
+use super::{
+    super::{
+        observe::{MemberFacts, ObservedCluster, Standing},
+        validate::ValidatedCluster,
+    },
+    progress::{PATIENCE, SKEW},
 };
-use super::progress::{PATIENCE, SKEW};
-use crate::api::v1alpha1::{ConditionType, Decision, DecisionOutcome, MessageQueueClusterStatus, Reason};
+use crate::{
+    api::v1alpha1::{ConditionType, Decision, DecisionOutcome, MessageQueueClusterStatus, Reason},
+    reconciler::elapsed,
+};
 
 /// By member, the kind of change that explains why it is not ready.
 pub type Planned = BTreeMap<u32, Reason>;

@@ -6,13 +6,16 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use super::super::{
-    super::{digest::hex_digest, elapsed},
     observe::{ObservedCluster, PodFacts},
     plan::ClusterPlan,
     validate::ValidatedCluster,
 };
-use crate::api::v1alpha1::{
-    ConditionType, MessageQueueCluster, MessageQueueClusterSpec, MessageQueueClusterStatus, ProgressStatus, Reason,
+use crate::{
+    api::v1alpha1::{
+        ConditionType, MessageQueueCluster, MessageQueueClusterSpec, MessageQueueClusterStatus, ProgressStatus, Reason,
+    },
+    formats::digest::hex_digest,
+    reconciler::elapsed,
 };
 
 /// A change is stuck after this time without progress. Deployments have the same default.

@@ -3,7 +3,7 @@
 
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Reason},
-    controllers::conditions::{Truth, Verdict},
+    reconciler::conditions::{Truth, Verdict},
 };
 
 pub fn condition(mqc: &MessageQueueCluster, status: &MessageQueueClusterStatus) -> Option<(ConditionType, Verdict)> {

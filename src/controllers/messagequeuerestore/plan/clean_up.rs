@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{MessageQueueRestore, MessageQueueRestoreStatus, Reason},
-    controllers::elapsed,
+    reconciler::elapsed,
 };
 
 /// How long the clean-up waits for a pod to end. The pod's node may be unreachable.

@@ -6,7 +6,10 @@ use serde::Deserialize;
 use super::{super::observe::ObservedRestore, RestoreStep, ended, job_name, too_late};
 use crate::{
     api::v1alpha1::{ArchiveReading, LostMessagesStatus, MessageQueueRestore, Reason},
-    controllers::{archive_advice::Mistake, blocker::Blocker, counted::counted, jobs::observe::LoaderFacts},
+    backup_recovery::archive_advice::Mistake,
+    formats::counted::counted,
+    reconciler::blocker::Blocker,
+    resources::jobs::observe::LoaderFacts,
 };
 
 /// The result that the Job writes. It is empty if the Job's pod is gone.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Key, Listed, Listing, Request, comparison::differing, request::path};
 use crate::{
     api::v1alpha1::topology::{PublishRates, UserLimits, VhostLimits},
-    controllers::quantity::quantity_bytes,
+    formats::quantity::quantity_bytes,
 };
 
 /// The machine version of the first release with quotas.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::topology::{DeclaredQueue, FederationSpec, NameReference, Ownership, ShovelSpec},
-    controllers::secret_text,
+    secrets::secret_text,
 };
 
 /// The URIs in a key of the link's Secret: one as a text, several as a list.

@@ -5,12 +5,12 @@ use std::{collections::BTreeSet, time::Duration};
 use holdfast_admin::{CANARY_FEATURE, Canary, CanaryState};
 use jiff::Timestamp;
 
-use crate::controllers::{
+use crate::{
     cluster_view::{
         observe::{MemberFacts, ObservedCluster, PodFacts},
         validate::ValidatedCluster,
     },
-    counted::counted,
+    formats::counted::counted,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

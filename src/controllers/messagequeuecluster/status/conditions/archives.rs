@@ -12,11 +12,9 @@ use super::super::{
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Reason},
     broker_admin::{ArchiveState, ArchiveStatus, HandOverStage, NamedQueues, SourceStage, SourceTrouble},
-    controllers::{
-        archive_store::place,
-        conditions::{Truth, Verdict},
-        counted::counted,
-    },
+    formats::counted::counted,
+    pods::archive_store::place,
+    reconciler::conditions::{Truth, Verdict},
 };
 
 type Finding = (Reason, String);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Picture;
 use crate::{
     api::v1alpha1::Reason,
-    controllers::conditions::{Truth, Verdict},
+    reconciler::conditions::{Truth, Verdict},
 };
 
 /// None until a member or the operator has tried a provider.

@@ -1,10 +1,10 @@
 //! Conditions about all backup schedules of a cluster together. A cluster without schedules does not have them.
 
-use super::super::super::{
-    super::conditions::{Truth, Verdict},
-    observe::backups::ScheduleFacts,
+use super::super::super::observe::backups::ScheduleFacts;
+use crate::{
+    api::v1alpha1::{BackupMention, Reason},
+    reconciler::conditions::{Truth, Verdict},
 };
-use crate::api::v1alpha1::{BackupMention, Reason};
 
 /// Does every active schedule have a good backup from its last due time?
 pub fn healthy(schedules: &[ScheduleFacts]) -> Option<Verdict> {

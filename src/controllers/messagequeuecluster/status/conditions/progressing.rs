@@ -1,16 +1,13 @@
 //! What the operator is changing, or what it waits for.
 
 use super::{
-    super::super::{
-        super::conditions::{Truth, Verdict},
-        plan::BootstrapGuard,
-    },
-    Picture, awaited, beginning, catching_up, members_not_ready, resizing, standing_by, still_running, unready,
-    updating,
+    super::super::plan::BootstrapGuard, Picture, awaited, beginning, catching_up, members_not_ready, resizing,
+    standing_by, still_running, unready, updating,
 };
 use crate::{
     api::v1alpha1::Reason,
     broker_admin::{Health, MemberState},
+    reconciler::conditions::{Truth, Verdict},
 };
 
 /// Is the operator changing something?

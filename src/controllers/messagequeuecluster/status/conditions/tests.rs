@@ -16,7 +16,7 @@ use super::{
 use crate::{
     api::v1alpha1::MessageQueueCluster,
     broker_admin::{AdminError, Alarm, GroupCounts, Health, ZoneFault},
-    controllers::Settings,
+    reconciler::Settings,
 };
 
 struct Scene {

@@ -1,0 +1,81 @@
+//! What `listeners.certificateLogin` adds to a pod.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::{observe::ObservedCluster, validate::invalid};
+use crate::{
+    api::v1alpha1::{CertificateLoginMode, ClientIdRule, ListenersSpec, UsernameFrom},
+    reconciler::blocker::Blocker,
+};
+
+const VOLUME: &str = "client-authorities";
+const PATH: &str = "/etc/holdfast/client-authorities";
+
+/// The setting, as an input of the pod template.
+#[derive(Clone, Debug, Serialize)]
+pub struct CertificateLogin {
+    mode: CertificateLoginMode,
+    /// The Secret of the authorities, and the user whom they cannot name. Both are None if the mode is `Off`.
+    secret: Option<String>,
+    default_user: Option<String>,
+    /// The broker's `clients.tls.loginFrom`, unless it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub login_from: Option<&'static str>,
+}
+
+impl CertificateLogin {
+    pub fn of(listeners: &ListenersSpec, observed: &ObservedCluster) -> Option<Self> {
+        let spec = listeners.certificate_login.as_ref()?;
+        let secret = spec.authorities().map(str::to_owned);
+        let login_from = match spec.username_from.filter(|_| secret.is_some()) {
+            None | Some(UsernameFrom::CommonName) => None,
+            Some(UsernameFrom::DistinguishedName) => Some("distinguishedName"),
+            Some(UsernameFrom::Dns) => Some("dns"),
+            Some(UsernameFrom::Email) => Some("email"),
+            Some(UsernameFrom::Uri) => Some("uri"),
+        };
+        Some(Self {
+            mode: spec.mode,
+            default_user: secret.as_ref().map(|_| observed.secrets.user_name()),
+            secret,
+            login_from,
+        })
+    }
+
+    /// Adds the variables and the authorities to the spec of a pod whose first container is the broker.
+    pub fn add_to(&self, pod: &mut Value) {
+        let mut push = |list: &str, item: Value| {
+            if let Some(list) = pod.pointer_mut(list).and_then(Value::as_array_mut) {
+                list.push(item);
+            }
+        };
+        let variables = "/containers/0/env";
+        push(variables, json!({ "name": "HOLDFAST_CERTIFICATE_LOGIN", "value": self.mode }));
+        let (Some(secret), Some(user)) = (&self.secret, &self.default_user) else { return };
+        push(variables, json!({ "name": "HOLDFAST_CLIENT_AUTHORITIES", "value": format!("{PATH}/ca.crt") }));
+        if let Some(part) = self.login_from {
+            push(variables, json!({ "name": "HOLDFAST_CERTIFICATE_LOGIN_FROM", "value": part }));
+        }
+        // Kubernetes expands `$(NAME)` in a value, and reads `$$` as `$`.
+        push(variables, json!({ "name": "HOLDFAST_DEFAULT_USER", "value": user.replace('$', "$$") }));
+        push("/containers/0/volumeMounts", json!({ "name": VOLUME, "mountPath": PATH, "readOnly": true }));
+        // The Secret may also hold the authority's key, which stays out of the pod.
+        let items = json!([{ "key": "ca.crt", "path": "ca.crt" }]);
+        let secret = json!({ "secretName": secret, "defaultMode": 0o440, "items": items });
+        push("/volumes", json!({ "name": VOLUME, "secret": secret }));
+    }
+}
+
+/// Rejects a listener that compares client IDs with certificates, and gets none.
+pub fn check(listeners: &ListenersSpec) -> Option<Blocker> {
+    let has_authorities = listeners.certificate_login.as_ref().is_some_and(|it| it.authorities().is_some());
+    let wrong = listeners.extra().into_iter().find(|it| {
+        let gets_certificates = has_authorities && ["mqtts", "webMqttTLS"].contains(&it.key);
+        it.settings["clientIdMustMatch"] == json!(ClientIdRule::Certificate) && !gets_certificates
+    })?;
+    Some(invalid(format!(
+        "listeners.{}.clientIdMustMatch is Certificate, but no client is asked for one: use a listener with TLS, and set listeners.certificateLogin",
+        wrong.key
+    )))
+}

@@ -1,0 +1,143 @@
+//! The state of a pod's in-place resize.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{
+    api::core::v1::{Pod, ResourceRequirements},
+    apimachinery::pkg::api::resource::Quantity,
+};
+use kube::ResourceExt;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    observe::{ObservedCluster, PodFacts},
+    validate,
+};
+use crate::{
+    api::v1alpha1::{BROKER_CONTAINER, MessageQueueClusterSpec},
+    formats::quantity::quantity,
+};
+
+/// On a pod: its [`ResizeRecord`].
+pub const RESIZE_ANNOTATION: &str = "holdfast.dev/resize";
+
+type Quantities = BTreeMap<String, String>;
+
+/// The resources of the broker's container.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Resources {
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    requests: Quantities,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    limits: Quantities,
+}
+
+impl Resources {
+    /// As in a new pod, a request defaults to its limit.
+    pub fn of(given: &ResourceRequirements) -> Self {
+        let texts = |all: &Option<BTreeMap<String, Quantity>>| -> Quantities {
+            all.iter().flatten().map(|(name, amount)| (name.clone(), amount.0.clone())).collect()
+        };
+        let limits = texts(&given.limits);
+        Self { requests: limits.clone().into_iter().chain(texts(&given.requests)).collect(), limits }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.requests.is_empty()
+    }
+
+    /// Kubernetes cannot remove a request or a limit from a running pod.
+    pub fn can_become(&self, target: &Self) -> bool {
+        target.has_all(self, |_, _| true)
+    }
+
+    /// Kubernetes rewrites `0.5` as `500m`, and a LimitRange may add entries.
+    pub fn includes(&self, wanted: &Self) -> bool {
+        let thousandths = |text: &str| quantity(text).map(|amount| (amount * 1000.0).round());
+        let is_close = |(own, other): (f64, f64)| (own - other).abs() <= other * 1e-8;
+        self.has_all(wanted, |own, other| {
+            own == other || thousandths(own).zip(thousandths(other)).is_some_and(is_close)
+        })
+    }
+
+    fn has_all(&self, other: &Self, matches: impl Fn(&str, &str) -> bool) -> bool {
+        [(&self.requests, &other.requests), (&self.limits, &other.limits)].into_iter().all(|(own, other)| {
+            other.iter().all(|(name, amount)| own.get(name).is_some_and(|own| matches(own, amount)))
+        })
+    }
+}
+
+/// The operator's last resize of a pod. Once it is done, changes by others, such as an autoscaler, are left alone.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResizeRecord {
+    pub to: Resources,
+    pub state: ResizeState,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ResizeState {
+    /// In seconds since 1970.
+    RequestedAt(i64),
+    Done,
+    Failed(String),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ResizeFacts {
+    pub record: Option<ResizeRecord>,
+    /// From the pod's spec.
+    pub desired: Resources,
+    /// None if Kubernetes does not report them.
+    pub actual: Option<Resources>,
+    /// Why the kubelet has not carried out a resize.
+    pub obstacle: Option<String>,
+    pub is_infeasible: bool,
+}
+
+impl ResizeFacts {
+    pub(super) fn of(pod: &Pod) -> Self {
+        let container = pod.spec.iter().flat_map(|it| &it.containers).find(|it| it.name == BROKER_CONTAINER);
+        let mut statuses = pod.status.iter().flat_map(|it| it.container_statuses.iter().flatten());
+        let mut conditions = pod.status.iter().flat_map(|it| it.conditions.iter().flatten());
+        let condition = conditions.find(|it| it.type_.starts_with("PodResize") && it.reason.is_some());
+        Self {
+            record: pod.annotations().get(RESIZE_ANNOTATION).and_then(|text| serde_json::from_str(text).ok()),
+            desired: container.and_then(|it| it.resources.as_ref()).map(Resources::of).unwrap_or_default(),
+            actual: statuses
+                .find(|it| it.name == BROKER_CONTAINER)
+                .and_then(|it| it.resources.as_ref())
+                .map(Resources::of),
+            obstacle: condition.and_then(|it| it.message.clone().or(it.reason.clone())),
+            is_infeasible: condition.is_some_and(|it| it.reason.as_deref() == Some("Infeasible")),
+        }
+    }
+
+    /// None unless the last resize was to `target`.
+    pub fn state_for(&self, target: &Resources) -> Option<&ResizeState> {
+        self.record.as_ref().filter(|record| record.to == *target).map(|record| &record.state)
+    }
+}
+
+impl PodFacts {
+    /// Was it resized for a change that is reverted, and cannot return to the resources of its template?
+    pub fn has_stale_resources(&self) -> bool {
+        matches!(self.record.as_ref().and_then(|it| self.resize.state_for(&it.resources)), Some(ResizeState::Failed(_)))
+    }
+}
+
+/// A change of `spec.resources` that is being made in place.
+#[derive(Clone, Debug)]
+pub struct Resizing {
+    /// Nothing else would restart the pods. All steps see the last good template until every pod is resized.
+    pub is_only_change: bool,
+}
+
+/// The spec's resources, if every member's pod has been resized to them.
+pub(super) fn completed(spec: &MessageQueueClusterSpec, observed: &ObservedCluster) -> Option<Resources> {
+    let target = Resources::of(&validate::resources(&spec.resources));
+    let is_done = |pod: &PodFacts| pod.resize.state_for(&target) == Some(&ResizeState::Done);
+    let mut members = observed.members.values().filter(|member| member.stateful_set.is_some());
+    members.all(|member| member.pod.as_ref().is_some_and(is_done)).then_some(target)
+}

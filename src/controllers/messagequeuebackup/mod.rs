@@ -1,0 +1,62 @@
+//! Makes a `MessageQueueBackup`. The brokers take a barrier (a consistent cut through all queues) and hold its files.
+//! The storage takes snapshots of members that together hold everything. Then the brokers release their holds.
+//! With `method: Archive`, the brokers do the work, and the operator asks them until their store keeps the backup.
+
+use std::sync::Arc;
+
+use kube::runtime::controller::Action;
+
+use crate::{
+    api::v1alpha1::{BackupPhase, MessageQueueBackup},
+    reconciler::{Context, Error},
+    resources::outcome,
+};
+
+mod apply;
+mod archived;
+pub mod build;
+pub mod classes;
+pub mod copy;
+pub mod observe;
+pub mod orphans;
+pub mod plan;
+pub mod remains;
+mod status;
+mod unfinished;
+pub mod verification;
+mod watch;
+
+/// One pass over one backup. Each step is in the status before it is taken, so that another operator process can
+/// continue or clean up.
+pub async fn reconcile(backup: Arc<MessageQueueBackup>, ctx: Arc<Context>) -> Result<Action, Error> {
+    let Some(backup) = ctx.fresh(&*backup).await? else { return Ok(Action::await_change()) };
+    let next = advance(backup.clone(), ctx.clone()).await;
+    outcome::record(&ctx, &backup).await.and(next)
+}
+
+async fn advance(backup: MessageQueueBackup, ctx: Arc<Context>) -> Result<Action, Error> {
+    let now = (ctx.clock)();
+    if let Some(next) = unfinished::let_go(&ctx, &backup, now).await? {
+        return Ok(next);
+    }
+    if backup.metadata.deletion_timestamp.is_some() {
+        return Ok(Action::await_change());
+    }
+    if let Some(next) = copy::settle(&ctx, &backup, now).await? {
+        return Ok(next);
+    }
+    let phase = backup.status_or_default().phase;
+    if phase.is_over() {
+        let next = verification::go_on(&ctx, &backup, now).await?;
+        let is_settled = phase == BackupPhase::Completed && next == Action::await_change();
+        return if is_settled { remains::look(&ctx, &backup, now).await } else { Ok(next) };
+    }
+    let Some(observed) = observe::observe(&ctx, &backup, now).await? else { return Ok(Action::await_change()) };
+    let plan = plan::plan(&backup, &observed, now);
+    let outcome = apply::apply(&ctx, &backup, &observed, &plan, now).await;
+    status::report(&ctx, &backup, &observed, &plan, &outcome, now).await?;
+    match outcome.failure {
+        Some(error) => Err(error),
+        None => Ok(Action::requeue(plan.next)),
+    }
+}

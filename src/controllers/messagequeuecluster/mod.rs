@@ -1,0 +1,64 @@
+//! Reconciles a `MessageQueueCluster`, in six steps.
+
+use std::sync::Arc;
+
+use kube::runtime::controller::Action;
+
+use crate::{
+    api::v1alpha1::MessageQueueCluster,
+    cluster_view::{archives, drained_zones, observe, placement, sizes, storage_class, validate},
+    reconciler::{Context, Error},
+};
+
+mod apply;
+pub mod build;
+mod canary;
+mod default_user;
+mod demotion;
+mod diverged;
+mod leave;
+mod links;
+mod maintenance;
+mod metrics;
+mod openshift;
+pub mod plan;
+mod recover;
+mod remove;
+pub mod status;
+mod tell_archives;
+mod unwanted;
+mod watch;
+
+/// One pass over one cluster. A pass runs when the cluster or one of its objects changes, and every few seconds to
+/// check the brokers' health.
+pub async fn reconcile(mqc: Arc<MessageQueueCluster>, ctx: Arc<Context>) -> Result<Action, Error> {
+    // Read the cluster again, because the watch may show an older version, for example after a reconnect.
+    let Some(mut mqc) = ctx.fresh(&*mqc).await? else { return Ok(Action::await_change()) };
+    if mqc.metadata.deletion_timestamp.is_some() || !ctx.looks_after(&mqc) {
+        return Ok(Action::await_change());
+    }
+    let now = (ctx.clock)();
+    let started = std::time::Instant::now();
+
+    let mut observed = observe::observe(&ctx, &mqc, now).await?;
+    Box::pin(openshift::record_pod_ids(&ctx, &mut mqc, &observed)).await?;
+    let mut validation = validate::validate(&mqc, &observed, &ctx.settings);
+    plan::pod_resize::prepare(&mut validation, &observed, now);
+    Box::pin(maintenance::defer(&ctx, &mqc, &mut validation, &mut observed, now)).await?;
+    let mut plan = plan::plan(&mqc, &validation, &observed, &uuid::Uuid::new_v4().to_string(), now);
+    if let Some(next) = demotion::step(&ctx, &mqc, &validation, &observed, &mut plan, now).await? {
+        return Ok(Action::requeue(next));
+    }
+    let mut outcome = match build::build(&mqc, &validation, &observed, &plan, now) {
+        Ok(children) => apply::apply(&ctx, &mqc, &validation, &observed, &plan, children).await,
+        Err(error) => apply::ApplyOutcome::failed(error),
+    };
+    maintenance::report_early_starts(&validation, &plan, &mut outcome);
+    let next_write = status::report(&ctx, &mqc, &validation, &observed, &plan, &outcome, now).await?;
+
+    ctx.telemetry.reconciled(started.elapsed(), outcome.failure.is_some());
+    match outcome.failure {
+        Some(error) => Err(error),
+        None => Ok(Action::requeue(next_write.unwrap_or(plan.next).min(plan.next))),
+    }
+}

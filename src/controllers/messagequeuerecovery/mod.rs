@@ -1,0 +1,201 @@
+//! Carries out a `MessageQueueRecovery`. The brokers make a plan, the status reports what would be lost, and a person
+//! has to approve exactly that plan.
+
+use std::{sync::Arc, time::Duration};
+
+use jiff::Timestamp;
+use kube::{
+    Api, Resource, ResourceExt,
+    runtime::{controller::Action, events::EventType},
+};
+
+use crate::{
+    api::v1alpha1::{
+        MessageQueueCluster, MessageQueueRecovery, MessageQueueRecoveryStatus, Reason, RecoveryForecast, RecoveryPhase,
+    },
+    backup_recovery::forced_recovery::{self, NotPrepared, carry_out, thaw, while_frozen},
+    broker_admin::{Endpoint, QuorumLoss, RecoveryPlan},
+    cluster_view::observe::{ObservedCluster, brokers_of},
+    reconciler::{
+        Context, Doing, Error,
+        runner::Kind,
+        status::{announce, write_status},
+    },
+    resources::outcome,
+};
+
+mod copy;
+pub mod plan;
+mod status;
+
+use plan::{Situation, Step};
+use status::forecast;
+
+/// Time between two checks while a person has to approve the plan, or members have to answer.
+const LOOK_AGAIN: Duration = Duration::from_secs(5);
+
+impl Kind for MessageQueueRecovery {
+    async fn reconcile(recovery: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {
+        reconcile(recovery, ctx).await
+    }
+
+    /// The cluster serves nobody until the recovery is complete.
+    fn longest_pause(&self) -> Duration {
+        LOOK_AGAIN
+    }
+}
+
+/// One pass over one recovery. Before any broker is told to carry out the plan, the status says that this has begun.
+pub async fn reconcile(recovery: Arc<MessageQueueRecovery>, ctx: Arc<Context>) -> Result<Action, Error> {
+    let Some(recovery) = ctx.fresh(&*recovery).await? else { return Ok(Action::await_change()) };
+    let next = advance(recovery.clone(), ctx.clone()).await;
+    outcome::record(&ctx, &recovery).await.and(next)
+}
+
+async fn advance(recovery: MessageQueueRecovery, ctx: Arc<Context>) -> Result<Action, Error> {
+    let before = recovery.status_or_default();
+    let has_ended = matches!(before.phase, RecoveryPhase::Completed | RecoveryPhase::Failed);
+    if has_ended || recovery.metadata.deletion_timestamp.is_some() {
+        return Ok(Action::await_change());
+    }
+    let now = (ctx.clock)();
+    if copy::settle(&ctx, &recovery, now).await? {
+        return Ok(Action::await_change());
+    }
+    let Some((situation, observed)) = look(&ctx, &recovery, now).await? else { return Ok(Action::await_change()) };
+    let step = plan::next(&recovery.spec, &before, &situation);
+    let (after, said) = take(&ctx, &before, &observed, &situation, step, now).await;
+    let after = status::next(&recovery, after, &said, now);
+    if before != after {
+        write_status(&ctx, &recovery, &after).await?;
+        if before.phase != after.phase {
+            let needs_person = said.reason == Reason::ApprovalNeeded || after.phase == RecoveryPhase::Failed;
+            let type_ = if needs_person { EventType::Warning } else { EventType::Normal };
+            announce(&ctx, &recovery.object_ref(&()), type_, said.reason, &said.message).await;
+        }
+    }
+    Ok(Action::requeue(if after.phase == RecoveryPhase::Recovering { Duration::from_secs(1) } else { LOOK_AGAIN }))
+}
+
+/// Returns None if the cluster belongs to another operator.
+async fn look(
+    ctx: &Context,
+    recovery: &MessageQueueRecovery,
+    now: Timestamp,
+) -> Result<Option<(Situation, ObservedCluster)>, Error> {
+    let name = &recovery.spec.cluster.name;
+    let clusters =
+        Api::<MessageQueueCluster>::namespaced(ctx.client.clone(), &recovery.namespace().unwrap_or_default());
+    let found = clusters.get_opt(name).await;
+    let Some(cluster) = found.doing(|| format!("cannot read cluster {name} for recovery {}", recovery.name_any()))?
+    else {
+        return Ok(Some((Situation::NoCluster, ObservedCluster::default())));
+    };
+    if !ctx.looks_after(&cluster) {
+        return Ok(None);
+    }
+    let observed = brokers_of(ctx, &cluster, now).await?;
+    Ok(Some((Situation::of(&cluster, &observed), observed)))
+}
+
+/// Returns the new status, and the reason and message for its condition.
+async fn take(
+    ctx: &Context,
+    before: &MessageQueueRecoveryStatus,
+    observed: &ObservedCluster,
+    situation: &Situation,
+    step: Step,
+    now: Timestamp,
+) -> (MessageQueueRecoveryStatus, status::Said) {
+    let mut after = before.clone();
+    let endpoints: Vec<&Endpoint> =
+        situation.left().filter_map(|n| observed.members.get(n)?.endpoint.as_ref()).collect();
+    let loss = plan::loss(observed);
+    let said = match step {
+        Step::Wait(said) => {
+            after.phase = RecoveryPhase::Pending;
+            said
+        }
+        Step::Plan => match planned(ctx, &endpoints, loss).await {
+            Ok(plan) => {
+                after.plan_hash = Some(plan.plan_hash.clone());
+                after.forecast = Some(forecast(&plan, &endpoints));
+                after.phase = RecoveryPhase::WaitingForApproval;
+                status::Said::approve(&after)
+            }
+            Err(why) => status::Said::new(Reason::RecoveryHeld, why.to_string()),
+        },
+        Step::AwaitApproval => status::Said::approve(&after),
+        Step::Begin => {
+            after.phase = RecoveryPhase::Recovering;
+            status::Said::new(Reason::Recovering, "the plan is approved, and is being carried out")
+        }
+        Step::CarryOut => match carried_out(ctx, &endpoints, loss, before).await {
+            Ok(()) => status::Said::new(Reason::Recovering, "the plan is applied; the members are starting"),
+            Err(Held::OtherPlan) => {
+                (after.phase, after.plan_hash, after.forecast) = (RecoveryPhase::Pending, None, None);
+                status::Said::new(
+                    Reason::RecoveryHeld,
+                    "the disks have changed since the plan was approved: a new plan follows",
+                )
+            }
+            Err(Held::Why(why)) => status::Said::new(Reason::RecoveryHeld, why),
+        },
+        Step::Complete => {
+            (after.phase, after.ended_at) = (RecoveryPhase::Completed, Some(now.to_string()));
+            status::Said::new(Reason::Recovered, "the cluster has quorum again")
+        }
+        Step::Fail(said) => {
+            (after.phase, after.ended_at) = (RecoveryPhase::Failed, Some(now.to_string()));
+            said
+        }
+    };
+    (after, said)
+}
+
+async fn planned(ctx: &Context, endpoints: &[&Endpoint], loss: QuorumLoss) -> Result<RecoveryPlan, NotPrepared> {
+    let planned = while_frozen(ctx, endpoints, loss, forced_recovery::plan(ctx, endpoints)).await?;
+    thaw(ctx, endpoints).await;
+    Ok(planned.plan)
+}
+
+/// Why an approved plan is not carried out.
+enum Held {
+    /// The disks have changed, and so has the brokers' plan.
+    OtherPlan,
+    Why(String),
+}
+
+/// Beside diverged queues, the others keep serving, and each of their messages changes the plan's hash. The approval then
+/// holds for as long as the losses are the same.
+fn is_approved(plan: &RecoveryPlan, endpoints: &[&Endpoint], approved: &MessageQueueRecoveryStatus) -> bool {
+    let losses = |it: RecoveryForecast| RecoveryForecast { queues: 0, unharmed: Vec::new(), unlisted: 0, ..it };
+    let has_same_losses = || approved.forecast.clone().map(losses) == Some(losses(forecast(plan, endpoints)));
+    approved.plan_hash.as_ref() == Some(&plan.plan_hash)
+        || (plan.plan.groups.iter().any(|it| it.has_diverged()) && has_same_losses())
+}
+
+async fn carried_out(
+    ctx: &Context,
+    endpoints: &[&Endpoint],
+    loss: QuorumLoss,
+    approved: &MessageQueueRecoveryStatus,
+) -> Result<(), Held> {
+    let ready = while_frozen(ctx, endpoints, loss, async {
+        let planned = forced_recovery::plan(ctx, endpoints).await?;
+        match is_approved(&planned.plan, endpoints, approved) {
+            true => forced_recovery::prepare(ctx, endpoints, planned).await.map(Some),
+            false => Ok(None),
+        }
+    });
+    match ready.await {
+        Ok(Some(ready)) => carry_out(ctx, endpoints, &ready)
+            .await
+            .map_err(|error| Held::Why(format!("the recovery is not finished, and continues automatically: {error}"))),
+        Ok(None) => {
+            thaw(ctx, endpoints).await;
+            Err(Held::OtherPlan)
+        }
+        Err(why) => Err(Held::Why(why.to_string())),
+    }
+}

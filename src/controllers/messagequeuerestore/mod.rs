@@ -1,0 +1,50 @@
+//! Carries out a `MessageQueueRestore`. Jobs read the snapshots of a backup, or one Job reads an archive. They send one
+//! queue or virtual host to the running brokers. The brokers hide the data until it is complete. After a failure,
+//! partial data is removed.
+
+use std::sync::Arc;
+
+use kube::runtime::controller::Action;
+
+use crate::{
+    api::v1alpha1::{MessageQueueRestore, RestorePhase},
+    reconciler::{Context, Error},
+    resources::outcome,
+};
+
+mod apply;
+pub mod build;
+mod copy;
+pub mod observe;
+pub mod plan;
+mod status;
+mod watch;
+
+/// One pass over one restore. Each step is in the status before it is taken, so that another operator process can
+/// continue or clean up.
+pub async fn reconcile(restore: Arc<MessageQueueRestore>, ctx: Arc<Context>) -> Result<Action, Error> {
+    let Some(restore) = ctx.fresh(&*restore).await? else { return Ok(Action::await_change()) };
+    let next = advance(restore.clone(), ctx.clone()).await;
+    outcome::record(&ctx, &restore).await.and(next)
+}
+
+async fn advance(restore: MessageQueueRestore, ctx: Arc<Context>) -> Result<Action, Error> {
+    let now = (ctx.clock)();
+    let phase = restore.status_or_default().phase;
+    if phase.is_over() || (phase == RestorePhase::Pending && restore.metadata.deletion_timestamp.is_some()) {
+        // The restore has not begun, or it has ended together with its clean-up. No Job is needed any more.
+        apply::let_go(&ctx, &restore, now).await?;
+        return Ok(Action::await_change());
+    }
+    if copy::settle(&ctx, &restore, now).await? {
+        return Ok(Action::await_change());
+    }
+    let Some(observed) = observe::observe(&ctx, &restore, now).await? else { return Ok(Action::await_change()) };
+    let plan = plan::plan(&restore, &observed, now);
+    let failure = apply::apply(&ctx, &restore, &observed, &plan).await.err();
+    status::report(&ctx, &restore, &plan, failure.as_ref(), now).await?;
+    match failure {
+        Some(error) => Err(error),
+        None => Ok(Action::requeue(plan.next)),
+    }
+}

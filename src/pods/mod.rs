@@ -1,0 +1,5 @@
+//! Builds the parts that the pods of members and of Jobs share, and merges the user's pod template over them.
+
+pub mod archive_store;
+pub mod platform;
+pub(crate) mod pod_template;

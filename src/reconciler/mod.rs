@@ -1,0 +1,144 @@
+//! What every controller runs on: the context of a reconcile, its errors, watches, caches, conditions and Events.
+
+use std::{collections::HashSet, sync::Arc, time::Duration};
+
+use jiff::Timestamp;
+use kube::{Api, Client, Resource, ResourceExt, core::NamespaceResourceScope, runtime::watcher};
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+
+use crate::{
+    api::v1alpha1::MessageQueueCluster, api_error::in_words, broker_admin::BrokerAdmin, certificates::CertificateError,
+    telemetry::Telemetry,
+};
+
+pub mod applied;
+pub mod blocker;
+pub(crate) mod cache;
+pub mod conditions;
+mod events;
+pub(crate) mod installed_crds;
+pub(crate) mod memory;
+pub(crate) mod namespaces;
+pub(crate) mod runner;
+pub(crate) mod status;
+
+pub use events::Recorder;
+pub use namespaces::Namespaces;
+pub use runner::{Kind, Runner};
+
+/// The controller of objects that do not set `spec.controllerName`.
+pub const DEFAULT_CONTROLLER_NAME: &str = "holdfast.dev/operator";
+
+/// The command-line options that reconciles use.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The broker image of clusters that set neither `spec.image` nor `spec.version`.
+    pub broker_image: String,
+    /// Only objects with this `spec.controllerName` are reconciled.
+    pub controller_name: String,
+    /// If set, each cluster gets a NetworkPolicy with these ingress rules.
+    pub ingress: Option<serde_json::Value>,
+}
+
+/// Shared by all reconciles. It holds only caches, whose loss costs nothing but calls.
+pub struct Context {
+    /// For all requests except watches.
+    pub client: Client,
+    pub watches: Client,
+    pub brokers: Arc<dyn BrokerAdmin>,
+    pub settings: Settings,
+    pub recorder: Recorder,
+    pub telemetry: Arc<Telemetry>,
+    pub memory: Arc<memory::Memories>,
+    pub applied: Arc<applied::AppliedCache>,
+    /// May reads come from caches? Only in the contexts that `cache` makes, through which nothing can be changed.
+    pub is_cached: bool,
+    /// Tests set their own clock.
+    pub clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
+}
+
+impl Context {
+    /// Does this operator reconcile the cluster?
+    pub fn looks_after(&self, cluster: &MessageQueueCluster) -> bool {
+        cluster.is_for(&self.settings.controller_name, DEFAULT_CONTROLLER_NAME)
+    }
+
+    /// Reads the object again; None if it is gone. The watch's cache may be older than the last written status, and the
+    /// pass would then repeat the previous one.
+    pub async fn fresh<K>(&self, cached: &K) -> Result<Option<K>, Error>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + std::fmt::Debug + DeserializeOwned,
+    {
+        let (namespace, name) = (cached.namespace().unwrap_or_default(), cached.name_any());
+        let found = Api::<K>::namespaced(self.client.clone(), &namespace).get_opt(&name).await;
+        found.doing(|| format!("cannot read {} {name}", K::kind(&())))
+    }
+
+    /// Watches a kind in these namespaces.
+    pub(crate) fn watch<K>(&self, namespaces: &Namespaces, config: watcher::Config) -> namespaces::Events<K>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+            + Clone
+            + std::fmt::Debug
+            + DeserializeOwned
+            + Send
+            + 'static,
+    {
+        let api = |scope: Option<&str>| match scope {
+            Some(namespace) => Api::namespaced(self.watches.clone(), namespace),
+            None => Api::all(self.watches.clone()),
+        };
+        namespaces.watch(api, config)
+    }
+
+    /// Calls `with` with what passes remember about the cluster with this UID.
+    pub fn remembered<T>(&self, uid: &str, with: impl FnOnce(&mut memory::Memory) -> T) -> T {
+        self.memory.clusters.with(uid, with)
+    }
+
+    /// Drops all that is remembered about objects with other UIDs than these.
+    fn forget_all_but(&self, existing: &HashSet<String>) {
+        self.memory.forget_all_but(existing);
+        self.applied.forget_all_but(existing);
+        self.recorder.forget_all_but(existing, Timestamp::now());
+    }
+}
+
+/// Why a pass failed. The [`Runner`] repeats it after a pause.
+#[derive(Debug, Error)]
+pub enum Error {
+    #[error("{doing}: {}", in_words(source))]
+    Api {
+        doing: String,
+        #[source]
+        source: Box<kube::Error>,
+    },
+    #[error("cannot parse the API server's response ({what}): {source}")]
+    Malformed { what: &'static str, source: serde_json::Error },
+    #[error("{what} is not written: an object of that name belongs to something else: {why}")]
+    Taken { what: String, why: String },
+    #[error("cannot release backup {name} in its archive: {source}")]
+    Unreleased { name: String, source: crate::broker_admin::AdminError },
+    #[error(transparent)]
+    Certificates(#[from] CertificateError),
+    #[error(transparent)]
+    Admin(#[from] crate::broker_admin::AdminError),
+}
+
+/// The time from `since` to `now`. Zero if `since` is in the future, because another machine's clock may have set it.
+pub fn elapsed(since: Timestamp, now: Timestamp) -> Duration {
+    Duration::try_from(now.duration_since(since)).unwrap_or_default()
+}
+
+/// Adds to an error of the API server what was attempted.
+pub trait Doing<T> {
+    /// `doing` begins with "cannot".
+    fn doing(self, doing: impl FnOnce() -> String) -> Result<T, Error>;
+}
+
+impl<T> Doing<T> for Result<T, kube::Error> {
+    fn doing(self, doing: impl FnOnce() -> String) -> Result<T, Error> {
+        self.map_err(|source| Error::Api { doing: doing(), source: Box::new(source) })
+    }
+}

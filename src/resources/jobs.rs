@@ -1,0 +1,24 @@
+//! Observes and deletes Jobs.
+
+use k8s_openapi::api::batch::v1::Job;
+use kube::{Api, api::DeleteParams};
+
+use crate::reconciler::{Context, Doing, Error};
+
+pub mod observe;
+
+/// Deletes Jobs with their pods. A missing Job is no error.
+pub(crate) async fn delete_jobs(
+    ctx: &Context,
+    namespace: &str,
+    names: impl IntoIterator<Item = &String>,
+) -> Result<(), Error> {
+    let api = Api::<Job>::namespaced(ctx.client.clone(), namespace);
+    for name in names {
+        match api.delete(name, &DeleteParams::background()).await {
+            Err(kube::Error::Api(status)) if status.code == 404 => {}
+            other => drop(other.doing(|| format!("cannot delete Job {name}"))?),
+        }
+    }
+    Ok(())
+}

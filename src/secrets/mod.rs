@@ -1,0 +1,12 @@
+//! Reads the values of Secrets, and maintains the keys of connection Secrets.
+
+use k8s_openapi::api::core::v1::Secret;
+
+pub(crate) mod copied_secret;
+pub(crate) mod protocol_logins;
+pub(crate) mod secret_text;
+
+/// One field of a Secret, as text.
+pub fn text(secret: &Secret, key: &str) -> Option<String> {
+    String::from_utf8(secret.data.as_ref()?.get(key)?.0.clone()).ok()
+}
