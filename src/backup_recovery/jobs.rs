@@ -4,7 +4,13 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::{
-    api::{batch::v1::Job, core::v1::ResourceRequirements},
+    api::{
+        batch::v1::Job,
+        core::v1::{
+            Container, EphemeralVolumeSource, PersistentVolumeClaimSpec, PersistentVolumeClaimTemplate, PodSpec,
+            ResourceRequirements, TypedLocalObjectReference, Volume, VolumeResourceRequirements,
+        },
+    },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::OwnerReference},
 };
 use serde_json::{Value, json};
@@ -15,8 +21,9 @@ use crate::{
     cluster_view::validate::ValidatedCluster,
     formats::quantity::{quantity, quantity_bytes},
     pods::{
+        parts::{PodParts, secret_source},
         platform,
-        pod_template::{DATA_PATH, TLS_PATH, merge::merge, security_context},
+        pod_template::{DATA_PATH, TLS_PATH, broker_container, merge::merge, security_context},
     },
     resources::{
         object::Object,
@@ -48,7 +55,7 @@ const PLACEMENT: [&str; 7] = [
     "tolerations",
 ];
 /// Not 0, because the pod's object would then be deleted before its process has ended.
-const GRACE_SECONDS: u32 = 1;
+const GRACE_SECONDS: i64 = 1;
 
 /// A Job that runs the broker's program with the cluster's image and certificates.
 pub struct Errand<'a> {
@@ -87,9 +94,19 @@ pub fn admin_args(names: &Names, members: &[u32]) -> Vec<String> {
 
 /// The Job for an errand. Its pod runs where members may run.
 pub fn job(cluster: &ValidatedCluster, errand: Errand<'_>) -> Object {
+    job_with(cluster, errand, PodParts::default())
+}
+
+/// As [`job`], with further variables and volumes.
+fn job_with(cluster: &ValidatedCluster, errand: Errand<'_>, extra: PodParts) -> Object {
+    let mut pod = json!(pod(cluster, &errand, extra));
+    // With an invalid pod template, this pod could not start, so the template is left out.
+    if let Some(overrides) = cluster.template.overrides.as_ref().filter(|_| !cluster.frozen) {
+        merge(&mut pod, &placement(&overrides["spec"]));
+    }
     let mut spec = json!({ "spec": {
         "backoffLimit": if cluster.proves_backup { RETRIES_IN_PROOF } else { RETRIES },
-        "template": { "metadata": { "labels": errand.labels }, "spec": pod(cluster, &errand) },
+        "template": { "metadata": { "labels": errand.labels }, "spec": pod },
     }});
     if errand.expires {
         spec["spec"]["ttlSecondsAfterFinished"] = json!(KEPT_SECONDS);
@@ -103,38 +120,28 @@ pub fn job(cluster: &ValidatedCluster, errand: Errand<'_>) -> Object {
     job
 }
 
-fn pod(cluster: &ValidatedCluster, errand: &Errand<'_>) -> Value {
+fn pod(cluster: &ValidatedCluster, errand: &Errand<'_>, extra: PodParts) -> PodSpec {
     let template = &cluster.template;
-    let reads = errand.reads.map(|(source, snapshot)| {
-        let mut claim = json!({ "spec": claim(cluster, source, snapshot) });
-        template.inherited.add_to(&mut claim);
-        json!({ "name": "snapshot", "ephemeral": { "volumeClaimTemplate": claim } })
-    });
-    let tls = json!({ "name": "tls", "secret": { "secretName": cluster.names.tls_secret(), "defaultMode": 0o440 } });
-    let volumes: Vec<Value> = reads.into_iter().chain([tls]).collect();
-    let program = |name: &str, args: &[String]| program(cluster, name, args, errand.reads.is_some());
-    let mut spec = json!({
-        "restartPolicy": "OnFailure",
+    let mut parts = PodParts::default();
+    if let Some((source, snapshot)) = errand.reads {
+        parts.add_volume(DATA_PATH, ephemeral_volume(cluster, "snapshot", claim(cluster, source, snapshot)));
+    }
+    parts.add_secret("tls", TLS_PATH, secret_source(&cluster.names.tls_secret()));
+    parts.extend(extra);
+    PodSpec {
+        restart_policy: Some("OnFailure".into()),
         // More time would not help: the program ignores SIGTERM, and everything that it has sent has arrived.
-        "terminationGracePeriodSeconds": GRACE_SECONDS,
-        "serviceAccountName": cluster.names.client_service(),
-        "automountServiceAccountToken": false,
-        "enableServiceLinks": false,
-        "securityContext": security_context(cluster),
-        "containers": [program(CONTAINER, &errand.args)],
-        "volumes": volumes,
-    });
-    if let Some(args) = &errand.first {
-        spec["initContainers"] = json!([program("verifier", args)]);
+        termination_grace_period_seconds: Some(GRACE_SECONDS),
+        service_account_name: Some(cluster.names.client_service()),
+        automount_service_account_token: Some(false),
+        enable_service_links: Some(false),
+        security_context: Some(security_context(template.pod_ids)),
+        image_pull_secrets: (!template.image_pull_secrets.is_empty()).then(|| template.image_pull_secrets.clone()),
+        init_containers: errand.first.as_ref().map(|args| vec![program(cluster, "verifier", args, &parts)]),
+        containers: vec![program(cluster, CONTAINER, &errand.args, &parts)],
+        volumes: Some(parts.volumes),
+        ..Default::default()
     }
-    if !template.image_pull_secrets.is_empty() {
-        spec["imagePullSecrets"] = json!(template.image_pull_secrets);
-    }
-    // With an invalid pod template, this pod could not start, so the template is left out.
-    if let Some(overrides) = template.overrides.as_ref().filter(|_| !cluster.frozen) {
-        merge(&mut spec, &placement(&overrides["spec"]));
-    }
-    spec
 }
 
 /// The parts of the user's template about nodes, the pods' user, and pulling images. Anti-affinity is left out, because
@@ -147,32 +154,18 @@ fn placement(overrides: &Value) -> Value {
     placement
 }
 
-fn program(cluster: &ValidatedCluster, name: &str, args: &[String], reads: bool) -> Value {
-    let mut mounts = vec![json!({ "name": "tls", "mountPath": TLS_PATH, "readOnly": true })];
-    if reads {
-        mounts.insert(0, json!({ "name": "snapshot", "mountPath": DATA_PATH, "readOnly": true }));
-    }
-    // Kubernetes expands `$(VAR)` in arguments, and reads `$$` as one dollar.
-    let args: Vec<String> = args.iter().map(|arg| arg.replace('$', "$$")).collect();
-    let mut container = json!({
-        "name": name,
-        "image": cluster.template.image,
-        "command": ["holdfast-broker"],
-        "args": args,
+fn program(cluster: &ValidatedCluster, name: &str, args: &[String], parts: &PodParts) -> Container {
+    let template = &cluster.template;
+    Container {
+        // Kubernetes expands `$(VAR)` in arguments, and reads `$$` as one dollar.
+        args: Some(args.iter().map(|arg| arg.replace('$', "$$")).collect()),
         // The last log lines appear in the pod's status. From there, the operator copies them to its own objects.
-        "terminationMessagePolicy": "FallbackToLogsOnError",
-        "resources": resources(&cluster.template.resources),
-        "securityContext": {
-            "allowPrivilegeEscalation": false,
-            "readOnlyRootFilesystem": true,
-            "capabilities": { "drop": ["ALL"] },
-        },
-        "volumeMounts": mounts,
-    });
-    if let Some(policy) = cluster.template.image_pull_policy {
-        container["imagePullPolicy"] = json!(policy);
+        termination_message_policy: Some("FallbackToLogsOnError".into()),
+        resources: Some(resources(&template.resources)),
+        env: (!parts.env.is_empty()).then(|| parts.env.clone()),
+        volume_mounts: Some(parts.mounts.clone()),
+        ..broker_container(name, &template.image, template.image_pull_policy)
     }
-    container
 }
 
 /// The Job's limits are those of the members. It also requests every resource that the members request or limit,
@@ -192,18 +185,34 @@ fn resources(members: &ResourceRequirements) -> ResourceRequirements {
 }
 
 /// An ephemeral volume from the snapshot.
-fn claim(cluster: &ValidatedCluster, source: &Source, snapshot: &SourceSnapshot) -> Value {
+fn claim(cluster: &ValidatedCluster, source: &Source, snapshot: &SourceSnapshot) -> PersistentVolumeClaimSpec {
     // Storage refuses a volume that is smaller than the snapshot's.
     let bytes = |size: &str| quantity_bytes(size).unwrap_or(0.0);
     let own = &cluster.storage_size.0;
     let size = snapshot.restore_size.as_ref().filter(|size| bytes(size) > 0.0).unwrap_or(own);
-    let mut spec = json!({
-        "accessModes": ["ReadWriteOnce"],
-        "resources": { "requests": { "storage": size } },
-        "dataSource": { "apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": snapshot.name },
-    });
-    if let Some(class) = source.class(cluster.storage_class.as_deref()) {
-        spec["storageClassName"] = json!(class);
+    PersistentVolumeClaimSpec {
+        data_source: Some(TypedLocalObjectReference {
+            api_group: Some("snapshot.storage.k8s.io".into()),
+            kind: "VolumeSnapshot".into(),
+            name: snapshot.name.clone(),
+        }),
+        ..empty_claim(size, source.class(cluster.storage_class.as_deref()))
     }
-    spec
+}
+
+fn empty_claim(size: &str, storage_class: Option<&str>) -> PersistentVolumeClaimSpec {
+    let requests = BTreeMap::from([("storage".into(), Quantity(size.into()))]);
+    PersistentVolumeClaimSpec {
+        access_modes: Some(vec!["ReadWriteOnce".into()]),
+        resources: Some(VolumeResourceRequirements { requests: Some(requests), limits: None }),
+        storage_class_name: storage_class.map(str::to_owned),
+        ..Default::default()
+    }
+}
+
+/// A volume whose claim is created and deleted with the pod.
+fn ephemeral_volume(cluster: &ValidatedCluster, name: &str, spec: PersistentVolumeClaimSpec) -> Volume {
+    let claim = PersistentVolumeClaimTemplate { metadata: cluster.template.inherited.to_object_meta(), spec };
+    let source = EphemeralVolumeSource { volume_claim_template: Some(claim) };
+    Volume { name: name.into(), ephemeral: Some(source), ..Default::default() }
 }

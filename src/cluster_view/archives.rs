@@ -15,7 +15,10 @@ use crate::{
     api::v1alpha1::{ArchiveRecovery, ArchiveSpec, EarlierArchive, MessageQueueCluster, Names, Promote},
     broker_admin::{Health, Until},
     formats::{digest::hex_digest, quantity::quantity_bytes},
-    pods::archive_store::{Access, MountedArchive, is_google_or_azure, is_same, place},
+    pods::{
+        archive_store::{Access, MountedArchive, is_google_or_azure, is_same, place},
+        parts::PodParts,
+    },
     reconciler::blocker::Blocker,
 };
 
@@ -86,14 +89,14 @@ impl OwnArchive {
         Some(Self { mounted, section })
     }
 
-    /// Adds the archive to the spec of a pod whose only container is the broker.
-    pub fn add_to(&self, pod: &mut Value) {
+    /// Adds the archive to a member's pod.
+    pub fn add_to(&self, pod: &mut PodParts) {
         add(pod, &self.mounted, "HOLDFAST_ARCHIVE", &self.section);
     }
 }
 
 impl Source {
-    pub fn add_to(&self, pod: &mut Value) {
+    pub fn add_to(&self, pod: &mut PodParts) {
         add(pod, &self.mounted, "HOLDFAST_SOURCE", &self.mounted.section());
     }
 
@@ -103,20 +106,19 @@ impl Source {
     }
 }
 
-fn add(pod: &mut Value, archive: &MountedArchive, variable: &str, section: &Value) {
+fn add(pod: &mut PodParts, archive: &MountedArchive, variable: &str, section: &Value) {
     archive.add_to_member(pod);
     add_section(pod, archive, variable, section);
 }
 
-/// Adds a section of the configuration to a pod that mounts the archive, and whose first container has `env`.
-pub fn add_section(pod: &mut Value, archive: &MountedArchive, variable: &str, section: &Value) {
+/// Adds a section of the configuration to a pod that mounts the archive.
+pub fn add_section(pod: &mut PodParts, archive: &MountedArchive, variable: &str, section: &Value) {
     // An older broker would not start with such a URL in the variable that it knows.
     let variable = if is_google_or_azure(&archive.store) { &format!("{variable}_CLOUD") } else { variable };
-    if let Some(variables) = pod["containers"][0]["env"].as_array_mut() {
-        // Kubernetes expands `$(NAME)` in a value, and reads `$$` as `$`.
-        variables.push(json!({ "name": variable, "value": section.to_string().replace('$', "$$") }));
-        let more = archive.addressing_section();
-        variables.extend(more.map(|more| json!({ "name": format!("{variable}_STORE"), "value": more.to_string() })));
+    // Kubernetes expands `$(NAME)` in a value, and reads `$$` as `$`.
+    pod.add_env(variable, section.to_string().replace('$', "$$"));
+    if let Some(more) = archive.addressing_section() {
+        pod.add_env(&format!("{variable}_STORE"), more.to_string());
     }
 }
 

@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 use holdfast_admin::authentication::{
     Authentication as Section, EXTENDED_VARIABLE, HTTP_TIMEOUT_VARIABLE, InvalidSetting, VARIABLE,
 };
+use k8s_openapi::api::core::v1::{
+    ConfigMapProjection, ProjectedVolumeSource, SecretProjection, Volume, VolumeProjection,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -14,7 +17,11 @@ use super::{
     shovels::{is_secret_name, of_own_broker},
     validate::invalid,
 };
-use crate::{api::v1alpha1::MessageQueueCluster, reconciler::blocker::Blocker};
+use crate::{
+    api::v1alpha1::MessageQueueCluster,
+    pods::parts::{PodParts, SECRET_MODE, only_key},
+    reconciler::blocker::Blocker,
+};
 
 const VOLUME: &str = "authentication";
 const PATH: &str = "/etc/holdfast/authentication";
@@ -87,41 +94,44 @@ impl Authentication {
         !self.section["http"][HTTP_TIMEOUT].is_null()
     }
 
-    /// Adds the variable and the files to the spec of a pod whose first container is the broker.
-    pub fn add_to(&self, pod: &mut Value) {
-        // A member must start, and serve its stored users, whatever is missing here.
-        let source = |kind: &str, name: &str, key: &str, path: &str| json!({ kind: { "name": name, "optional": true, "items": [{ "key": key, "path": path }] } });
-        // Two fields may name the same key of one Secret, and a path can be projected only once.
-        let mut paths = BTreeSet::new();
-        let secrets = self
-            .secrets
-            .iter()
-            .filter(|it| paths.insert(it.path()))
-            .map(|it| source("secret", &it.name, it.key, &it.path()));
-        let keys = self.keys_config_map.iter().map(|name| source("configMap", name, KEYS, API_SERVER_KEYS));
-        let sources: Vec<Value> = secrets.chain(keys).collect();
+    /// Adds the variable and the files to a member's pod.
+    pub fn add_to(&self, pod: &mut PodParts) {
         // Kubernetes expands `$(NAME)` in a value, and reads `$$` as `$`.
-        let variable = |name: &str, section: &Value| {
-            ("/containers/0/env", json!({ "name": name, "value": section.to_string().replace('$', "$$") }))
-        };
+        let mut add_variable = |name: &str, section: &Value| pod.add_env(name, section.to_string().replace('$', "$$"));
         let mut basic = self.section.clone();
         let is_extended = !remove_extensions(&mut basic).is_empty();
-        let mut additions = vec![variable(VARIABLE, &basic)];
+        add_variable(VARIABLE, &basic);
         let mut extended = self.section.clone();
         let timeout = extended.get_mut("http").and_then(|http| http.as_object_mut()?.remove(HTTP_TIMEOUT));
-        additions.extend(is_extended.then(|| variable(EXTENDED_VARIABLE, &extended)));
-        additions.extend(timeout.map(|seconds| variable(HTTP_TIMEOUT_VARIABLE, &seconds)));
+        if is_extended {
+            add_variable(EXTENDED_VARIABLE, &extended);
+        }
+        if let Some(seconds) = timeout {
+            add_variable(HTTP_TIMEOUT_VARIABLE, &seconds);
+        }
+        let sources = self.projections();
         if !sources.is_empty() {
-            additions.extend([
-                ("/containers/0/volumeMounts", json!({ "name": VOLUME, "mountPath": PATH, "readOnly": true })),
-                ("/volumes", json!({ "name": VOLUME, "projected": { "defaultMode": 0o440, "sources": sources } })),
-            ]);
+            let projected = ProjectedVolumeSource { default_mode: Some(SECRET_MODE), sources: Some(sources) };
+            pod.add_volume(PATH, Volume { name: VOLUME.into(), projected: Some(projected), ..Default::default() });
         }
-        for (list, item) in additions {
-            if let Some(Value::Array(list)) = pod.pointer_mut(list) {
-                list.push(item);
-            }
-        }
+    }
+
+    fn projections(&self) -> Vec<VolumeProjection> {
+        // A member must start, and serve its stored users, whatever is missing here.
+        let optional = Some(true);
+        // Two fields may name the same key of one Secret, and a path can be projected only once.
+        let mut paths = BTreeSet::new();
+        let secrets = self.secrets.iter().filter(|it| paths.insert(it.path())).map(|it| {
+            let secret =
+                SecretProjection { name: it.name.clone(), optional, items: Some(only_key(it.key, &it.path())) };
+            VolumeProjection { secret: Some(secret), ..Default::default() }
+        });
+        let keys = self.keys_config_map.iter().map(|name| {
+            let keys =
+                ConfigMapProjection { name: name.clone(), optional, items: Some(only_key(KEYS, API_SERVER_KEYS)) };
+            VolumeProjection { config_map: Some(keys), ..Default::default() }
+        });
+        secrets.chain(keys).collect()
     }
 }
 

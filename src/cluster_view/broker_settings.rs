@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_admin::LiveLimits;
+use k8s_openapi::api::core::v1::EnvVar;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -12,6 +13,7 @@ use crate::{
         AuditLevel, BROKER_CONTAINER, KafkaTopicsSpec, LimitsSpec, LogLevel, MessageQueueClusterSpec, PeerCompression,
     },
     formats::quantity::quantity_bytes,
+    pods::parts::env_var,
     reconciler::blocker::Blocker,
 };
 
@@ -90,8 +92,8 @@ impl BrokerSettings {
     }
 
     /// Variables for the broker's container.
-    pub fn environment(&self) -> impl Iterator<Item = Value> {
-        self.variables().map(|(name, value)| json!({ "name": name, "value": value }))
+    pub fn environment(&self) -> impl Iterator<Item = EnvVar> {
+        self.variables().map(|(name, value)| env_var(name, value))
     }
 
     pub(super) fn live_variables(&self) -> impl Iterator<Item = (&'static str, String)> {

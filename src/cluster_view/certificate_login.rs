@@ -1,11 +1,13 @@
 //! What `listeners.certificateLogin` adds to a pod.
 
+use k8s_openapi::api::core::v1::SecretVolumeSource;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{observe::ObservedCluster, validate::invalid};
 use crate::{
     api::v1alpha1::{CertificateLoginMode, ClientIdRule, ListenersSpec, UsernameFrom},
+    pods::parts::{PodParts, only_key, secret_source},
     reconciler::blocker::Blocker,
 };
 
@@ -43,27 +45,19 @@ impl CertificateLogin {
         })
     }
 
-    /// Adds the variables and the authorities to the spec of a pod whose first container is the broker.
-    pub fn add_to(&self, pod: &mut Value) {
-        let mut push = |list: &str, item: Value| {
-            if let Some(list) = pod.pointer_mut(list).and_then(Value::as_array_mut) {
-                list.push(item);
-            }
-        };
-        let variables = "/containers/0/env";
-        push(variables, json!({ "name": "HOLDFAST_CERTIFICATE_LOGIN", "value": self.mode }));
+    /// Adds the variables and the authorities to a member's pod.
+    pub fn add_to(&self, pod: &mut PodParts) {
+        pod.add_env("HOLDFAST_CERTIFICATE_LOGIN", format!("{:?}", self.mode));
         let (Some(secret), Some(user)) = (&self.secret, &self.default_user) else { return };
-        push(variables, json!({ "name": "HOLDFAST_CLIENT_AUTHORITIES", "value": format!("{PATH}/ca.crt") }));
+        pod.add_env("HOLDFAST_CLIENT_AUTHORITIES", format!("{PATH}/ca.crt"));
         if let Some(part) = self.login_from {
-            push(variables, json!({ "name": "HOLDFAST_CERTIFICATE_LOGIN_FROM", "value": part }));
+            pod.add_env("HOLDFAST_CERTIFICATE_LOGIN_FROM", part);
         }
         // Kubernetes expands `$(NAME)` in a value, and reads `$$` as `$`.
-        push(variables, json!({ "name": "HOLDFAST_DEFAULT_USER", "value": user.replace('$', "$$") }));
-        push("/containers/0/volumeMounts", json!({ "name": VOLUME, "mountPath": PATH, "readOnly": true }));
+        pod.add_env("HOLDFAST_DEFAULT_USER", user.replace('$', "$$"));
         // The Secret may also hold the authority's key, which stays out of the pod.
-        let items = json!([{ "key": "ca.crt", "path": "ca.crt" }]);
-        let secret = json!({ "secretName": secret, "defaultMode": 0o440, "items": items });
-        push("/volumes", json!({ "name": VOLUME, "secret": secret }));
+        let items = Some(only_key("ca.crt", "ca.crt"));
+        pod.add_secret(VOLUME, PATH, SecretVolumeSource { items, ..secret_source(secret) });
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -60,6 +61,16 @@ impl Metadata {
             digest: hex_digest(&json!(self).to_string()),
             labels: self.labels.keys().cloned().collect(),
             annotations: self.annotations.keys().cloned().collect(),
+        })
+    }
+
+    /// The metadata of a template that has only these entries. None if there are none.
+    pub fn to_object_meta(&self) -> Option<ObjectMeta> {
+        let non_empty = |entries: &Entries| (!entries.is_empty()).then(|| entries.clone());
+        (!self.is_empty()).then(|| ObjectMeta {
+            labels: non_empty(&self.labels),
+            annotations: non_empty(&self.annotations),
+            ..Default::default()
         })
     }
 

@@ -2,8 +2,9 @@
 //!
 //! The status records the last good spec instead of its template, since a newer operator can always read a spec.
 
+use k8s_openapi::api::core::v1::EnvVar;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     live,
@@ -15,6 +16,7 @@ use super::{
 use crate::{
     api::v1alpha1::{CanarySpec, ListenersSpec, MessageQueueCluster, MessageQueueClusterSpec, RolloutStatus},
     formats::digest::hex_digest,
+    pods::parts::env_var,
     reconciler::Settings,
 };
 
@@ -33,8 +35,8 @@ impl CanarySection {
         Some(Self { interval_seconds, timeout_seconds, hold_machine_version: true })
     }
 
-    pub fn variable(&self) -> Value {
-        json!({ "name": "HOLDFAST_CANARY", "value": json!(self).to_string() })
+    pub fn variable(&self) -> EnvVar {
+        env_var("HOLDFAST_CANARY", json!(self).to_string())
     }
 }
 

@@ -4,12 +4,14 @@
 use std::collections::BTreeSet;
 
 use holdfast_shovel::guard::Rule;
+use k8s_openapi::api::core::v1::SecretVolumeSource;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::validate::invalid;
 use crate::{
     api::v1alpha1::{BROKER_CONTAINER, MessageQueueCluster, MessageQueueClusterSpec},
+    pods::parts::{PodParts, secret_source},
     reconciler::blocker::Blocker,
 };
 
@@ -34,22 +36,16 @@ impl Shovels {
         Some(Self { allow: given.allow.into_iter().collect(), secret_names: given.secret_names.into_iter().collect() })
     }
 
-    /// Adds the variable and the Secrets to the spec of a pod whose first container is the broker.
-    pub fn add_to(&self, pod: &mut Value) {
-        let mut push = |list: &str, item: Value| {
-            if let Some(list) = pod.pointer_mut(list).and_then(Value::as_array_mut) {
-                list.push(item);
-            }
-        };
+    /// Adds the variable and the Secrets to a member's pod.
+    pub fn add_to(&self, pod: &mut PodParts) {
         // Kubernetes would expand `$(NAME)`, but no valid entry has a `$`.
-        push("/containers/0/env", json!({ "name": VARIABLE, "value": json!(self).to_string() }));
+        pod.add_env(VARIABLE, json!(self).to_string());
         for (number, name) in self.secret_names.iter().enumerate() {
             // The name of a Secret may be too long for a volume.
             let volume = format!("shovels-{number}");
-            push("/containers/0/volumeMounts", json!({ "name": volume, "mountPath": path(name), "readOnly": true }));
             // A member must serve whatever happens to a link.
-            let secret = json!({ "secretName": name, "defaultMode": 0o440, "optional": true });
-            push("/volumes", json!({ "name": volume, "secret": secret }));
+            let secret = SecretVolumeSource { optional: Some(true), ..secret_source(name) };
+            pod.add_secret(&volume, &path(name), secret);
         }
     }
 }

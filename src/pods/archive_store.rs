@@ -1,9 +1,11 @@
 //! An archive's store and keys in a pod: volumes and mounts, the section of a broker's configuration, and the options
 //! of a command. Secrets are mounted whole, so that the kubelet renews their files while the pod runs.
 
+use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Volume, VolumeMount};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::parts::{PodParts, only_key, secret_source, volume_mount};
 use crate::api::v1alpha1::{ArchiveEncryption, ArchiveStore, StoreCredentials};
 
 /// What a pod does with an archive. A member's pod may have one of each kind.
@@ -78,46 +80,40 @@ impl MountedArchive {
     }
 
     /// Adds the volumes to a pod's spec, and mounts them in each of its containers.
-    pub fn add_to(&self, pod: &mut Value) {
+    pub fn add_to(&self, pod: &mut PodParts) {
         self.mount(pod, false);
     }
 
     /// As [`Self::add_to`], but the pod starts without the Secrets too. A member must serve whatever happens to its
     /// archive.
-    pub fn add_to_member(&self, pod: &mut Value) {
+    pub fn add_to_member(&self, pod: &mut PodParts) {
         self.mount(pod, true);
     }
 
-    fn mount(&self, pod: &mut Value, is_optional: bool) {
-        let mut mounts = Vec::new();
+    fn mount(&self, pod: &mut PodParts, is_optional: bool) {
         for NeededSecret { name, part, .. } in self.secrets() {
-            let mut secret = json!({ "secretName": name, "defaultMode": 0o440 });
-            if is_optional {
-                secret["optional"] = json!(true);
-            }
-            if part == AUTHORITY {
-                // The Secret may also hold the authority's key, which stays out of the pod.
-                secret["items"] = json!([{ "key": "ca.crt", "path": "ca.crt" }]);
-            }
-            push(&mut pod["volumes"], json!({ "name": self.volume(part), "secret": secret }));
-            mounts.push(json!({ "name": self.volume(part), "mountPath": self.path(part), "readOnly": true }));
+            let mut secret = secret_source(name);
+            secret.optional = is_optional.then_some(true);
+            // The Secret may also hold the authority's key, which stays out of the pod.
+            secret.items = (part == AUTHORITY).then(|| only_key("ca.crt", "ca.crt"));
+            pod.add_secret(&self.volume(part), &self.path(part), secret);
         }
         if let Some(claim) = &self.store.claim_name {
             // The kubelet does not start a pod that has one claim in two volumes.
-            let mut volumes = pod["volumes"].as_array().into_iter().flatten();
-            let present = volumes.find(|it| it["persistentVolumeClaim"]["claimName"] == *claim);
-            let name = present.map(|it| it["name"].clone()).unwrap_or_else(|| {
+            let has_claim =
+                |it: &&Volume| it.persistent_volume_claim.as_ref().is_some_and(|it| it.claim_name == *claim);
+            let name = pod.volumes.iter().find(has_claim).map(|it| it.name.clone()).unwrap_or_else(|| {
                 let name = self.volume(STORE);
-                push(&mut pod["volumes"], json!({ "name": name, "persistentVolumeClaim": { "claimName": claim } }));
-                name.into()
+                let source = PersistentVolumeClaimVolumeSource { claim_name: claim.clone(), read_only: None };
+                pod.volumes.push(Volume {
+                    name: name.clone(),
+                    persistent_volume_claim: Some(source),
+                    ..Default::default()
+                });
+                name
             });
-            mounts
-                .push(json!({ "name": name, "mountPath": self.path(STORE), "readOnly": self.access == Access::Read }));
-        }
-        for list in ["initContainers", "containers"] {
-            for container in pod.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
-                mounts.iter().for_each(|mount| push(&mut container["volumeMounts"], mount.clone()));
-            }
+            let read_only = Some(self.access == Access::Read);
+            pod.mounts.push(VolumeMount { read_only, ..volume_mount(&name, &self.path(STORE)) });
         }
     }
 
@@ -185,13 +181,6 @@ impl MountedArchive {
 
     fn path(&self, part: &str) -> String {
         format!("/etc/holdfast/{}", self.volume(part))
-    }
-}
-
-fn push(list: &mut Value, item: Value) {
-    match list.as_array_mut() {
-        Some(list) => list.push(item),
-        None => *list = json!([item]),
     }
 }
 

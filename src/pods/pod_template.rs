@@ -1,8 +1,8 @@
 //! What the pods of members and of Jobs have in common.
 
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::{Capabilities, Container, PodSecurityContext, SeccompProfile, SecurityContext};
 
-use crate::{api::v1alpha1::PodIds, cluster_view::validate::ValidatedCluster};
+use crate::api::v1alpha1::{ImagePullPolicy, PodIds};
 
 pub mod merge;
 
@@ -14,14 +14,29 @@ pub const DATA_PATH: &str = "/var/lib/holdfast";
 const GROUP: i64 = 65532;
 
 /// The security context of all pods of the cluster, with the group that owns the volumes' files.
-pub fn security_context(cluster: &ValidatedCluster) -> Value {
-    let mut context = json!({
-        "runAsNonRoot": true,
-        "fsGroupChangePolicy": "OnRootMismatch",
-        "seccompProfile": { "type": "RuntimeDefault" },
-    });
-    if cluster.template.pod_ids == PodIds::Image {
-        context["fsGroup"] = json!(GROUP);
+pub fn security_context(pod_ids: PodIds) -> PodSecurityContext {
+    PodSecurityContext {
+        run_as_non_root: Some(true),
+        fs_group: (pod_ids == PodIds::Image).then_some(GROUP),
+        fs_group_change_policy: Some("OnRootMismatch".into()),
+        seccomp_profile: Some(SeccompProfile { type_: "RuntimeDefault".into(), localhost_profile: None }),
+        ..Default::default()
     }
-    context
+}
+
+/// A container that runs `holdfast-broker` without privileges.
+pub fn broker_container(name: &str, image: &str, pull_policy: Option<ImagePullPolicy>) -> Container {
+    Container {
+        name: name.into(),
+        image: Some(image.into()),
+        image_pull_policy: pull_policy.map(|policy| format!("{policy:?}")),
+        command: Some(vec!["holdfast-broker".into()]),
+        security_context: Some(SecurityContext {
+            allow_privilege_escalation: Some(false),
+            read_only_root_filesystem: Some(true),
+            capabilities: Some(Capabilities { add: None, drop: Some(vec!["ALL".into()]) }),
+            ..Default::default()
+        }),
+        ..Default::default()
+    }
 }

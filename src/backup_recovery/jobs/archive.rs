@@ -1,18 +1,20 @@
 //! A Job that reads an archive: its way to the store, and the space in which it rebuilds queues.
 
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Volume};
 
-use super::{CONTAINER, Errand, data};
+use super::{CONTAINER, Errand, data, empty_claim, ephemeral_volume, job_with};
 use crate::{
     cluster_view::validate::ValidatedCluster,
     pods::{
         archive_store::MountedArchive,
+        parts::{PodParts, volume_mount},
         platform,
         pod_template::{DATA_PATH, merge::merge},
     },
     resources::object::Object,
 };
 
+const SCRATCH_VOLUME: &str = "scratch";
 /// Fields of the user's pod template by which members find a store.
 const NAME_LOOKUP: [&str; 3] = ["dnsConfig", "dnsPolicy", "hostAliases"];
 /// Fields of the user's pod template by which a store with `credentials: Ambient` knows the members.
@@ -33,12 +35,13 @@ pub fn args(source: &MountedArchive) -> Vec<String> {
 }
 
 pub fn job(cluster: &ValidatedCluster, errand: Errand<'_>, source: &MountedArchive, scratch: Scratch<'_>) -> Object {
-    let mut job = super::job(cluster, errand);
-    let pod = &mut job.body["spec"]["template"]["spec"];
-    merge(&mut pod["volumes"], &json!([volume(cluster, scratch)]));
-    merge(&mut pod["containers"][0]["volumeMounts"], &json!([{ "name": "scratch", "mountPath": DATA_PATH }]));
-    source.add_to(pod);
+    let mut parts = PodParts::default();
+    parts.volumes.push(volume(cluster, scratch));
+    parts.mounts.push(volume_mount(SCRATCH_VOLUME, DATA_PATH));
+    source.add_to(&mut parts);
+    let mut job = job_with(cluster, errand, parts);
     if let Some(overrides) = cluster.template.overrides.as_ref().filter(|_| !cluster.frozen) {
+        let pod = &mut job.body["spec"]["template"]["spec"];
         let keys = NAME_LOOKUP.iter().chain(IDENTITY.iter().filter(|_| source.is_ambient()));
         merge(pod, &keys.filter_map(|key| Some((*key, overrides["spec"].get(key)?.clone()))).collect());
         if let Some(identity) = platform::manual_identity(overrides, CONTAINER).filter(|_| source.is_ambient()) {
@@ -48,17 +51,12 @@ pub fn job(cluster: &ValidatedCluster, errand: Errand<'_>, source: &MountedArchi
     job
 }
 
-fn volume(cluster: &ValidatedCluster, scratch: Scratch<'_>) -> Value {
+fn volume(cluster: &ValidatedCluster, scratch: Scratch<'_>) -> Volume {
     if scratch.size.is_none() && scratch.storage_class.is_none() {
-        return json!({ "name": "scratch", "emptyDir": {} });
+        let empty_dir = Some(EmptyDirVolumeSource::default());
+        return Volume { name: SCRATCH_VOLUME.into(), empty_dir, ..Default::default() };
     }
-    let mut claim = json!({ "spec": {
-        "accessModes": ["ReadWriteOnce"],
-        "resources": { "requests": { "storage": scratch.size.unwrap_or(&cluster.storage_size.0) } },
-    }});
-    if let Some(class) = scratch.storage_class.or(cluster.storage_class.as_deref()) {
-        claim["spec"]["storageClassName"] = json!(class);
-    }
-    cluster.template.inherited.add_to(&mut claim);
-    json!({ "name": "scratch", "ephemeral": { "volumeClaimTemplate": claim } })
+    let size = scratch.size.unwrap_or(&cluster.storage_size.0);
+    let storage_class = scratch.storage_class.or(cluster.storage_class.as_deref());
+    ephemeral_volume(cluster, SCRATCH_VOLUME, empty_claim(size, storage_class))
 }

@@ -26,6 +26,7 @@ mod client_cas;
 mod live;
 mod loaders;
 mod member;
+mod pod_spec;
 mod secrets;
 mod services;
 mod volumes;

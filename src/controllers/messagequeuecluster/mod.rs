@@ -6,7 +6,7 @@ use kube::runtime::controller::Action;
 
 use crate::{
     api::v1alpha1::MessageQueueCluster,
-    cluster_view::{archives, drained_zones, observe, placement, sizes, storage_class, validate},
+    cluster_view::{archives, drained_zones, observe, sizes, storage_class, validate},
     reconciler::{Context, Error},
 };
 

@@ -1,27 +1,27 @@
 //! One member's objects: its ConfigMap, and its StatefulSet of at most one pod.
 
 use holdfast_admin::LIVE_SETTINGS_FILE;
-use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::ConfigMap};
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{ConfigMap, NodeSelectorRequirement},
+};
 use serde_json::{Value, json};
 
 use super::{
-    super::{observe::ObservedCluster, placement::Placement, storage_class, validate::ValidatedCluster},
+    super::{observe::ObservedCluster, storage_class, validate::ValidatedCluster},
     Object,
+    pod_spec::pod_spec,
 };
 use crate::{
     api::v1alpha1::{
-        BROKER_CONTAINER, EARLY_UPDATE_ANNOTATION, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION, PLACEMENT_ANNOTATION,
-        SERVING_LABEL, SOURCE_ANNOTATION, TRIED_ZONES_ANNOTATION, WhenUnsatisfiable, keepsake_annotations,
+        EARLY_UPDATE_ANNOTATION, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION, PLACEMENT_ANNOTATION, SERVING_LABEL,
+        SOURCE_ANNOTATION, TRIED_ZONES_ANNOTATION, keepsake_annotations,
     },
     cluster_view::live::{RECORD_ANNOTATION, REVISION_ANNOTATION},
-    pods::pod_template::{DATA_PATH, TLS_PATH, merge::merge, security_context},
+    pods::pod_template::{DATA_PATH, TLS_PATH, merge::merge},
 };
 
-const CONFIG_PATH: &str = "/etc/holdfast/config";
 pub const CONFIG_FILE: &str = "config.yaml";
-const CLIENT_TLS_PATH: &str = "/etc/holdfast/client-tls";
-/// The time that a deleted pod has to hand its leaders over.
-const GRACE_SECONDS: i64 = 30;
 
 /// A member's objects. The ConfigMap is written first, since the pod needs it to start.
 pub fn objects(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u32, leaf: &str) -> [Object; 2] {
@@ -149,94 +149,23 @@ fn template(cluster: &ValidatedCluster, number: u32, annotations: &Value) -> Val
         merge(&mut template["metadata"], &own);
     }
     if let Some(zones) = zone_requirement(cluster, number) {
-        require(&mut template, &zones);
+        require(&mut template, &json!(zones));
     }
     template
 }
 
-fn pod_spec(cluster: &ValidatedCluster, number: u32) -> Value {
-    let names = &cluster.names;
-    let mut spec = json!({
-        "serviceAccountName": names.client_service(),
-        "automountServiceAccountToken": false,
-        "enableServiceLinks": false,
-        "terminationGracePeriodSeconds": GRACE_SECONDS,
-        "securityContext": security_context(cluster),
-        "affinity": affinity(cluster),
-        "containers": [broker(cluster)],
-        "volumes": [
-            { "name": "config", "configMap": { "name": names.member(number) } },
-            { "name": "tls", "secret": { "secretName": names.tls_secret(), "defaultMode": 0o440 } },
-        ],
-    });
-    if let Some(constraint) = spread(cluster, number) {
-        spec["topologySpreadConstraints"] = json!([constraint]);
-    }
-    if let (Some(secret), Some(volumes)) = (&cluster.template.client_tls, spec["volumes"].as_array_mut()) {
-        volumes.push(json!({ "name": "client-tls", "secret": { "secretName": secret, "defaultMode": 0o440 } }));
-    }
-    if let Some(login) = &cluster.template.certificate_login {
-        login.add_to(&mut spec);
-    }
-    if let Some(authentication) = &cluster.template.authentication {
-        authentication.add_to(&mut spec);
-    }
-    if let Some(archive) = &cluster.template.archive {
-        archive.add_to(&mut spec);
-    }
-    if let Some(shovels) = &cluster.template.shovels {
-        shovels.add_to(&mut spec);
-    }
-    if let Some(source) = cluster.archives.source_of(number) {
-        source.add_to(&mut spec);
-    }
-    if let (Some(id), Some(env)) = (cluster.archives.demoted.get(&number), spec["containers"][0]["env"].as_array_mut())
-    {
-        env.push(json!({ "name": "HOLDFAST_DEMOTED_CLUSTER", "value": id }));
-    }
-    if !cluster.template.image_pull_secrets.is_empty() {
-        spec["imagePullSecrets"] = json!(cluster.template.image_pull_secrets);
-    }
-    spec
-}
-
-/// None for a member that is pinned to a zone.
-fn spread(cluster: &ValidatedCluster, number: u32) -> Option<Value> {
-    let mut constraint = json!({
-        "maxSkew": 1,
-        "topologyKey": cluster.template.topology_key,
-        "whenUnsatisfiable": WhenUnsatisfiable::DoNotSchedule,
-        // A zone whose taints keep members out does not count as empty.
-        "nodeTaintsPolicy": "Honor",
-        "labelSelector": { "matchLabels": cluster.names.selector() },
-    });
-    match cluster.places.next(number) {
-        Placement::Zone(_) => return None,
-        Placement::Spread(strictness) => constraint["whenUnsatisfiable"] = json!(strictness),
-        Placement::AtLeast(zones) => constraint["minDomains"] = json!(zones),
-    }
-    Some(constraint)
-}
-
-/// Prefers nodes without another member.
-fn affinity(cluster: &ValidatedCluster) -> Value {
-    json!({ "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": [{
-        "weight": 100,
-        "podAffinityTerm": {
-            "topologyKey": "kubernetes.io/hostname",
-            "labelSelector": { "matchLabels": cluster.names.selector() },
-        },
-    }]}})
-}
-
 /// Requires the pinned zone, or avoids the zones that are to be emptied.
-fn zone_requirement(cluster: &ValidatedCluster, number: u32) -> Option<Value> {
+fn zone_requirement(cluster: &ValidatedCluster, number: u32) -> Option<NodeSelectorRequirement> {
     let (operator, zones) = match (cluster.pinned_zone(number), cluster.places.avoided(number)) {
-        (Some(zone), _) => ("In", json!([zone])),
+        (Some(zone), _) => ("In", vec![zone.to_owned()]),
         (None, []) => return None,
-        (None, avoided) => ("NotIn", json!(avoided)),
+        (None, avoided) => ("NotIn", avoided.to_vec()),
     };
-    Some(json!({ "key": cluster.template.topology_key, "operator": operator, "values": zones }))
+    Some(NodeSelectorRequirement {
+        key: cluster.template.topology_key.clone(),
+        operator: operator.into(),
+        values: Some(zones),
+    })
 }
 
 /// Adds a requirement to the node affinity of a merged template. A node has to fulfil only one term, so each term gets
@@ -262,69 +191,4 @@ fn require(template: &mut Value, requirement: &Value) {
             term["matchExpressions"] = expressions.into();
         }
     }
-}
-
-fn broker(cluster: &ValidatedCluster) -> Value {
-    let template = &cluster.template;
-    let listeners = [(template.amqp, "amqp", 5672), (template.amqps, "amqps", 5671)];
-    let mut ports: Vec<Value> =
-        listeners.iter().filter(|l| l.0).map(|(_, name, port)| container_port(name, *port)).collect();
-    ports.extend([container_port("peer", 5680), container_port("admin", 5690), container_port("http", 15692)]);
-    // These settings are environment variables, because older brokers refuse unknown keys in their configuration file.
-    let mut environment = Vec::new();
-    if template.management.enabled {
-        ports.extend([container_port("management", 15672), container_port("management-tls", 15671)]);
-        environment.push(json!({ "name": "HOLDFAST_MANAGEMENT", "value": "[::]:15672" }));
-        environment.push(json!({ "name": "HOLDFAST_MANAGEMENT_TLS", "value": "[::]:15671" }));
-    }
-    if template.client_tls.is_some() {
-        environment.push(json!({ "name": "HOLDFAST_CLIENT_TLS", "value": CLIENT_TLS_PATH }));
-    }
-    ports.extend(cluster.listeners.extra().iter().map(|it| container_port(it.port_name, it.port)));
-    environment.extend(template.extra_listeners.iter().map(|it| json!({ "name": "HOLDFAST_LISTENERS", "value": it })));
-    environment.extend(template.settings.environment());
-    environment.extend(template.canary.iter().map(|canary| canary.variable()));
-    let mut broker = json!({
-        "name": BROKER_CONTAINER,
-        "image": template.image,
-        "command": ["holdfast-broker"],
-        "args": ["run", "--config", format!("{CONFIG_PATH}/{CONFIG_FILE}")],
-        "ports": ports,
-        "env": environment,
-        "resources": template.resources,
-        "securityContext": {
-            "allowPrivilegeEscalation": false,
-            "readOnlyRootFilesystem": true,
-            "capabilities": { "drop": ["ALL"] },
-        },
-        "startupProbe": probe("/livez", 1, 600),
-        "livenessProbe": probe("/livez", 10, 6),
-        "readinessProbe": probe("/readyz", 2, 3),
-        "lifecycle": { "preStop": { "exec": { "command": ["holdfast-broker", "pre-stop"] } } },
-        "volumeMounts": [
-            { "name": "data", "mountPath": DATA_PATH },
-            { "name": "config", "mountPath": CONFIG_PATH, "readOnly": true },
-            { "name": "tls", "mountPath": TLS_PATH, "readOnly": true },
-        ],
-    });
-    if let (Some(_), Some(mounts)) = (&template.client_tls, broker["volumeMounts"].as_array_mut()) {
-        mounts.push(json!({ "name": "client-tls", "mountPath": CLIENT_TLS_PATH, "readOnly": true }));
-    }
-    if let Some(policy) = template.image_pull_policy {
-        broker["imagePullPolicy"] = json!(policy);
-    }
-    broker
-}
-
-fn container_port(name: &str, port: u16) -> Value {
-    json!({ "name": name, "containerPort": port, "protocol": "TCP" })
-}
-
-fn probe(path: &str, period_seconds: u32, failures: u32) -> Value {
-    json!({
-        "httpGet": { "path": path, "port": "http" },
-        "periodSeconds": period_seconds,
-        "timeoutSeconds": 5,
-        "failureThreshold": failures,
-    })
 }

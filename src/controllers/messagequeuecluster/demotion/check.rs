@@ -12,7 +12,10 @@ use crate::{
     api::v1alpha1::{DemoteSpec, EarlierArchive, MessageQueueCluster, Reason, object_labels},
     backup_recovery::jobs::{self, Errand, archive::Scratch},
     formats::digest::hex_digest,
-    pods::archive_store::{Access, MountedArchive},
+    pods::{
+        archive_store::{Access, MountedArchive},
+        parts::append_after_overrides,
+    },
     reconciler::{Context, Error, blocker::Blocker},
     resources::{
         jobs::{
@@ -84,10 +87,10 @@ fn job(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, ending: &EarlierAr
     let mut job = jobs::archive::job(cluster, errand, first, Scratch { size: None, storage_class: None });
     // A failed Job would lose its pod, and with it the reason.
     job.body["spec"]["backoffLimit"] = json!(i32::MAX);
-    let pod = &mut job.body["spec"]["template"]["spec"];
-    second.add_to(pod);
-    pod["containers"][0].as_object_mut()?.entry("env").or_insert(json!([]));
-    add_section(pod, &own.mounted, "HOLDFAST_ARCHIVE", &own.mounted.section());
-    add_section(pod, &source, "HOLDFAST_SOURCE", &source.section());
+    append_after_overrides(&mut job.body["spec"]["template"]["spec"], |pod| {
+        second.add_to(pod);
+        add_section(pod, &own.mounted, "HOLDFAST_ARCHIVE", &own.mounted.section());
+        add_section(pod, &source, "HOLDFAST_SOURCE", &source.section());
+    });
     Some(job)
 }
