@@ -25,6 +25,7 @@ pub mod cluster_view;
 pub mod controllers;
 pub mod formats;
 pub mod lease;
+pub mod log_filter;
 pub mod pods;
 pub mod reconciler;
 pub mod resources;

@@ -10,6 +10,7 @@ use holdfast::{
     broker_admin::HttpAdmin,
     controllers::all_kinds,
     lease::{Election, Token},
+    log_filter,
     reconciler::{Context, DEFAULT_CONTROLLER_NAME, Namespaces, Recorder, Runner, Settings},
     telemetry::{self, Telemetry},
 };
@@ -117,10 +118,7 @@ fn write_crds(output: Option<PathBuf>, chart: Option<PathBuf>, topology: bool) -
 
 fn start(options: RunOptions) -> Result<(), Failure> {
     tracing_subscriber::fmt()
-        .with_env_filter(
-            tracing_subscriber::EnvFilter::try_from_default_env()
-                .unwrap_or_else(|_| "info,kube=warn,kube_client::client::builder=off".into()),
-        )
+        .with_env_filter(log_filter::from_env())
         .with_ansi(std::io::IsTerminal::is_terminal(&std::io::stdout()))
         // Its report of a failed write would panic if standard error is closed too.
         .log_internal_errors(false)
