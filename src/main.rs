@@ -1,6 +1,13 @@
 //! `holdfast-operator`: `run` manages clusters, `crds` writes the CRDs.
 
-use std::{net::SocketAddr, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
+use std::{
+    io::{ErrorKind, Write},
+    net::SocketAddr,
+    path::PathBuf,
+    process::ExitCode,
+    sync::Arc,
+    time::Duration,
+};
 
 use clap::{Parser, Subcommand};
 use holdfast::{
@@ -109,11 +116,19 @@ fn write_crds(output: Option<PathBuf>, chart: Option<PathBuf>, topology: bool) -
         }
         match &output {
             Some(dir) => documents.iter().try_for_each(|(name, text)| write(dir.join(name), text))?,
-            None if chart.is_none() => documents.iter().for_each(|(_, text)| print!("---\n{text}")),
+            None if chart.is_none() => documents.iter().try_for_each(|(_, text)| print_document(text))?,
             None => {}
         }
     }
     Ok(())
+}
+
+/// A closed pipe is no failure: a reader such as `head` has all that it wants.
+fn print_document(text: &str) -> Result<(), Failure> {
+    match write!(std::io::stdout(), "---\n{text}") {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(format!("cannot write to standard output: {error}")),
+        _ => Ok(()),
+    }
 }
 
 fn start(options: RunOptions) -> Result<(), Failure> {

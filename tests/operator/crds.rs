@@ -233,3 +233,12 @@ fn rendered_chart() -> Option<String> {
     let documents = String::from_utf8_lossy(&output.stdout).replace("\n\n---\n", "\n---\n");
     Some(format!("{head}{documents}"))
 }
+
+#[test]
+fn printing_into_a_closed_pipe_ends_quietly() {
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    let mut operator = std::process::Command::new(env!("CARGO_BIN_EXE_holdfast-operator"));
+    let output = operator.arg("crds").stdout(writer).output().expect("started");
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+}
