@@ -3,7 +3,7 @@
 use std::error::Error;
 
 /// The API server's message if it refused the call, otherwise the error that interrupted the call.
-pub fn in_words(error: &kube::Error) -> String {
+pub fn describe_error(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if !status.message.is_empty() => status.message.clone(),
         kube::Error::Api(status) => format!("the API server rejects the request ({} {})", status.code, status.reason),
@@ -35,7 +35,7 @@ mod tests {
     fn api_errors_show_only_the_servers_message() {
         let refused = |message, reason| kube::Error::Api(Status::failure(message, reason).with_code(403).boxed());
         let quota = "services \"orders\" is forbidden: exceeded quota: small";
-        assert_eq!(in_words(&refused(quota, "Forbidden")), quota);
-        assert_eq!(in_words(&refused("", "Forbidden")), "the API server rejects the request (403 Forbidden)");
+        assert_eq!(describe_error(&refused(quota, "Forbidden")), quota);
+        assert_eq!(describe_error(&refused("", "Forbidden")), "the API server rejects the request (403 Forbidden)");
     }
 }

@@ -12,23 +12,24 @@ use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use futures::{FutureExt, TryFutureExt, future::BoxFuture};
 pub use holdfast_admin::{
-    ADMIN_PORT, Alarm, ApplySourceRequest, ArchiveBackup, ArchiveBackupRequest, ArchiveGap, ArchivePoint, ArchiveState,
-    ArchiveStatus, Barrier, BarrierRequest, BarrierTotals, Bootstrap, Credentials, ExpectedMember, Failover, Group,
-    GroupCounts, HandOver, HandOverStage, Health, KnownMember, MemberState, MissingGroup, Move, MoveState, NamedQueues,
-    PersonNeeded, PlannedCluster, PlannedGroup, PlannedPosition, PlannedQueue, Promotion, Queue, Rebalance,
-    RecoveryPlan, Replica, RestoreProgress, RestoreState, SourceOrder, SourceProgress, SourceStage, SourceTrouble,
-    SpaceShortage, Superseded, Survey, Until, Without, ZoneFault, begun_under,
+    ADMIN_PORT, Alarm, ApplySourceRequest, ApprovalNeeded, ArchiveBackup, ArchiveBackupRequest, ArchiveGap,
+    ArchivePoint, ArchiveState, ArchiveStatus, Barrier, BarrierRequest, BarrierTotals, Bootstrap, Credentials,
+    ExpectedMember, Failover, HandOver, HandOverStage, Health, KnownMember, MemberState, MissingRaftGroup, Move,
+    MoveState, NamedQueues, PlannedCluster, PlannedPosition, PlannedQueue, PlannedRaftGroup, Promotion, Queue,
+    RaftGroupCounts, RaftGroupInfo, RawInventory, Rebalance, RecoveryPlan, Replica, RestoreProgress, RestoreState,
+    SourceOrder, SourceProblem, SourceProgress, SourceStage, SpaceShortage, StopImpact, Superseded, Until, ZoneFault,
+    begun_under,
 };
 use holdfast_admin::{
-    AdminClient, Answer, CallError, Drain, Encoded, ExpectedMembers, Freeze, HandOverRequest, HoldRenewal, Password,
-    PlanRequest, Replication, calls,
+    AdminClient, CallError, Drain, Encoded, ExpectedMembers, Freeze, HandOverRequest, HoldRenewal, Password,
+    PlanRequest, RawResponse, Replication, calls,
 };
 use http::{Method, Request};
 use rustls::ClientConfig;
 use serde_json::Value;
 use thiserror::Error;
 
-use crate::lease::Token;
+use crate::leader_election::FencingToken;
 
 mod definitions;
 mod recovery;
@@ -83,7 +84,7 @@ pub enum AdminError {
 
 /// A request to the management API, which the admin port also serves. It may hold passwords, and so has no `Debug`.
 #[derive(Clone, Copy)]
-pub struct Managing<'a> {
+pub struct ManagementRequest<'a> {
     pub method: &'a Method,
     /// With its query, and percent-encoded.
     pub path: &'a str,
@@ -129,7 +130,7 @@ pub trait BrokerAdmin: Send + Sync {
     /// Sets how many replicas queues without a policy have.
     fn put_factor<'a>(&'a self, endpoint: &'a Endpoint, replicas: i32) -> Call<'a, ()>;
     /// Lists the groups that have a replica on the broker.
-    fn groups<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Vec<Group>>;
+    fn groups<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Vec<RaftGroupInfo>>;
     /// Lists all queues with their policies.
     fn queues<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Vec<Queue>>;
     /// Makes the member hand over the leadership of its groups to other members within `deadline`. Returns how many
@@ -139,9 +140,9 @@ pub trait BrokerAdmin: Send + Sync {
     /// journal, so that a recovery plan stays valid.
     fn recovery_freeze<'a>(&'a self, endpoint: &'a Endpoint, time: Duration, loss: QuorumLoss) -> Call<'a, ()>;
     /// Reads what the member's disk holds, as input for a forced recovery.
-    fn recovery_survey<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Survey>;
+    fn recovery_inventory<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, RawInventory>;
     /// Plans a forced recovery from the surveyed disks in `found`. Changes nothing.
-    fn recovery_plan<'a>(&'a self, endpoint: &'a Endpoint, found: &'a [Survey]) -> Call<'a, RecoveryPlan>;
+    fn recovery_plan<'a>(&'a self, endpoint: &'a Endpoint, found: &'a [RawInventory]) -> Call<'a, RecoveryPlan>;
     fn recovery_part<'a>(&'a self, endpoint: &'a Endpoint, step: RecoveryStep, part: &'a RecoveryPart) -> Call<'a, ()>;
     /// Reads how much of a backup a blank member has received.
     fn restore_progress<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, RestoreProgress>;
@@ -181,7 +182,7 @@ pub trait BrokerAdmin: Send + Sync {
     /// Lets this member raise the machine version, after which a rollback may be impossible.
     fn release_machine_version<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()>;
     /// Returns the body of the answer.
-    fn manage<'a>(&'a self, endpoint: &'a Endpoint, request: Managing<'a>) -> Call<'a, Bytes>;
+    fn manage<'a>(&'a self, endpoint: &'a Endpoint, request: ManagementRequest<'a>) -> Call<'a, Bytes>;
 }
 
 fn basic_authorization(user: &Credentials) -> String {
@@ -189,30 +190,30 @@ fn basic_authorization(user: &Credentials) -> String {
 }
 
 pub struct HttpAdmin {
-    token: Arc<Token>,
+    token: Arc<FencingToken>,
 }
 
 impl HttpAdmin {
-    pub fn new(token: Arc<Token>) -> Self {
+    pub fn new(token: Arc<FencingToken>) -> Self {
         Self { token }
     }
 
     fn client(&self, endpoint: &Endpoint) -> AdminClient {
         AdminClient::at(endpoint.address, &endpoint.host, endpoint.tls.clone())
             .with_token(Some(self.token.get()))
-            .with_most_answer_bytes(MAX_ANSWER_BYTES)
+            .with_max_response_bytes(MAX_ANSWER_BYTES)
     }
 
     fn ask<'a, C>(&'a self, endpoint: &'a Endpoint, call: C, limit: Duration) -> Call<'a, C::Reply>
     where
         C: holdfast_admin::Call + Send + 'a,
     {
-        async move { self.client(endpoint).ask(call, limit).await.map_err(|error| self.failed(endpoint, error)) }
+        async move { self.client(endpoint).request(call, limit).await.map_err(|error| self.failed(endpoint, error)) }
             .boxed()
     }
 
     /// Makes a call whose reply the operator does not need.
-    fn tell<'a, C>(&'a self, endpoint: &'a Endpoint, call: C, limit: Duration) -> Call<'a, ()>
+    fn send<'a, C>(&'a self, endpoint: &'a Endpoint, call: C, limit: Duration) -> Call<'a, ()>
     where
         C: holdfast_admin::Call + Send + 'a,
     {
@@ -238,15 +239,15 @@ impl BrokerAdmin for HttpAdmin {
     }
 
     fn bootstrap<'a>(&'a self, endpoint: &'a Endpoint, request: &'a Bootstrap) -> Call<'a, ()> {
-        self.tell(endpoint, calls::FoundCluster { body: request.clone() }, COMMIT)
+        self.send(endpoint, calls::FoundCluster { body: request.clone() }, COMMIT)
     }
 
     fn put_members<'a>(&'a self, endpoint: &'a Endpoint, members: &'a [ExpectedMember]) -> Call<'a, ()> {
-        self.tell(endpoint, calls::PutMembers { body: ExpectedMembers { members: members.to_vec() } }, COMMIT)
+        self.send(endpoint, calls::PutMembers { body: ExpectedMembers { members: members.to_vec() } }, COMMIT)
     }
 
     fn remove_member<'a>(&'a self, endpoint: &'a Endpoint, member: &'a str) -> Call<'a, ()> {
-        self.tell(endpoint, calls::RemoveMember { name: member.into() }, COMMIT)
+        self.send(endpoint, calls::RemoveMember { name: member.into() }, COMMIT)
     }
 
     fn rebalance<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Rebalance> {
@@ -255,20 +256,20 @@ impl BrokerAdmin for HttpAdmin {
 
     fn put_user<'a>(&'a self, endpoint: &'a Endpoint, user: &'a Credentials) -> Call<'a, ()> {
         let Credentials { name, password } = user.clone();
-        self.tell(endpoint, calls::PutUser { name, body: Password { password } }, COMMIT)
+        self.send(endpoint, calls::PutUser { name, body: Password { password } }, COMMIT)
     }
 
     fn delete_user<'a>(&'a self, endpoint: &'a Endpoint, name: &'a str) -> Call<'a, ()> {
-        self.tell(endpoint, calls::DeleteUser { name: name.into() }, COMMIT)
+        self.send(endpoint, calls::DeleteUser { name: name.into() }, COMMIT)
     }
 
     fn import_definitions<'a>(&'a self, endpoint: &'a Endpoint, user: &'a Credentials, file: &'a [u8]) -> Call<'a, ()> {
         async move {
             let (client, file) = (self.client(endpoint), Bytes::copy_from_slice(file));
             let request = || Request::post("/api/definitions");
-            let import = |request| client.answer(request, file.clone(), IMPORT);
+            let import = |request| client.request_raw(request, file.clone(), IMPORT);
             let answer = match import(request().header("authorization", basic_authorization(user))).await {
-                Ok(Answer { status: 401 | 403, .. }) => import(request()).await,
+                Ok(RawResponse { status: 401 | 403, .. }) => import(request()).await,
                 answer => answer,
             };
             answer
@@ -280,15 +281,15 @@ impl BrokerAdmin for HttpAdmin {
 
     fn put_min_in_sync<'a>(&'a self, endpoint: &'a Endpoint, copies: i32) -> Call<'a, ()> {
         let body = Replication { default_min_in_sync_replicas: Some(replica_count(copies)), ..Replication::default() };
-        self.tell(endpoint, calls::PutReplication { body }, COMMIT)
+        self.send(endpoint, calls::PutReplication { body }, COMMIT)
     }
 
     fn put_factor<'a>(&'a self, endpoint: &'a Endpoint, replicas: i32) -> Call<'a, ()> {
         let body = Replication { default_replication_factor: Some(replica_count(replicas)), ..Replication::default() };
-        self.tell(endpoint, calls::PutReplication { body }, COMMIT)
+        self.send(endpoint, calls::PutReplication { body }, COMMIT)
     }
 
-    fn groups<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Vec<Group>> {
+    fn groups<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Vec<RaftGroupInfo>> {
         self.ask(endpoint, calls::GetGroups { limit: MAX_GROUPS }, COMMIT).map_ok(|reply| reply.groups).boxed()
     }
 
@@ -303,14 +304,14 @@ impl BrokerAdmin for HttpAdmin {
 
     fn recovery_freeze<'a>(&'a self, endpoint: &'a Endpoint, time: Duration, loss: QuorumLoss) -> Call<'a, ()> {
         let body = Freeze { seconds: time.as_secs(), even_with_majority: loss == QuorumLoss::Diverged };
-        self.tell(endpoint, calls::FreezeMember { body }, COMMIT)
+        self.send(endpoint, calls::FreezeMember { body }, COMMIT)
     }
 
-    fn recovery_survey<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Survey> {
+    fn recovery_inventory<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, RawInventory> {
         self.ask(endpoint, calls::SurveyDisk {}, DISK_WORK)
     }
 
-    fn recovery_plan<'a>(&'a self, endpoint: &'a Endpoint, found: &'a [Survey]) -> Call<'a, RecoveryPlan> {
+    fn recovery_plan<'a>(&'a self, endpoint: &'a Endpoint, found: &'a [RawInventory]) -> Call<'a, RecoveryPlan> {
         async move {
             let body = Encoded::json(&PlanRequest { found }).map_err(|error| self.failed(endpoint, error.into()))?;
             self.ask(endpoint, calls::PlanRecovery { body }, DISK_WORK).await
@@ -321,8 +322,8 @@ impl BrokerAdmin for HttpAdmin {
     fn recovery_part<'a>(&'a self, endpoint: &'a Endpoint, step: RecoveryStep, part: &'a RecoveryPart) -> Call<'a, ()> {
         let body = part.body.clone();
         match step {
-            RecoveryStep::Prepare => self.tell(endpoint, calls::PrepareRecovery { body }, DISK_WORK),
-            RecoveryStep::Apply => self.tell(endpoint, calls::ApplyRecovery { body }, DISK_WORK),
+            RecoveryStep::Prepare => self.send(endpoint, calls::PrepareRecovery { body }, DISK_WORK),
+            RecoveryStep::Apply => self.send(endpoint, calls::ApplyRecovery { body }, DISK_WORK),
         }
     }
 
@@ -331,11 +332,11 @@ impl BrokerAdmin for HttpAdmin {
     }
 
     fn restore_apply<'a>(&'a self, endpoint: &'a Endpoint, backup: &'a str, request: &'a Bootstrap) -> Call<'a, ()> {
-        self.tell(endpoint, calls::ApplyRestore { backup: backup.into(), body: request.clone() }, DISK_WORK)
+        self.send(endpoint, calls::ApplyRestore { backup: backup.into(), body: request.clone() }, DISK_WORK)
     }
 
     fn restore_discard<'a>(&'a self, endpoint: &'a Endpoint, backup: &'a str) -> Call<'a, ()> {
-        self.tell(endpoint, calls::DiscardRestore { backup: backup.into() }, COMMIT)
+        self.send(endpoint, calls::DiscardRestore { backup: backup.into() }, COMMIT)
     }
 
     fn take_barrier<'a>(&'a self, endpoint: &'a Endpoint, request: &'a BarrierRequest) -> Call<'a, Barrier> {
@@ -347,7 +348,7 @@ impl BrokerAdmin for HttpAdmin {
 
     fn renew_hold<'a>(&'a self, endpoint: &'a Endpoint, barrier: &'a str, time: Duration) -> Call<'a, ()> {
         let body = HoldRenewal { hold_seconds: time.as_secs() };
-        self.tell(endpoint, calls::RenewHold { id: barrier.into(), body }, QUICK)
+        self.send(endpoint, calls::RenewHold { id: barrier.into(), body }, QUICK)
     }
 
     fn holds<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Vec<String>> {
@@ -356,7 +357,7 @@ impl BrokerAdmin for HttpAdmin {
     }
 
     fn release_hold<'a>(&'a self, endpoint: &'a Endpoint, barrier: &'a str) -> Call<'a, ()> {
-        self.tell(endpoint, calls::ReleaseHold { id: barrier.into() }, QUICK)
+        self.send(endpoint, calls::ReleaseHold { id: barrier.into() }, QUICK)
     }
 
     fn archive_backup<'a>(
@@ -369,42 +370,42 @@ impl BrokerAdmin for HttpAdmin {
     }
 
     fn release_archive_backup<'a>(&'a self, endpoint: &'a Endpoint, name: &'a str) -> Call<'a, ()> {
-        self.tell(endpoint, calls::ReleaseArchiveBackup { name: name.into() }, COMMIT)
+        self.send(endpoint, calls::ReleaseArchiveBackup { name: name.into() }, COMMIT)
     }
 
     fn hand_over<'a>(&'a self, endpoint: &'a Endpoint, id: Option<&'a str>) -> Call<'a, ()> {
-        self.tell(endpoint, calls::PutHandOver { body: HandOverRequest { id: id.map(str::to_owned) } }, COMMIT)
+        self.send(endpoint, calls::PutHandOver { body: HandOverRequest { id: id.map(str::to_owned) } }, COMMIT)
     }
 
     fn read_source<'a>(&'a self, endpoint: &'a Endpoint, order: &'a SourceOrder) -> Call<'a, ()> {
-        self.tell(endpoint, calls::ReadSource { body: order.clone() }, COMMIT)
+        self.send(endpoint, calls::ReadSource { body: order.clone() }, COMMIT)
     }
 
     fn apply_source<'a>(&'a self, endpoint: &'a Endpoint, request: &'a ApplySourceRequest) -> Call<'a, ()> {
-        self.tell(endpoint, calls::ApplySource { body: request.clone() }, COMMIT)
+        self.send(endpoint, calls::ApplySource { body: request.clone() }, COMMIT)
     }
 
     fn discard_source<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()> {
-        self.tell(endpoint, calls::DiscardSource {}, COMMIT)
+        self.send(endpoint, calls::DiscardSource {}, COMMIT)
     }
 
     fn release_machine_version<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()> {
-        self.tell(endpoint, calls::ReleaseMachineVersion {}, QUICK)
+        self.send(endpoint, calls::ReleaseMachineVersion {}, QUICK)
     }
 
     fn resume_links<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()> {
-        self.tell(endpoint, calls::ResumeLinks {}, COMMIT)
+        self.send(endpoint, calls::ResumeLinks {}, COMMIT)
     }
 
-    fn manage<'a>(&'a self, endpoint: &'a Endpoint, request: Managing<'a>) -> Call<'a, Bytes> {
+    fn manage<'a>(&'a self, endpoint: &'a Endpoint, request: ManagementRequest<'a>) -> Call<'a, Bytes> {
         async move {
             let mut head = Request::builder().method(request.method).uri(request.path);
             if let Some(user) = request.user {
                 head = head.header("authorization", basic_authorization(user));
             }
             let body = request.body.map(Value::to_string).unwrap_or_default();
-            let answer = self.client(endpoint).answer(head, body.into(), MANAGE).await;
-            answer.and_then(Answer::accepted).map_err(|error| self.failed(endpoint, error))
+            let answer = self.client(endpoint).request_raw(head, body.into(), MANAGE).await;
+            answer.and_then(RawResponse::accepted).map_err(|error| self.failed(endpoint, error))
         }
         .boxed()
     }

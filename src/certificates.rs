@@ -28,10 +28,10 @@ macro_rules! midnight {
 }
 
 /// An authority's common name is this text and its cluster's `namespace/name`.
-const AUTHORITY_PREFIX: &str = "Holdfast ";
+const CA_PREFIX: &str = "Holdfast ";
 /// RFC 5280 limits a common name to this many characters.
 const COMMON_NAME_LENGTH: usize = 64;
-const AUTHORITY_YEARS: i16 = 10;
+const CA_YEARS: i16 = 10;
 const LEAF_DAYS: i32 = 365;
 const RENEW_AFTER_DAYS: i32 = LEAF_DAYS * 2 / 3;
 
@@ -68,12 +68,12 @@ pub enum CertificateError {
 }
 
 /// A new certificate authority for the cluster `name` (namespace/name).
-pub fn new_authority(name: &str, now: Timestamp) -> Result<KeyedCertificate, CertificateError> {
+pub fn new_ca(name: &str, now: Timestamp) -> Result<KeyedCertificate, CertificateError> {
     let key = KeyPair::generate()?;
-    let mut params = authority_params(name);
+    let mut params = ca_params(name);
     let today = utc_date(now);
     params.not_before = midnight!(today.saturating_sub(1.day()));
-    params.not_after = midnight!(today.saturating_add(AUTHORITY_YEARS.years()));
+    params.not_after = midnight!(today.saturating_add(CA_YEARS.years()));
     Ok(KeyedCertificate { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
 }
 
@@ -85,7 +85,7 @@ pub fn new_leaf(
     sans: &[String],
     now: Timestamp,
 ) -> Result<Leaf, CertificateError> {
-    let issuer = Issuer::new(authority_params(name), KeyPair::from_pem(&authority.key)?);
+    let issuer = Issuer::new(ca_params(name), KeyPair::from_pem(&authority.key)?);
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::default();
     params.distinguished_name = common_name_only(common_name);
@@ -121,9 +121,9 @@ pub fn client_config(
 }
 
 /// The authority's parameters. They follow from its name, so only the key has to be stored for later signatures.
-fn authority_params(name: &str) -> CertificateParams {
+fn ca_params(name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
-    params.distinguished_name = common_name_only(&format!("{AUTHORITY_PREFIX}{name}"));
+    params.distinguished_name = common_name_only(&format!("{CA_PREFIX}{name}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
@@ -136,10 +136,10 @@ fn common_name_only(name: &str) -> DistinguishedName {
 }
 
 /// The cluster (namespace/name) that an operator made this authority for, if that is not `name`. Long names are cut.
-pub fn authority_of_another(certificate: &str, name: &str) -> Option<String> {
+pub fn foreign_ca_owner(certificate: &str, name: &str) -> Option<String> {
     let found = parsed(certificate, |it| Some(it.subject().iter_common_name().next()?.as_str().ok()?.to_owned()))?;
-    let found = found.strip_prefix(AUTHORITY_PREFIX)?;
-    let own: String = name.chars().take(COMMON_NAME_LENGTH - AUTHORITY_PREFIX.len()).collect();
+    let found = found.strip_prefix(CA_PREFIX)?;
+    let own: String = name.chars().take(COMMON_NAME_LENGTH - CA_PREFIX.len()).collect();
     (found != own).then(|| found.to_owned())
 }
 
@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     fn a_leaf_signed_by_the_stored_authority_is_trusted_for_its_names() {
-        let authority = new_authority("ns/demo", now()).expect("authority");
+        let authority = new_ca("ns/demo", now()).expect("authority");
         let later = now() + (24 * 300).hours();
         let leaf = new_leaf(&authority, "ns/demo", "demo", &["*.demo-nodes.ns.svc".into(), "10.0.0.1".into()], later)
             .expect("leaf");
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_leaf_is_renewed_after_two_thirds_of_its_lifetime() {
-        let authority = new_authority("ns/demo", now()).expect("authority");
+        let authority = new_ca("ns/demo", now()).expect("authority");
         let leaf = new_leaf(&authority, "ns/demo", "demo", &["a".into()], now()).expect("leaf");
         assert_eq!(leaf.renew_after, now() + (24 * 243).hours());
     }
@@ -240,16 +240,16 @@ mod tests {
     fn an_authority_names_its_cluster_even_if_the_name_is_cut() {
         let long = format!("{}/{}", "n".repeat(40), "c".repeat(40));
         for name in ["ns/demo", &long] {
-            let authority = new_authority(name, now()).expect("authority").certificate;
-            assert_eq!(authority_of_another(&authority, name), None);
-            assert!(authority_of_another(&authority, "copy/demo").is_some_and(|found| name.starts_with(&found)));
+            let authority = new_ca(name, now()).expect("authority").certificate;
+            assert_eq!(foreign_ca_owner(&authority, name), None);
+            assert!(foreign_ca_owner(&authority, "copy/demo").is_some_and(|found| name.starts_with(&found)));
         }
-        assert_eq!(authority_of_another("no certificate", "ns/demo"), None);
+        assert_eq!(foreign_ca_owner("no certificate", "ns/demo"), None);
     }
 
     #[test]
     fn an_invalid_certificate_name_is_quoted_in_the_error() {
-        let authority = new_authority("ns/demo", now()).expect("authority");
+        let authority = new_ca("ns/demo", now()).expect("authority");
         let error = new_leaf(&authority, "ns/demo", "demo", &["ümlaut".into()], now()).expect_err("refused");
         assert!(error.to_string().contains("ümlaut"), "{error}");
     }

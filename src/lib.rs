@@ -17,14 +17,14 @@
 
 pub mod api;
 pub mod api_error;
-pub mod api_server;
 pub mod backup_recovery;
 pub mod broker_admin;
 pub mod certificates;
 pub mod cluster_view;
 pub mod controllers;
 pub mod formats;
-pub mod lease;
+pub mod kube_clients;
+pub mod leader_election;
 pub mod log_filter;
 pub mod pods;
 pub mod reconciler;

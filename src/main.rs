@@ -12,11 +12,11 @@ use std::{
 use clap::{Parser, Subcommand};
 use holdfast::{
     api::v1alpha1::{CrdSet, MessageQueueCluster},
-    api_error::{in_words, with_causes},
-    api_server::{CALL_LIMIT, Clients},
+    api_error::{describe_error, with_causes},
     broker_admin::HttpAdmin,
     controllers::all_kinds,
-    lease::{Election, Token},
+    kube_clients::{CALL_TIMEOUT, Clients},
+    leader_election::{Election, FencingToken},
     log_filter,
     reconciler::{Context, DEFAULT_CONTROLLER_NAME, Namespaces, Recorder, Runner, Settings},
     telemetry::{self, Telemetry},
@@ -152,7 +152,7 @@ async fn run(options: RunOptions) -> Result<(), Failure> {
     let config = api_server_config().await?;
     let lease_namespace = options.lease_namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
     let server = config.cluster_url.to_string();
-    let Clients { watches, calls: client } = Clients::new(config, CALL_LIMIT)
+    let Clients { watches, calls: client } = Clients::new(config, CALL_TIMEOUT)
         .map_err(|error| format!("the configuration for {server} is unusable: {error}"))?;
 
     let telemetry = Arc::new(Telemetry::default());
@@ -169,7 +169,7 @@ async fn run(options: RunOptions) -> Result<(), Failure> {
     }
     telemetry.set_ready();
 
-    let token = Arc::new(Token::default());
+    let token = Arc::new(FencingToken::default());
     let identity = options.identity.clone().unwrap_or_else(host_name);
     let leases = Api::namespaced(client.clone(), &lease_namespace);
     let election = Election::new(leases, options.lease_name.clone(), identity.clone(), token.clone());
@@ -269,7 +269,7 @@ async fn check_api(client: &Client, server: &str, namespaces: &Namespaces) -> Re
             Ok(Err(kube::Error::Api(status))) if matches!(status.code, 401 | 403) => {
                 format!("the API server at {server} does not let this operator list MessageQueueClusters: {}", status.message)
             }
-            Ok(Err(error)) => format!("the API server at {server} cannot be asked: {}", in_words(&error)),
+            Ok(Err(error)) => format!("the API server at {server} cannot be asked: {}", describe_error(&error)),
             Err(_) => format!("the API server at {server} does not respond within {} s", PAUSE.as_secs()),
         };
         tracing::error!("{said}; check that the API server runs and can be reached from here; retrying");

@@ -12,14 +12,14 @@ use kube::{Api, ResourceExt, api::ListParams};
 
 use crate::{
     Program,
-    connection::Connection,
-    flags::KubectlFlags,
+    kube_client::Connection,
+    kubectl_flags::KubectlFlags,
     output::{Exit, print},
 };
 
 pub const PROGRAM: &str = "kubectl_complete-holdfast";
 /// A shell must not wait longer for names.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub fn print_script(shell: Shell) -> Result<Exit> {
     print(&script(shell)).map(|()| Exit::Done)
@@ -48,7 +48,7 @@ pub async fn complete(mut words: Vec<String>) -> Result<Exit> {
     let found = match next(&words, &begun) {
         Next::Files => return print(":0").map(|()| Exit::Done),
         Next::Words(words) => words,
-        objects => tokio::time::timeout(PATIENCE, names(&words, objects)).await.ok().flatten().unwrap_or_default(),
+        objects => tokio::time::timeout(TIMEOUT, names(&words, objects)).await.ok().flatten().unwrap_or_default(),
     };
     let lines: Vec<String> = found.into_iter().filter(|word| word.starts_with(&begun)).chain([":4".into()]).collect();
     print(&lines.join("\n")).map(|()| Exit::Done)

@@ -16,10 +16,10 @@ use serde_json::json;
 use tokio::process::Command;
 
 use crate::{
-    connection::{Connection, object_name},
-    forward::Forward,
     interrupted,
+    kube_client::{Connection, object_name},
     output::{Exit, Output, note, table, warn},
+    port_forward::Forward,
     status::{is_ready, is_running},
 };
 

@@ -2,13 +2,13 @@
 //!
 //! It writes nothing but that queue and the removals. Whatever ends it, it counts the messages and deletes the queue.
 
-mod members;
-mod pinned;
-mod removal;
+mod certificate_pinning;
+mod member_health;
+mod pod_removal;
 mod report;
-mod rule;
+mod resource_usage;
+mod safety_check;
 mod traffic;
-mod usage;
 mod wait;
 
 use std::pin::pin;
@@ -20,19 +20,19 @@ use clap::{Args, value_parser};
 use holdfast::api::v1alpha1::{MessageQueueCluster, Names};
 use kube::ResourceExt as _;
 
-use self::members::Members;
-use self::removal::{Method, Removed};
+use self::member_health::Members;
+use self::pod_removal::{Method, Removed};
 use self::report::{Plan, Report, Round};
-use self::rule::{Allowed, Look, Obstacle, QUEUE_PREFIX};
+use self::resource_usage::Meter;
+use self::safety_check::{Allowed, Blocker, ClusterState, QUEUE_PREFIX};
 use self::traffic::{Listeners, Traffic};
-use self::usage::Meter;
 use self::wait::Wait;
-use crate::connection::{Connection, object_name};
+use crate::kube_client::{Connection, object_name};
 use crate::output::{Exit, Output, confirm, note, warn};
-use crate::{flags, interrupted};
+use crate::{interrupted, kubectl_flags};
 
 /// Before the drill has begun, it waits this long for an obstacle to pass.
-const FIRST_PATIENCE: Duration = Duration::from_secs(5);
+const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
 pub struct Arguments {
@@ -138,10 +138,12 @@ impl<'a> Drill<'a> {
         arguments: &'a Arguments,
         cluster: &MessageQueueCluster,
     ) -> Result<Self> {
-        if let Some(why) = rule::unsuitable(cluster).map(str::to_owned).or_else(|| rule::not_settled(cluster)) {
+        if let Some(why) =
+            safety_check::unsuitable(cluster).map(str::to_owned).or_else(|| safety_check::not_settled(cluster))
+        {
             bail!(why);
         }
-        let all = members::pods_of(cluster);
+        let all = member_health::pods_of(cluster);
         if let Some(unknown) = arguments.pods.iter().find(|pod| !all.contains(pod)) {
             bail!("it has no pod {unknown}, only {}", all.join(", "));
         }
@@ -158,7 +160,7 @@ impl<'a> Drill<'a> {
         let (members, listeners) =
             tokio::try_join!(Members::reach(connection, cluster), Listeners::reach(connection, cluster, &plan.vhost))?;
         let drill = Self { connection, arguments, plan, members, listeners };
-        drill.cleared(&drill.plan.pods, FIRST_PATIENCE).await?;
+        drill.cleared(&drill.plan.pods, FIRST_TIMEOUT).await?;
         drill.listeners.log_in(&drill.plan.pods[0]).await?;
         Ok(drill)
     }
@@ -171,7 +173,7 @@ impl<'a> Drill<'a> {
             warn(&limits);
         }
         for pod in &self.plan.pods {
-            traffic.flows(self.arguments.timeout).await?;
+            traffic.wait_until_flowing(self.arguments.timeout).await?;
             let (look, began) = self.remove(pod).await?;
             let led = look.queues.iter().any(|it| it.name == self.plan.queue && it.leader.as_ref() == Some(pod));
             note(&format!("{pod} is {}.", self.plan.method.done()));
@@ -182,20 +184,20 @@ impl<'a> Drill<'a> {
             recovered?;
             note(&format!("{pod} is back, and its replicas have caught up."));
         }
-        traffic.flows(self.arguments.timeout).await
+        traffic.wait_until_flowing(self.arguments.timeout).await
     }
 
     /// Waits until the cluster can do without each one of these pods.
-    async fn cleared(&self, pods: &[String], patience: Duration) -> Result<Look> {
+    async fn cleared(&self, pods: &[String], timeout: Duration) -> Result<ClusterState> {
         let allowed = Allowed { own_queue: &self.plan.queue, transient_queues: self.arguments.lose_transient_queues };
-        let mut wait = Wait::new(Instant::now(), patience);
+        let mut wait = Wait::new(Instant::now(), timeout);
         loop {
-            let why = match self.members.look().await {
+            let why = match self.members.observe().await {
                 Err(error) => format!("{error:#}"),
-                Ok(look) => match pods.iter().find_map(|pod| look.obstacle(number(pod), &allowed)) {
+                Ok(look) => match pods.iter().find_map(|pod| look.blocker(number(pod), &allowed)) {
                     None => return Ok(look),
-                    Some(Obstacle::Lasting(why)) => bail!(why),
-                    Some(Obstacle::Passing(why)) => why,
+                    Some(Blocker::Lasting(why)) => bail!(why),
+                    Some(Blocker::Passing(why)) => why,
                 },
             };
             ensure!(wait.goes_on(&why).await, why);
@@ -203,7 +205,7 @@ impl<'a> Drill<'a> {
     }
 
     /// Removes the pod right after a look that allows it. Returns that look, and the time of the removal.
-    async fn remove(&self, pod: &String) -> Result<(Look, Instant)> {
+    async fn remove(&self, pod: &String) -> Result<(ClusterState, Instant)> {
         let Arguments { method, grace_period, timeout, .. } = self.arguments;
         let mut wait = Wait::new(Instant::now(), *timeout);
         loop {
@@ -229,7 +231,7 @@ impl<'a> Drill<'a> {
                 }
                 ensure!(pod.ready, "the new pod {} is not Ready", pod.name);
                 round.pod_ready_ms.get_or_insert(began.elapsed().as_millis());
-                let (look, login) = tokio::join!(self.members.look(), self.listeners.log_in(&round.pod));
+                let (look, login) = tokio::join!(self.members.observe(), self.listeners.log_in(&round.pod));
                 look?.unfit().map_or(login, |why| bail!(why))
             };
             let Err(why) = back.await else { break };
@@ -243,8 +245,8 @@ impl<'a> Drill<'a> {
     }
 }
 
-fn limit(text: &str) -> Result<Duration, flags::InvalidDuration> {
-    flags::duration(text).map(|time| if time.is_zero() { Duration::MAX } else { time })
+fn limit(text: &str) -> Result<Duration, kubectl_flags::InvalidDuration> {
+    kubectl_flags::duration(text).map(|time| if time.is_zero() { Duration::MAX } else { time })
 }
 
 /// The number of the member whose pod this is.
@@ -252,7 +254,7 @@ fn number(pod: &str) -> u32 {
     Names::number(pod).parse().unwrap_or(u32::MAX)
 }
 
-fn uid_of<'a>(look: &'a Look, pod: &str) -> Result<&'a str> {
+fn uid_of<'a>(look: &'a ClusterState, pod: &str) -> Result<&'a str> {
     let facts = look.observed.members.get(&number(pod)).and_then(|member| member.pod.as_ref());
     Ok(&facts.with_context(|| format!("there is no pod {pod}"))?.uid)
 }

@@ -3,22 +3,22 @@
 //! Each command is a module with its `Arguments` and a function `run`. No command needs the operator to end: every
 //! request has a time limit, and so has every wait.
 
-mod brokers;
+mod admin_client;
 mod change;
 mod completion;
-mod connection;
 mod console;
-mod deliveries;
 mod drill;
-mod export;
-mod flags;
-mod forward;
-mod links;
-mod operator;
+mod export_backups;
+mod kube_client;
+mod kubectl_flags;
+mod link_status;
+mod operator_liveness;
 mod output;
+mod port_forward;
 mod prepare_rollback;
 mod promotion_check;
 mod proxy;
+mod queue_commands;
 mod status;
 mod support;
 
@@ -28,9 +28,9 @@ use anyhow::Result;
 use clap::{Parser, Subcommand};
 
 use crate::{
-    change::{backup, demote, hand_over, maintain, promote, recover, request, restore, switchover},
-    connection::Connection,
-    flags::KubectlFlags,
+    change::{backup, demote, hand_over, maintain, promote, recover, restart_replace, restore, switchover},
+    kube_client::Connection,
+    kubectl_flags::KubectlFlags,
     output::{Exit, Output, note},
 };
 
@@ -58,23 +58,23 @@ enum Command {
     /// Forward the console's port, print its credentials, and open it
     Console(console::Arguments),
     /// Stop a queue's deliveries, while publishing goes on
-    PauseQueue(deliveries::QueueArguments),
+    PauseQueue(queue_commands::QueueArguments),
     /// Let a paused queue deliver again
-    ResumeQueue(deliveries::QueueArguments),
+    ResumeQueue(queue_commands::QueueArguments),
     /// List a queue's unacknowledged messages with their consumers, the oldest first
-    Unacked(deliveries::ListArguments),
+    Unacked(queue_commands::ListArguments),
     /// Close a client's connection, which requeues its unacknowledged messages
-    CloseConnection(deliveries::CloseArguments),
+    CloseConnection(queue_commands::CloseArguments),
     /// Start now what waits for a maintenance window
     Maintain(maintain::Arguments),
     /// Restart all members one at a time, or only one, as safely as an upgrade
-    Restart(request::RestartArguments),
+    Restart(restart_replace::RestartArguments),
     /// Move a member's replicas to a new member with a new volume, for a bad disk or node
-    Replace(request::ReplaceArguments),
+    Replace(restart_replace::ReplaceArguments),
     /// Back up a cluster now
     Backup(backup::Arguments),
     /// Print backups as manifests that make them restorable in another Kubernetes cluster
-    Export(export::Arguments),
+    Export(export_backups::Arguments),
     /// Restore a queue, a virtual host or a whole cluster, under a new name
     Restore(restore::Arguments),
     /// Make a standby the primary, or check what that would mean for clients
@@ -138,15 +138,17 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
     match command {
         Command::Status(arguments) => interruptible(status::run(connection, output, arguments)).await,
         Command::Console(arguments) => interruptible(console::run(connection, output, arguments)).await,
-        Command::PauseQueue(arguments) => interruptible(deliveries::pause(connection, output, arguments)).await,
-        Command::ResumeQueue(arguments) => interruptible(deliveries::resume(connection, output, arguments)).await,
-        Command::Unacked(arguments) => interruptible(deliveries::unacked(connection, output, arguments)).await,
-        Command::CloseConnection(arguments) => interruptible(deliveries::close(connection, output, arguments)).await,
+        Command::PauseQueue(arguments) => interruptible(queue_commands::pause(connection, output, arguments)).await,
+        Command::ResumeQueue(arguments) => interruptible(queue_commands::resume(connection, output, arguments)).await,
+        Command::Unacked(arguments) => interruptible(queue_commands::unacked(connection, output, arguments)).await,
+        Command::CloseConnection(arguments) => {
+            interruptible(queue_commands::close(connection, output, arguments)).await
+        }
         Command::Maintain(arguments) => interruptible(maintain::run(connection, output, arguments)).await,
-        Command::Restart(arguments) => interruptible(request::restart(connection, output, arguments)).await,
-        Command::Replace(arguments) => interruptible(request::replace(connection, output, arguments)).await,
+        Command::Restart(arguments) => interruptible(restart_replace::restart(connection, output, arguments)).await,
+        Command::Replace(arguments) => interruptible(restart_replace::replace(connection, output, arguments)).await,
         Command::Backup(arguments) => interruptible(backup::run(connection, output, arguments)).await,
-        Command::Export(arguments) => interruptible(export::run(connection, output, arguments)).await,
+        Command::Export(arguments) => interruptible(export_backups::run(connection, output, arguments)).await,
         Command::Restore(arguments) => interruptible(restore::run(connection, output, arguments)).await,
         Command::Promote(arguments) => interruptible(promote::run(connection, output, arguments)).await,
         Command::HandOver(arguments) => interruptible(hand_over::run(connection, output, arguments)).await,

@@ -16,7 +16,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::{
-    connection::{Connection, in_words},
+    kube_client::{Connection, describe_error},
     output::{Exit, Output, warn},
 };
 
@@ -28,8 +28,8 @@ const MAX_ATTEMPTS: u32 = 5;
 /// It covers all namespaces, as the CRDs do.
 pub async fn run(Connection { client, .. }: &Connection, output: Output) -> Result<Exit> {
     let (mut rewritten, mut failed) = (0, 0);
-    for kind in installed_kinds(client).await.map_err(in_words).context("cannot list Holdfast's kinds")? {
-        let found = with_beta_entries(client, &kind).await.map_err(in_words);
+    for kind in installed_kinds(client).await.map_err(describe_error).context("cannot list Holdfast's kinds")? {
+        let found = with_beta_entries(client, &kind).await.map_err(describe_error);
         for Object { namespace, name } in
             found.with_context(|| format!("cannot list the {} of all namespaces", kind.plural))?
         {
@@ -42,7 +42,7 @@ pub async fn run(Connection { client, .. }: &Connection, output: Output) -> Resu
             {
                 Ok(()) => rewritten += 1,
                 Err(error) => {
-                    warn(&format!("cannot patch {} {namespace}/{name}: {}", kind.kind, in_words(error)));
+                    warn(&format!("cannot patch {} {namespace}/{name}: {}", kind.kind, describe_error(error)));
                     failed += 1;
                 }
             }

@@ -14,8 +14,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::{
-    brokers::{Broker, Brokers},
-    connection::{Connection, in_words, object_name},
+    admin_client::{Broker, Brokers},
+    kube_client::{Connection, describe_error, object_name},
     output::{Exit, Output, table},
 };
 
@@ -86,7 +86,7 @@ pub async fn findings(connection: &Connection, standby: &MessageQueueCluster) ->
 async fn reader(connection: &Connection, standby: &MessageQueueCluster) -> Result<Broker> {
     let status = standby.status_or_default();
     let first = status.members.first().context("the standby has no member yet")?;
-    Brokers::of(connection, &standby.names()).await?.reach(&first.name).await
+    Brokers::of(connection, &standby.names()).await?.connect(&first.name).await
 }
 
 fn state(standby: &MessageQueueCluster) -> Finding {
@@ -165,7 +165,7 @@ async fn users(connection: &Connection, standby: &MessageQueueCluster) -> Result
     let listed = match api.list(&ListParams::default()).await {
         // The kind is optional.
         Err(kube::Error::Api(status)) if status.code == 404 => Vec::new(),
-        listed => listed.map_err(in_words)?.items,
+        listed => listed.map_err(describe_error)?.items,
     };
     let mut problems = Vec::new();
     for user in listed {
@@ -176,7 +176,7 @@ async fn users(connection: &Connection, standby: &MessageQueueCluster) -> Result
         let import = user.spec.import_credentials_secret.as_ref().map(|it| it.name.as_str());
         let secret = match import.filter(|name| object_name(name).is_ok()) {
             Some(name) => {
-                Api::<Secret>::namespaced(client.clone(), &namespace).get_opt(name).await.map_err(in_words)?
+                Api::<Secret>::namespaced(client.clone(), &namespace).get_opt(name).await.map_err(describe_error)?
             }
             None => None,
         };

@@ -19,8 +19,8 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 
 use self::bundle::Bundle;
-use crate::connection::{Connection, object_name};
-use crate::flags;
+use crate::kube_client::{Connection, object_name};
+use crate::kubectl_flags;
 use crate::output::{Exit, Output, note};
 
 #[derive(Args)]
@@ -35,7 +35,7 @@ pub struct Arguments {
     #[arg(long, value_name = "LINES", default_value_t = 10_000, value_parser = value_parser!(i64).range(1..=1_000_000))]
     tail: i64,
     /// Only lines of logs that are newer than this, such as 2h
-    #[arg(long, value_name = "TIME", value_parser = flags::duration)]
+    #[arg(long, value_name = "TIME", value_parser = kubectl_flags::duration)]
     since: Option<Duration>,
     /// The operator's namespace. Default: all namespaces are searched
     #[arg(long, value_name = "NAME", value_parser = object_name)]
@@ -60,7 +60,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     pods.extend(objects::of_the_operator(connection, arguments.operator_namespace.as_deref(), &mut bundle).await);
 
     note("Reading logs and health.");
-    let part = logs::Part { lines: arguments.tail, since: arguments.since };
+    let part = logs::LogLimits { lines: arguments.tail, since: arguments.since };
     let (logs, health) = tokio::join!(logs::read(connection, &pods, part), health::read(connection, &names, &members));
     for (path, found) in logs.into_iter().chain(health) {
         bundle.add(path, found);

@@ -10,7 +10,9 @@ use std::{convert::Infallible, time::Duration};
 use futures::future::{join_all, try_join_all};
 
 use crate::{
-    broker_admin::{AdminError, Endpoint, QuorumLoss, RecoveryPart, RecoveryPlan, RecoveryStep, Survey, begun_under},
+    broker_admin::{
+        AdminError, Endpoint, QuorumLoss, RawInventory, RecoveryPart, RecoveryPlan, RecoveryStep, begun_under,
+    },
     reconciler::Context,
 };
 
@@ -19,13 +21,13 @@ use crate::{
 const FREEZE: Duration = Duration::from_secs(300);
 
 /// A plan, and the disk surveys behind it.
-pub struct Planned {
+pub struct PlannedRecovery {
     pub plan: RecoveryPlan,
-    found: Vec<Survey>,
+    found: Vec<RawInventory>,
 }
 
 /// A plan for which every member is prepared, and the request that applies it.
-pub struct Ready {
+pub struct PreparedRecovery {
     pub plan: RecoveryPlan,
     part: RecoveryPart,
 }
@@ -97,19 +99,23 @@ async fn keep_frozen(ctx: &Context, endpoints: &[&Endpoint], loss: QuorumLoss) -
 }
 
 /// Reads what the members' disks hold, and has one member make a plan. Changes nothing.
-pub async fn plan(ctx: &Context, endpoints: &[&Endpoint]) -> Result<Planned, NotPrepared> {
-    let surveys = endpoints.iter().map(|endpoint| ctx.brokers.recovery_survey(endpoint));
+pub async fn plan(ctx: &Context, endpoints: &[&Endpoint]) -> Result<PlannedRecovery, NotPrepared> {
+    let surveys = endpoints.iter().map(|endpoint| ctx.brokers.recovery_inventory(endpoint));
     let found = try_join_all(surveys).await.map_err(NotPrepared::NoPlan)?;
     let first = endpoints.first().ok_or(NotPrepared::NoDisk)?;
     let plan = ctx.brokers.recovery_plan(first, &found).await.map_err(NotPrepared::NoPlan)?;
     match plan.needed {
-        true => Ok(Planned { plan, found }),
+        true => Ok(PlannedRecovery { plan, found }),
         false => Err(NotPrepared::NotNeeded),
     }
 }
 
-pub async fn prepare(ctx: &Context, endpoints: &[&Endpoint], planned: Planned) -> Result<Ready, NotPrepared> {
-    let Planned { plan, found } = planned;
+pub async fn prepare(
+    ctx: &Context,
+    endpoints: &[&Endpoint],
+    planned: PlannedRecovery,
+) -> Result<PreparedRecovery, NotPrepared> {
+    let PlannedRecovery { plan, found } = planned;
     // The nonce of an interrupted recovery, if a member has applied its part.
     let begun = found.iter().find_map(|survey| begun_under(&plan.plan_hash, survey));
     let nonce = begun.unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().0);
@@ -123,12 +129,12 @@ pub async fn prepare(ctx: &Context, endpoints: &[&Endpoint], planned: Planned) -
         }
     });
     try_join_all(parts).await?;
-    Ok(Ready { plan, part })
+    Ok(PreparedRecovery { plan, part })
 }
 
 /// Applies the plan on every remaining member. The member that provides the metadata comes last: no member serves
 /// clients without the metadata, and all parts must be applied before clients return.
-pub async fn carry_out(ctx: &Context, endpoints: &[&Endpoint], ready: &Ready) -> Result<(), AdminError> {
+pub async fn execute(ctx: &Context, endpoints: &[&Endpoint], ready: &PreparedRecovery) -> Result<(), AdminError> {
     let source = ready.plan.metadata_source();
     let mut endpoints = endpoints.to_vec();
     endpoints.sort_by_key(|endpoint| Some(endpoint.member.as_str()) == source);

@@ -21,13 +21,13 @@ use crate::{
     cluster_view::validate::ValidatedCluster,
     formats::quantity::{quantity, quantity_bytes},
     pods::{
+        mesh_and_identity,
         parts::{PodParts, secret_source},
-        platform,
         pod_template::{DATA_PATH, TLS_PATH, broker_container, merge::merge, security_context},
     },
     resources::{
-        object::Object,
-        snapshots::{Source, SourceSnapshot},
+        rendered_object::Object,
+        volume_snapshots::{Source, SourceSnapshot},
     },
 };
 
@@ -40,7 +40,7 @@ const KEPT_SECONDS: u32 = 120;
 const RETRIES: u32 = 4;
 /// As [`RETRIES`], but for a verification: the Job never fails. Kubernetes deletes the pod of a failed Job, and with it
 /// the message about a damaged snapshot. A verification has its own deadline.
-const RETRIES_IN_PROOF: u32 = i32::MAX as u32;
+const VERIFICATION_RETRIES: u32 = i32::MAX as u32;
 /// Upper limit for the requests of a Job's pod, which only reads and sends. There may be no node with room for a whole
 /// member.
 const RESERVED: [(&str, &str); 2] = [("cpu", "100m"), ("memory", "256Mi")];
@@ -58,7 +58,7 @@ const PLACEMENT: [&str; 7] = [
 const GRACE_SECONDS: i64 = 1;
 
 /// A Job that runs the broker's program with the cluster's image and certificates.
-pub struct Errand<'a> {
+pub struct BrokerJob<'a> {
     pub name: String,
     pub owner: Option<OwnerReference>,
     pub labels: BTreeMap<String, String>,
@@ -93,19 +93,19 @@ pub fn admin_args(names: &Names, members: &[u32]) -> Vec<String> {
 }
 
 /// The Job for an errand. Its pod runs where members may run.
-pub fn job(cluster: &ValidatedCluster, errand: Errand<'_>) -> Object {
+pub fn job(cluster: &ValidatedCluster, errand: BrokerJob<'_>) -> Object {
     job_with(cluster, errand, PodParts::default())
 }
 
 /// As [`job`], with further variables and volumes.
-fn job_with(cluster: &ValidatedCluster, errand: Errand<'_>, extra: PodParts) -> Object {
+fn job_with(cluster: &ValidatedCluster, errand: BrokerJob<'_>, extra: PodParts) -> Object {
     let mut pod = json!(pod(cluster, &errand, extra));
     // With an invalid pod template, this pod could not start, so the template is left out.
     if let Some(overrides) = cluster.template.overrides.as_ref().filter(|_| !cluster.frozen) {
         merge(&mut pod, &placement(&overrides["spec"]));
     }
     let mut spec = json!({ "spec": {
-        "backoffLimit": if cluster.proves_backup { RETRIES_IN_PROOF } else { RETRIES },
+        "backoffLimit": if cluster.proves_backup { VERIFICATION_RETRIES } else { RETRIES },
         "template": { "metadata": { "labels": errand.labels }, "spec": pod },
     }});
     if errand.expires {
@@ -113,14 +113,14 @@ fn job_with(cluster: &ValidatedCluster, errand: Errand<'_>, extra: PodParts) -> 
     }
     cluster.template.inherited.add_to(&mut spec["spec"]["template"]);
     if let Some(overrides) = &cluster.template.overrides {
-        merge(&mut spec["spec"]["template"]["metadata"], &platform::metadata(overrides));
+        merge(&mut spec["spec"]["template"]["metadata"], &mesh_and_identity::metadata(overrides));
     }
     let mut job = Object::new::<Job>(&cluster.names, &errand.owner, errand.name, errand.labels, spec);
     cluster.template.inherited.add_to(&mut job.body);
     job
 }
 
-fn pod(cluster: &ValidatedCluster, errand: &Errand<'_>, extra: PodParts) -> PodSpec {
+fn pod(cluster: &ValidatedCluster, errand: &BrokerJob<'_>, extra: PodParts) -> PodSpec {
     let template = &cluster.template;
     let mut parts = PodParts::default();
     if let Some((source, snapshot)) = errand.reads {

@@ -1,13 +1,13 @@
 //! The response to an import of definitions, short enough for a condition.
 
-use holdfast_admin::{Answer, CallError};
+use holdfast_admin::{CallError, RawResponse};
 use serde_json::Value;
 
 /// Names and reasons quote the user's file, and may have any length.
-const MOST_QUOTED: usize = 200;
+const MAX_QUOTED: usize = 200;
 
 /// The error names only the first rejected object. The log gets the longer report.
-pub(super) fn imported(member: &str, answer: Answer) -> Result<(), CallError> {
+pub(super) fn imported(member: &str, answer: RawResponse) -> Result<(), CallError> {
     let first = first_rejected(&answer.body);
     match (answer.accepted(), first) {
         (Err(CallError::Refused { status, error, hint }), Some(first)) => {
@@ -22,7 +22,7 @@ fn first_rejected(body: &[u8]) -> Option<String> {
     let body: Value = serde_json::from_slice(body).ok()?;
     let (first, others) = body["refused"].as_array()?.split_first()?;
     let field = |key: &str| first[key].as_str();
-    let short = |text: &str| text.chars().take(MOST_QUOTED).collect::<String>();
+    let short = |text: &str| text.chars().take(MAX_QUOTED).collect::<String>();
     let name = ["name", "user", "source"].into_iter().find_map(field);
     let name = name.map(|name| format!(" '{}'", short(name))).unwrap_or_default();
     // Brokers add a list of all valid keys.

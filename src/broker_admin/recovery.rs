@@ -1,6 +1,6 @@
 //! A member's part in a forced recovery.
 
-use holdfast_admin::{Encoded, PartRequest, Survey};
+use holdfast_admin::{Encoded, PartRequest, RawInventory};
 
 /// The request to prepare and then apply a recovery. It contains all surveys, so it is serialized only once.
 #[derive(Clone, Debug)]
@@ -12,7 +12,7 @@ pub struct RecoveryPart {
 
 impl RecoveryPart {
     /// `nonce` distinguishes this recovery from others.
-    pub fn new(plan_hash: &str, nonce: u64, found: &[Survey]) -> Result<Self, serde_json::Error> {
+    pub fn new(plan_hash: &str, nonce: u64, found: &[RawInventory]) -> Result<Self, serde_json::Error> {
         let body =
             Encoded::json(&PartRequest { plan_hash: plan_hash.to_owned(), nonce: format!("{nonce:016x}"), found })?;
         Ok(Self { plan_hash: plan_hash.to_owned(), disks: found.len(), body })

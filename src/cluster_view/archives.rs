@@ -16,7 +16,7 @@ use crate::{
     broker_admin::{Health, Until},
     formats::{digest::hex_digest, quantity::quantity_bytes},
     pods::{
-        archive_store::{Access, MountedArchive, is_google_or_azure, is_same, place},
+        archive_mounts::{Access, MountedArchive, is_google_or_azure, is_same, location},
         parts::PodParts,
     },
     reconciler::blocker::Blocker,
@@ -29,7 +29,7 @@ pub const ADDRESSING_FEATURE: &str = "storeAddressing";
 /// The same for URLs with `gs://` and `az://`.
 pub const CLOUDS_FEATURE: &str = "cloudStores";
 /// Brokers refuse a smaller `maxBacklog`.
-const LEAST_BACKLOG: f64 = (1 << 20) as f64;
+const MIN_BACKLOG: f64 = (1 << 20) as f64;
 
 /// `spec.archive` without `handOver`, as an input of the pod template.
 #[derive(Clone, Debug, Serialize)]
@@ -47,7 +47,7 @@ pub struct Source {
 
 /// How a cluster comes to its data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Beginning {
+pub enum BootstrapMode {
     /// It is founded, or begins empty or with snapshots.
     #[default]
     Other,
@@ -65,7 +65,7 @@ pub enum Beginning {
 
 #[derive(Clone, Debug, Default)]
 pub struct Archives {
-    pub beginning: Beginning,
+    pub beginning: BootstrapMode,
     pub source: Option<Source>,
     /// Is the cluster a standby, or was it one?
     pub was_standby: bool,
@@ -131,51 +131,54 @@ impl Archives {
         blockers: &mut Vec<Blocker>,
     ) -> (Self, bool) {
         let status = mqc.status_or_default();
-        let (is_founded, was_standby) = (observed.is_founded(&status), was_standby(mqc, observed));
+        let (is_bootstrapped, was_standby) = (observed.is_bootstrapped(&status), was_standby(mqc, observed));
         let mut problems = observed.archive_problems.claims.clone();
         problems.extend(mqc.spec.archive.as_ref().and_then(|archive| check_backlog(archive, &mqc.spec.storage.size)));
         let beginning = match (&mqc.spec.standby, observed.archive_recovery()) {
-            _ if is_founded => Beginning::Other,
-            (Some(standby), _) => Beginning::Standby { promote: standby.promote, allow_partial: standby.allow_partial },
+            _ if is_bootstrapped => BootstrapMode::Other,
+            (Some(standby), _) => {
+                BootstrapMode::Standby { promote: standby.promote, allow_partial: standby.allow_partial }
+            }
             (None, _) if was_standby => {
                 problems.push(invalid(format!(
                     "this cluster is a standby that was not promoted, but standby is not set; nothing is promoted or deleted. Put standby back. To start from scratch instead, delete this object and its volumes (labels {})",
                     mqc.names().selector_string()
                 )));
-                Beginning::Abandoned
+                BootstrapMode::Abandoned
             }
             (None, Some(recovery)) => restore(recovery).unwrap_or_else(|problem| {
                 problems.push(problem);
-                Beginning::Abandoned
+                BootstrapMode::Abandoned
             }),
-            (None, None) => Beginning::Other,
+            (None, None) => BootstrapMode::Other,
         };
-        problems.extend(mqc.outdated_manifest().filter(|_| !is_founded).map(invalid));
+        problems.extend(mqc.outdated_manifest().filter(|_| !is_bootstrapped).map(invalid));
         let (own, source) = (mqc.own_archive(), source_archive(mqc, observed));
-        if let (false, Some((field, source)), Some(own)) = (is_founded, &source, &own)
+        if let (false, Some((field, source)), Some(own)) = (is_bootstrapped, &source, &own)
             && is_same(&source.store, &own.store)
         {
             problems.push(invalid(format!(
                 "archive.store is {}, which {field} reads, but each cluster needs an archive of its own: set archive.store.url to a new prefix",
-                place(&own.store)
+                location(&own.store)
             )));
         }
         // Once the archive has worked, a Secret that goes must not keep the cluster from healing.
         let begun = status.archive.as_ref().and_then(|archive| archive.store.as_ref());
-        let has_begun = own.as_ref().is_some_and(|own| begun == Some(&place(&own.store)));
+        let has_begun = own.as_ref().is_some_and(|own| begun == Some(&location(&own.store)));
         let of_secrets = &observed.archive_problems.secrets;
         let frozen = !(problems.is_empty() && (has_begun || of_secrets.is_empty())) && !mqc.spec.hibernate;
         blockers.extend(of_secrets.iter().cloned());
         blockers.extend(problems);
-        if mqc.spec.standby.is_some() && is_founded && !was_standby && mqc.pending_demotion().is_none() {
+        if mqc.spec.standby.is_some() && is_bootstrapped && !was_standby && mqc.pending_demotion().is_none() {
             blockers.push(invalid("standby has no effect, since this cluster has data; nothing is deleted. Remove the field. A superseded primary becomes a standby with demote.fencingRecord".into()));
         }
         // After a forced failover, the founder still has to write its claim to the source.
         let is_forced = mqc.spec.standby.as_ref().is_some_and(|it| it.promote == Promote::ForcedFailover);
         let promoted = status.standby.as_ref().filter(|standby| standby.promoted_at.is_some());
-        let is_needed = !is_founded || (was_standby && promoted.map_or(is_forced, |standby| standby.unfenced));
-        let founder = status.founder.as_ref().and_then(|founder| Names::number(&founder.member).parse().ok());
-        let member = founder.or(members.first().copied()).filter(|_| is_needed);
+        let is_needed = !is_bootstrapped || (was_standby && promoted.map_or(is_forced, |standby| standby.unfenced));
+        let bootstrap_member =
+            status.founder.as_ref().and_then(|bootstrap_member| Names::number(&bootstrap_member.member).parse().ok());
+        let member = bootstrap_member.or(members.first().copied()).filter(|_| is_needed);
         let source = source.zip(member).map(|((_, mounted), member)| Source { mounted, member });
         let waiting = observed.members.iter().filter(|(_, member)| !member.has_dropped_data());
         let demoted = waiting.filter_map(|(n, member)| Some((*n, member.demoted_cluster()?.to_owned()))).collect();
@@ -224,7 +227,7 @@ fn was_standby(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> bool {
         || observed.members.values().any(|member| member.volume.as_ref().is_some_and(|volume| volume.of_standby))
 }
 
-fn restore(recovery: &ArchiveRecovery) -> Result<Beginning, Blocker> {
+fn restore(recovery: &ArchiveRecovery) -> Result<BootstrapMode, Blocker> {
     let until = match (&recovery.time, recovery.point, &recovery.backup) {
         (Some(time), ..) => {
             let parsed = time.parse::<Timestamp>().ok().and_then(|time| u64::try_from(time.as_millisecond()).ok());
@@ -238,12 +241,12 @@ fn restore(recovery: &ArchiveRecovery) -> Result<Beginning, Blocker> {
         (.., Some(backup)) => Until::Backup(backup.clone()),
         _ => Until::Latest,
     };
-    Ok(Beginning::Restore { until, allow_partial: recovery.allow_partial })
+    Ok(BootstrapMode::Restore { until, allow_partial: recovery.allow_partial })
 }
 
 fn check_backlog(archive: &ArchiveSpec, size: &str) -> Option<Blocker> {
     let given = archive.max_backlog.as_ref()?;
-    let fits = (LEAST_BACKLOG..quantity_bytes(size)?).contains(&quantity_bytes(given)?);
+    let fits = (MIN_BACKLOG..quantity_bytes(size)?).contains(&quantity_bytes(given)?);
     (!fits).then(|| {
         invalid(format!(
             "archive.maxBacklog is {given}: write at least 1Mi and less than storage.size ({size}), or a part such as 20%"
@@ -253,5 +256,5 @@ fn check_backlog(archive: &ArchiveSpec, size: &str) -> Option<Blocker> {
 
 /// Names this object together with a store. A copy of the object has another key, even with a copy of its status.
 pub fn key(mqc: &MessageQueueCluster, archive: &MountedArchive) -> String {
-    hex_digest(&format!("{} {}", mqc.uid().unwrap_or_default(), place(&archive.store)))
+    hex_digest(&format!("{} {}", mqc.uid().unwrap_or_default(), location(&archive.store)))
 }

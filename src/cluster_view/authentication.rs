@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_admin::authentication::{
+use holdfast_admin::authentication_config::{
     Authentication as Section, EXTENDED_VARIABLE, HTTP_TIMEOUT_VARIABLE, InvalidSetting, VARIABLE,
 };
 use k8s_openapi::api::core::v1::{

@@ -26,7 +26,7 @@ const PROXIES_VARIABLE: &str = "HOLDFAST_PROXY_PROTOCOL";
 /// The limits that a broker reads only at its start.
 const RESTART_LIMITS: [&str; 2] = ["journalSegmentMib", "workers"];
 /// No broker runs in less memory, so it would block publishers for ever.
-const LEAST_WATERMARK_MIB: u64 = 16;
+const MIN_WATERMARK_MIB: u64 = 16;
 /// A broker keeps two segments of its volume in reserve, and by default wants four more to be free.
 const RESERVED_SEGMENTS: u64 = 2;
 const FREE_SEGMENTS: u64 = 4;
@@ -180,9 +180,9 @@ fn check_proxies(spec: &MessageQueueClusterSpec) -> Option<String> {
 
 fn check_memory(limits: &LimitsSpec, spec: &MessageQueueClusterSpec) -> Option<String> {
     let given = limits.memory_high_watermark.as_ref()?;
-    let Some(watermark) = bytes(given).filter(|bytes| *bytes >= LEAST_WATERMARK_MIB << 20) else {
+    let Some(watermark) = bytes(given).filter(|bytes| *bytes >= MIN_WATERMARK_MIB << 20) else {
         return Some(format!(
-            "limits.memoryHighWatermark is {given}, so nobody could ever publish: write a quantity of at least {LEAST_WATERMARK_MIB}Mi, such as 3Gi"
+            "limits.memoryHighWatermark is {given}, so nobody could ever publish: write a quantity of at least {MIN_WATERMARK_MIB}Mi, such as 3Gi"
         ));
     };
     let limit = spec.resources.limits.get("memory")?;

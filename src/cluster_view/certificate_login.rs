@@ -29,7 +29,7 @@ pub struct CertificateLogin {
 impl CertificateLogin {
     pub fn of(listeners: &ListenersSpec, observed: &ObservedCluster) -> Option<Self> {
         let spec = listeners.certificate_login.as_ref()?;
-        let secret = spec.authorities().map(str::to_owned);
+        let secret = spec.ca_secret().map(str::to_owned);
         let login_from = match spec.username_from.filter(|_| secret.is_some()) {
             None | Some(UsernameFrom::CommonName) => None,
             Some(UsernameFrom::DistinguishedName) => Some("distinguishedName"),
@@ -63,7 +63,7 @@ impl CertificateLogin {
 
 /// Rejects a listener that compares client IDs with certificates, and gets none.
 pub fn check(listeners: &ListenersSpec) -> Option<Blocker> {
-    let has_authorities = listeners.certificate_login.as_ref().is_some_and(|it| it.authorities().is_some());
+    let has_authorities = listeners.certificate_login.as_ref().is_some_and(|it| it.ca_secret().is_some());
     let wrong = listeners.extra().into_iter().find(|it| {
         let gets_certificates = has_authorities && ["mqtts", "webMqttTLS"].contains(&it.key);
         it.settings["clientIdMustMatch"] == json!(ClientIdRule::Certificate) && !gets_certificates

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::{
     observe::ObservedCluster,
-    placement::{Places, present_zone},
     validate::invalid,
+    zone_placement::{MemberZones, present_zone},
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueClusterStatus, PlacementSpec},
@@ -36,7 +36,7 @@ pub fn is_none_left(spec: &PlacementSpec, nodes: Option<&BTreeSet<String>>) -> b
 }
 
 /// The drained zones that exist and have no member.
-pub fn emptied(status: &MessageQueueClusterStatus, places: &Places, observed: &ObservedCluster) -> Vec<String> {
+pub fn emptied(status: &MessageQueueClusterStatus, places: &MemberZones, observed: &ObservedCluster) -> Vec<String> {
     let exists =
         |zone: &String| had_members(status, zone) || observed.zones.as_ref().is_some_and(|zones| zones.contains(zone));
     places.emptied().into_iter().filter(exists).collect()
@@ -53,7 +53,7 @@ pub fn check(spec: &PlacementSpec, observed: &ObservedCluster) -> Option<Blocker
 
 /// Says which drained zone does not exist. The cluster still counts as ready, since a manifest may list a zone that was
 /// given up for good.
-pub fn unknown(mqc: &MessageQueueCluster, places: &Places, observed: &ObservedCluster) -> Option<String> {
+pub fn unknown(mqc: &MessageQueueCluster, places: &MemberZones, observed: &ObservedCluster) -> Option<String> {
     let (nodes, status) = (observed.zones.as_ref()?, mqc.status_or_default());
     let unknown = places.emptied().into_iter().find(|zone| !nodes.contains(zone) && !had_members(&status, zone))?;
     let key = &mqc.spec.placement.topology_key;

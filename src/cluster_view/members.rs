@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::observe::{MemberFacts, ObservedCluster, Standing, VolumeFacts};
+use super::observe::{MemberFacts, MembershipState, ObservedCluster, VolumeFacts};
 use crate::api::v1alpha1::{MessageQueueCluster, MessageQueueClusterStatus};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub fn find(mqc: &MessageQueueCluster, observed: &ObservedCluster, wanted: usize
     let status = mqc.status_or_default();
     let existing = existing(&status, observed);
     let is_going = |number: &u32| {
-        matches!(observed.standing(&mqc.names().pod(*number)), Standing::Leaving | Standing::Gone)
+        matches!(observed.membership_state(&mqc.names().pod(*number)), MembershipState::Leaving | MembershipState::Gone)
             && existing.contains(number)
     };
     let going = status.leaving_member().filter(is_going);

@@ -20,24 +20,25 @@ use k8s_openapi::{
 use kube::{Api, Resource, ResourceExt, api::ListParams};
 
 use super::{
-    live::{REVISION_ANNOTATION, TemplateRecord},
-    placement::Placement,
+    canary_rollout,
+    live_settings::{REVISION_ANNOTATION, TemplateRecord},
     pod_resize::ResizeFacts,
-    rollout,
-    sizes::{self, Growth},
     storage_class,
+    volume_sizes::{self, Growth},
+    zone_placement::Placement,
 };
 use crate::{
     api::v1alpha1::{
-        BROKER_CONTAINER, CLUSTER_ID_ANNOTATION, EARLY_UPDATE_ANNOTATION, FOUNDER_ANNOTATION, INPUTS_ANNOTATION,
-        LEAST_EPOCH_ANNOTATION, MADE_FOR_ANNOTATION, MEMBER_LABEL, MEMBER_UUID_ANNOTATION, MessageQueueCluster,
-        MessageQueueClusterStatus, Names, PLACEMENT_ANNOTATION, REQUESTED_SIZE_ANNOTATION, RESTARTED_AT_ANNOTATION,
-        SERVING_LABEL, SOURCE_ANNOTATION, STANDBY_ANNOTATION, TRIED_ZONES_ANNOTATION, ZONE_ANNOTATION,
+        BOOTSTRAP_MEMBER_ANNOTATION, BROKER_CONTAINER, CLUSTER_ID_ANNOTATION, EARLY_UPDATE_ANNOTATION,
+        INPUTS_ANNOTATION, MADE_FOR_ANNOTATION, MEMBER_LABEL, MEMBER_UUID_ANNOTATION, MIN_EPOCH_ANNOTATION,
+        MessageQueueCluster, MessageQueueClusterStatus, Names, PLACEMENT_ANNOTATION, REQUESTED_SIZE_ANNOTATION,
+        RESTARTED_AT_ANNOTATION, SERVING_LABEL, SOURCE_ANNOTATION, STANDBY_ANNOTATION, TRIED_ZONES_ANNOTATION,
+        ZONE_ANNOTATION,
     },
     broker_admin::{AdminError, Credentials, Endpoint, Health},
     certificates::KeyedCertificate,
     reconciler::{
-        Context, Doing, Error,
+        Context, Error, ErrorContext,
         blocker::Blocker,
         cache::nodes::{self, NodeFacts},
         elapsed,
@@ -48,29 +49,29 @@ use crate::{
 
 mod archives;
 pub mod authentication;
-pub mod backups;
-mod brokers;
+pub mod backup_schedules;
+mod broker_health;
 pub mod client_tls;
-mod containers;
+mod container_failures;
 mod credentials;
 mod definitions;
 mod demotions;
-mod leaving;
-mod lost;
-mod names;
-mod obstacles;
-mod rebalancing;
-mod references;
-mod requests;
+mod lost_volumes;
+mod member_removal;
+mod missing_references;
+mod name_conflicts;
+mod pod_start_blockers;
+mod restart_requests;
 pub mod restore;
+mod zone_rebalancing;
 mod zones;
 
-pub use brokers::{Memory, ask_again, brokers_of};
+pub use broker_health::{ClusterHistory, brokers_of, refresh_health};
 pub use credentials::UnusableCredentials;
 pub use definitions::{DefinitionsFile, MissingDefinitions};
-pub use leaving::{LeavingFacts, Standing};
-pub use names::Taken;
-pub use rebalancing::{RebalanceFacts, ZoneMove};
+pub use member_removal::{LeavingFacts, MembershipState};
+pub use name_conflicts::NameConflict;
+pub use zone_rebalancing::{RebalanceFacts, ZoneMove};
 use zones::ZoneFacts;
 
 #[derive(Clone, Debug, Default)]
@@ -100,7 +101,7 @@ pub struct ObservedCluster {
     /// Objects of a deleted cluster with this name, and objects that are being deleted, as `PersistentVolumeClaim
     /// data-demo-0-0`.
     pub leftovers: Vec<String>,
-    pub taken: Vec<Taken>,
+    pub taken: Vec<NameConflict>,
     /// Since when no broker has reported a quorum, as far as this operator process knows.
     pub quorum_lost_since: Option<Timestamp>,
     /// Since when replicas have been missing or behind without any progress, as far as this operator process knows.
@@ -114,8 +115,8 @@ pub struct ObservedCluster {
     pub restore: Option<restore::RestoreFacts>,
     pub leaving: LeavingFacts,
     pub rebalance: RebalanceFacts,
-    pub requests: requests::RequestFacts,
-    pub schedules: Vec<backups::ScheduleFacts>,
+    pub requests: restart_requests::RequestFacts,
+    pub schedules: Vec<backup_schedules::ScheduleFacts>,
     /// Members whose volume cannot return, and why. Empty unless `health.replaceMembers` is set.
     pub lost: BTreeMap<u32, String>,
     /// The file of `spec.definitions`, or why there is none.
@@ -149,7 +150,7 @@ pub struct MemberFacts {
     /// Has the pod waited for a node for `health.replaceAfterSeconds`, with a claim that was never bound?
     pub waits_in_vain: bool,
     /// Why Kubernetes does not create or start the pod.
-    pub obstacle: Option<String>,
+    pub start_blocker: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -169,7 +170,7 @@ pub struct StatefulSetFacts {
     /// Has it got its template ahead of a maintenance window? From an annotation.
     pub is_updated_early: bool,
     pub replicas: i32,
-    pub rollout_restart: requests::RolloutRestart,
+    pub rollout_restart: restart_requests::RolloutRestart,
     /// Does the pod template name the group of the volume's files?
     pub has_fs_group: bool,
     /// The size in the volume claim template, which is immutable.
@@ -179,7 +180,7 @@ pub struct StatefulSetFacts {
     /// The annotations in the volume claim template.
     pub claim_annotations: BTreeMap<String, String>,
     /// The recorded cluster id, and the lowest epoch that the member's disk may have.
-    pub least_epoch: Option<(String, u64)>,
+    pub min_epoch: Option<(String, u64)>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -217,11 +218,11 @@ pub struct PodFacts {
     pub restarted_at: Option<String>,
     /// Reason and message of a waiting container, such as `ImagePullBackOff`.
     pub waiting: Option<(String, String)>,
-    pub failure: Option<containers::ContainerFailure>,
+    pub failure: Option<container_failures::ContainerFailure>,
     /// Has the broker ended with the code that asks for a restart, as it does after a promotion?
     pub awaits_restart: bool,
     /// None if the broker has not restarted in this pod.
-    pub restarts: Option<containers::Restarts>,
+    pub restarts: Option<container_failures::Restarts>,
     /// The scheduler's message if no node fits.
     pub unschedulable: Option<String>,
 }
@@ -270,7 +271,7 @@ pub struct VolumeFacts {
     /// The zone that the member last ran in, from an annotation.
     pub zone: Option<String>,
     pub cluster_id: Option<String>,
-    pub founder: Option<String>,
+    pub bootstrap_member: Option<String>,
     /// The `namespace/name` of the cluster that the disk has joined.
     pub made_for: Option<String>,
     /// The member's UUID, recorded when its disk had joined the cluster.
@@ -294,7 +295,7 @@ pub struct VolumeFacts {
 /// The cluster's Secrets. They are read whole, so that they can be written again with the same contents.
 #[derive(Clone, Debug, Default)]
 pub struct SecretFacts {
-    pub authority: Option<Secret>,
+    pub ca: Option<Secret>,
     pub tls: Option<Secret>,
     /// The connection Secret.
     pub user: Option<Secret>,
@@ -341,10 +342,10 @@ impl ObservedCluster {
     /// confirm messages that the cluster never receives.
     ///
     /// A new epoch counts once every member reports it, because until then the recovery may not be complete.
-    pub fn least_epoch(&self, members: &[u32]) -> Option<(String, u64)> {
+    pub fn min_epoch(&self, members: &[u32]) -> Option<(String, u64)> {
         let ids: BTreeSet<&str> =
             self.members.values().filter_map(|m| m.volume.as_ref()?.cluster_id.as_deref()).collect();
-        let recorded = self.members.values().filter_map(|m| m.stateful_set.as_ref()?.least_epoch.clone());
+        let recorded = self.members.values().filter_map(|m| m.stateful_set.as_ref()?.min_epoch.clone());
         let Some(id) = ids.first().filter(|_| ids.len() == 1) else {
             return recorded.max_by_key(|(_, epoch)| *epoch);
         };
@@ -368,7 +369,7 @@ impl ObservedCluster {
 impl ObservedCluster {
     /// A copy for conditions. In this copy, brokers that have been silent only for a moment still have their last
     /// answer.
-    pub fn forgiving(&self) -> Self {
+    pub fn with_recent_health(&self) -> Self {
         let mut seen = self.clone();
         for member in seen.members.values_mut() {
             if let (Some(Err(_)), Some(recent)) = (&member.answer, member.recent.take()) {
@@ -381,16 +382,18 @@ impl ObservedCluster {
     /// Was the cluster never founded? Then its volumes hold no data.
     pub fn is_new(&self, status: &MessageQueueClusterStatus) -> bool {
         let is_known = |m: &MemberFacts| {
-            m.volume.as_ref().is_some_and(|v| v.cluster_id.is_some() || v.founder.is_some() || v.member_uuid.is_some())
+            m.volume
+                .as_ref()
+                .is_some_and(|v| v.cluster_id.is_some() || v.bootstrap_member.is_some() || v.member_uuid.is_some())
                 || m.health().is_some_and(|h| h.cluster_id.is_some())
         };
         status.cluster_id.is_none() && self.secrets.identity.is_none() && !self.members.values().any(is_known)
     }
 
     /// Was the cluster ever founded? The brokers may be silent, so the status and the volumes count too.
-    pub fn is_founded(&self, status: &MessageQueueClusterStatus) -> bool {
+    pub fn is_bootstrapped(&self, status: &MessageQueueClusterStatus) -> bool {
         let has_joined = |m: &MemberFacts| m.volume.as_ref().is_some_and(|volume| volume.member_uuid.is_some());
-        status.was_founded()
+        status.was_bootstrapped()
             || self.members.values().any(has_joined)
             || self.health().any(|(_, health)| health.cluster_id.is_some())
     }
@@ -398,12 +401,12 @@ impl ObservedCluster {
     /// Why the operator cannot sign certificates that running brokers trust; None if it can. The authority must not be
     /// replaced while there is any pod: brokers would get the new files at different times, and refuse each other until
     /// all have them.
-    pub fn authority_lost(&self) -> Option<&'static str> {
+    pub fn ca_lost(&self) -> Option<&'static str> {
         if self.members.values().all(|m| m.pod.is_none()) {
             return None;
         }
         let trusted = self.secrets.tls.as_ref().and_then(|secret| text(secret, "ca.crt"));
-        match (&self.secrets.authority, self.secrets.usable_authority()) {
+        match (&self.secrets.ca, self.secrets.usable_ca()) {
             (None, _) => Some("is missing"),
             (Some(_), None) => Some("does not hold a certificate and its key"),
             (_, Some(found)) if trusted.is_some_and(|trusted| trusted != found.certificate) => {
@@ -445,8 +448,8 @@ impl SecretFacts {
     }
 
     /// The authority, if it can sign.
-    pub fn usable_authority(&self) -> Option<KeyedCertificate> {
-        self.authority.as_ref().and_then(keyed_certificate).filter(KeyedCertificate::is_usable)
+    pub fn usable_ca(&self) -> Option<KeyedCertificate> {
+        self.ca.as_ref().and_then(keyed_certificate).filter(KeyedCertificate::is_usable)
     }
 }
 
@@ -455,32 +458,32 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     let (mut observed, secrets) = try_join(children(ctx, mqc), read_secrets(ctx, mqc)).await?;
     observed.secrets = observed.own_secrets(secrets, mqc);
     observed.secrets.given_user = credentials::read(ctx, mqc).await?;
-    names::look(ctx, mqc, &mut observed).await?;
-    observed.optional_services = names::optional_services(ctx, mqc).await?;
-    let rolled_back = rollout::rolled_back_to(mqc, &observed, &ctx.settings);
+    name_conflicts::find_conflicts(ctx, mqc, &mut observed).await?;
+    observed.optional_services = name_conflicts::optional_services(ctx, mqc).await?;
+    let rolled_back = canary_rollout::rolled_back_to(mqc, &observed, &ctx.settings);
     observed.client_tls = client_tls::read(ctx, rolled_back.as_ref().unwrap_or(mqc), &observed.secrets).await?;
     let some_wait = observed.members.values().any(|m| m.volume.as_ref().is_some_and(|v| !v.bound));
     if some_wait || !storage_class::members_of_others(mqc, &observed).is_empty() {
         observed.storage_class_problem = storage_class_problem(ctx, mqc).await;
     }
-    observed.fixed_classes = super::auto_grow::fixed_classes(ctx, mqc, &observed).await;
-    zones::note_waits(mqc, &mut observed, now);
+    observed.fixed_classes = super::volume_auto_grow::fixed_classes(ctx, mqc, &observed).await;
+    zones::record_waits(mqc, &mut observed, now);
     if let Some(ZoneFacts { with_nodes, out_of_service }) = zones::observe(ctx, mqc, &observed, now).await {
         (observed.zones, observed.zones_out_of_service) = (Some(with_nodes), out_of_service);
     }
-    brokers::ask(ctx, mqc, &mut observed, now).await?;
-    observed.leaving.moves = leaving::ask(ctx, mqc, &observed).await;
+    broker_health::poll_health(ctx, mqc, &mut observed, now).await?;
+    observed.leaving.moves = member_removal::query_leader(ctx, mqc, &observed).await;
     observed.restore = restore::observe(ctx, mqc, &observed, now).await?;
-    observed.schedules = backups::observe(ctx, mqc, now).await?;
-    observed.rebalance = rebalancing::observe(ctx, mqc, &observed, now).await;
-    observed.lost = lost::observe(ctx, mqc, &observed, now).await;
-    observed.requests = requests::observe(ctx, mqc, &observed, now).await;
+    observed.schedules = backup_schedules::observe(ctx, mqc, now).await?;
+    observed.rebalance = zone_rebalancing::observe(ctx, mqc, &observed, now).await;
+    observed.lost = lost_volumes::observe(ctx, mqc, &observed, now).await;
+    observed.requests = restart_requests::observe(ctx, mqc, &observed, now).await;
     observed.definitions = definitions::read(ctx, mqc).await?;
-    observed.missing_reference = references::missing(ctx, mqc).await?;
+    observed.missing_reference = missing_references::missing(ctx, mqc).await?;
     observed.authentication = authentication::observe(ctx, mqc, now).await?;
-    observed.missing_for_links = references::missing_for_links(ctx, mqc).await?;
+    observed.missing_for_links = missing_references::missing_for_links(ctx, mqc).await?;
     observed.archive_problems = archives::problems(ctx, mqc, &observed).await?;
-    obstacles::note(ctx, mqc, &mut observed, now).await;
+    pod_start_blockers::record(ctx, mqc, &mut observed, now).await;
     Ok(observed)
 }
 
@@ -517,8 +520,10 @@ async fn children(ctx: &Context, mqc: &MessageQueueCluster) -> Result<ObservedCl
     let mut condemned = Vec::new();
     for volume in volumes {
         match observed.own_number(mqc, &volume, Names::volume) {
-            Some(number) if leaving::is_being_deleted(&volume) => condemned.push((number, volume_facts(&volume))),
-            Some(number) if leaving::is_kept(&volume) => {
+            Some(number) if member_removal::is_being_deleted(&volume) => {
+                condemned.push((number, volume_facts(&volume)))
+            }
+            Some(number) if member_removal::is_kept(&volume) => {
                 observed.leaving.kept_volumes.insert(number);
             }
             Some(number) => observed.member(number).volume = Some(volume_facts(&volume)),
@@ -530,7 +535,7 @@ async fn children(ctx: &Context, mqc: &MessageQueueCluster) -> Result<ObservedCl
     for (number, pod) in by_member(ctx, names, pods.items, topology_key).await {
         observed.member(number).pod = Some(pod);
     }
-    observed.set_apart(&mqc.status_or_default(), condemned);
+    observed.separate_removed(&mqc.status_or_default(), condemned);
     Ok(observed)
 }
 
@@ -575,7 +580,7 @@ async fn read_secrets(ctx: &Context, mqc: &MessageQueueCluster) -> Result<Secret
     let names = mqc.names();
     let api = Api::<Secret>::namespaced(ctx.client.clone(), &names.namespace);
     let (ca, tls_name, user_name, identity_name) =
-        (names.authority_secret(), names.tls_secret(), mqc.connection_secret(), names.identity_secret());
+        (names.ca_secret(), names.tls_secret(), mqc.connection_secret(), names.identity_secret());
     let (authority, tls, user, identity) =
         try_join4(api.get_opt(&ca), api.get_opt(&tls_name), api.get_opt(&user_name), api.get_opt(&identity_name))
             .await
@@ -584,7 +589,7 @@ async fn read_secrets(ctx: &Context, mqc: &MessageQueueCluster) -> Result<Secret
     for (name, secret) in read {
         ctx.applied.read_secret(&names.namespace, name, secret.as_ref());
     }
-    Ok(SecretFacts { authority, tls, user, identity, given_user: None })
+    Ok(SecretFacts { ca: authority, tls, user, identity, given_user: None })
 }
 
 /// Reads the pods' nodes. The result is empty if the operator may not read nodes.
@@ -608,7 +613,7 @@ fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts
         tried_zones: tried.into_iter().flat_map(|zones| zones.split(',')).map(str::to_owned).collect(),
         is_updated_early: set.annotations().contains_key(EARLY_UPDATE_ANNOTATION),
         replicas: set.spec.as_ref().and_then(|s| s.replicas).unwrap_or(1),
-        rollout_restart: requests::RolloutRestart::of(set),
+        rollout_restart: restart_requests::RolloutRestart::of(set),
         has_fs_group: set
             .spec
             .as_ref()
@@ -620,7 +625,7 @@ fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts
             .map(|q| q.0.clone()),
         claim_class: claim.and_then(|c| c.spec.as_ref()?.storage_class_name.clone()),
         claim_annotations: claim.and_then(|c| c.metadata.annotations.clone()).unwrap_or_default(),
-        least_epoch: set.annotations().get(LEAST_EPOCH_ANNOTATION).and_then(|it| {
+        min_epoch: set.annotations().get(MIN_EPOCH_ANNOTATION).and_then(|it| {
             let (cluster_id, epoch) = it.rsplit_once('/')?;
             Some((cluster_id.to_owned(), epoch.parse().ok()?))
         }),
@@ -646,11 +651,11 @@ fn volume_facts(volume: &PersistentVolumeClaim) -> VolumeFacts {
         asked_for: volume.annotations().get(REQUESTED_SIZE_ANNOTATION).cloned(),
         requested: requested.and_then(|r| r.get("storage")).map(|q| q.0.clone()),
         capacity: capacity.and_then(|c| c.get("storage")).map(|q| q.0.clone()),
-        growth: sizes::growth(volume),
+        growth: volume_sizes::growth(volume),
         zone: volume.annotations().get(ZONE_ANNOTATION).cloned(),
         cluster_id: volume.annotations().get(CLUSTER_ID_ANNOTATION).cloned(),
         version: volume.meta().into(),
-        founder: volume.annotations().get(FOUNDER_ANNOTATION).cloned(),
+        bootstrap_member: volume.annotations().get(BOOTSTRAP_MEMBER_ANNOTATION).cloned(),
         member_uuid: volume.annotations().get(MEMBER_UUID_ANNOTATION).cloned(),
         made_for: volume.annotations().get(MADE_FOR_ANNOTATION).cloned(),
         has_node: volume.annotations().contains_key("volume.kubernetes.io/selected-node"),
@@ -709,9 +714,9 @@ fn pod_facts(pod: &Pod, nodes: &BTreeMap<String, Arc<NodeFacts>>, topology_key: 
         serving: pod.labels().get(SERVING_LABEL).is_some_and(|v| v == "true"),
         restarted_at: pod.annotations().get(RESTARTED_AT_ANNOTATION).cloned(),
         waiting: waiting.map(|w| (w.reason.clone().unwrap_or_default(), w.message.clone().unwrap_or_default())),
-        failure: containers::failure(pod),
-        awaits_restart: containers::awaits_restart(pod),
-        restarts: containers::restarts(pod),
+        failure: container_failures::failure(pod),
+        awaits_restart: container_failures::awaits_restart(pod),
+        restarts: container_failures::restarts(pod),
         unschedulable: condition("PodScheduled")
             .filter(|c| c.status == "False")
             .map(|c| c.message.clone().unwrap_or_else(|| "no node fits".into())),
@@ -763,7 +768,7 @@ async fn storage_class_problem(ctx: &Context, mqc: &MessageQueueCluster) -> Opti
 }
 
 /// The common name of the cluster's authority, which every later signature needs.
-pub fn authority_name(mqc: &MessageQueueCluster) -> String {
+pub fn ca_name(mqc: &MessageQueueCluster) -> String {
     let names = mqc.names();
     format!("{}/{}", names.namespace, names.cluster)
 }

@@ -92,7 +92,7 @@ pub struct ResizeFacts {
     /// None if Kubernetes does not report them.
     pub actual: Option<Resources>,
     /// Why the kubelet has not carried out a resize.
-    pub obstacle: Option<String>,
+    pub blocker: Option<String>,
     pub is_infeasible: bool,
 }
 
@@ -109,7 +109,7 @@ impl ResizeFacts {
                 .find(|it| it.name == BROKER_CONTAINER)
                 .and_then(|it| it.resources.as_ref())
                 .map(Resources::of),
-            obstacle: condition.and_then(|it| it.message.clone().or(it.reason.clone())),
+            blocker: condition.and_then(|it| it.message.clone().or(it.reason.clone())),
             is_infeasible: condition.is_some_and(|it| it.reason.as_deref() == Some("Infeasible")),
         }
     }

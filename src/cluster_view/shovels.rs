@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_shovel::guard::Rule;
+use holdfast_shovel::egress_guard::Rule;
 use k8s_openapi::api::core::v1::SecretVolumeSource;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -74,7 +74,7 @@ pub fn check(mqc: &MessageQueueCluster) -> Vec<Blocker> {
             "shovels.allow has '{entry}': write a name, an address or a network with its ports, such as *.mq.example.com:5671, 10.8.0.0/16:5672-5675 or [fd00::/8]:*"
         )
     });
-    let own = [mqc.names().authority_secret(), mqc.names().tls_secret()];
+    let own = [mqc.names().ca_secret(), mqc.names().tls_secret()];
     let secrets = secret_names.iter().filter_map(|name| match own.contains(name) {
         true => Some(format!(
             "shovels.secretNames has {name}, whose key opens this cluster's admin API and could be sent to another host: put what the link needs into a Secret of its own"

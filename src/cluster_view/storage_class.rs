@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    archives::Beginning,
+    archives::BootstrapMode,
     observe::{MemberFacts, ObservedCluster},
     validate::{ValidatedCluster, invalid},
 };
@@ -46,7 +46,7 @@ pub fn members_of_others(mqc: &MessageQueueCluster, observed: &ObservedCluster) 
 /// Refuses the change where no member can be replaced.
 pub fn check(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<Blocker> {
     let (what, remedy) = match cluster.archives.beginning {
-        Beginning::Standby { .. } => ("a standby", "create the standby again, or promote it"),
+        BootstrapMode::Standby { .. } => ("a standby", "create the standby again, or promote it"),
         _ if observed.has_stepped_down() => ("a cluster that has stepped down", "wait until it serves again"),
         _ => return None,
     };

@@ -17,29 +17,30 @@ use serde_json::Value;
 use super::{
     archives::{Archives, OwnArchive},
     authentication::{self, Authentication},
-    auto_grow::AutoGrowth,
     broker_settings::{self, BrokerSettings},
+    canary_rollout::{CanarySection, Rollout},
     certificate_login::{self, CertificateLogin},
-    deferred::Deferred,
+    copy_detection,
+    deferred_changes::DeferredChanges,
     drained_zones,
-    live::Live,
+    inherited_metadata::Metadata,
+    live_settings::Live,
     members::{self, Members},
-    metadata::Metadata,
-    observe::{MemberFacts, ObservedCluster, authority_name},
-    origin,
-    placement::{Placement, Places, Succession},
-    rollout::{CanarySection, Rollout},
+    observe::{MemberFacts, ObservedCluster, ca_name},
     shovels::{self, Shovels},
-    sizes, storage_class, too_old,
+    storage_class, unsupported_fields,
+    volume_auto_grow::AutoGrowth,
+    volume_sizes,
+    zone_placement::{MemberReplacement, MemberZones, Placement},
 };
 use crate::{
     api::v1alpha1::{
         DeletionPolicy, HealthSpec, ImagePullPolicy, ListenerSpec, ListenersSpec, MessageQueueCluster, Names,
         PlacementSpec, PodIds, Reason, ResourcesSpec, VERIFICATION_LABEL, WhenUnsatisfiable, default_factor,
-        greatest_factor,
+        max_factor,
     },
     certificates::is_name,
-    formats::{counted::counted, digest::hex_digest},
+    formats::{digest::hex_digest, pluralize::counted},
     pods::pod_template::merge::without_removals,
     reconciler::{Settings, blocker::Blocker},
 };
@@ -56,7 +57,7 @@ pub struct Validation {
 pub struct ValidatedCluster {
     pub names: Names,
     /// The common name of the cluster's authority.
-    pub authority_name: String,
+    pub ca_name: String,
     pub owner: Option<OwnerReference>,
     /// The numbers of all members, including those to add.
     pub members: Vec<u32>,
@@ -104,13 +105,13 @@ pub struct ValidatedCluster {
     /// `shovels.resumeAfterRestore`. A cluster that verifies a backup never resumes its links.
     pub resumes_links: bool,
     pub has_team_limits: bool,
-    pub deferred: Deferred,
-    pub places: Places,
+    pub deferred: DeferredChanges,
+    pub places: MemberZones,
     pub archives: Archives,
 }
 
 /// The inputs of a member's pod template. A change of these changes their hash, and so restarts the member,
-/// unless it is [live](super::live).
+/// unless it is [live](super::live_settings).
 #[derive(Clone, Debug, Serialize)]
 pub struct Template {
     pub image: String,
@@ -246,7 +247,7 @@ fn outside_names(listeners: &ListenersSpec) -> impl Iterator<Item = &String> {
 }
 
 pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings: &Settings) -> Validation {
-    if let Some(copied) = origin::check(mqc, observed) {
+    if let Some(copied) = copy_detection::check(mqc, observed) {
         return Validation { cluster: None, blockers: vec![copied] };
     }
     let mut blockers = Vec::new();
@@ -256,7 +257,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
     // While the names of its objects are taken, members could not restart.
     let mut frozen = taken.is_some() && !mqc.spec.hibernate;
     blockers.extend(taken);
-    frozen |= authority_is_lost(mqc, observed, &mut blockers) && !mqc.spec.hibernate;
+    frozen |= ca_is_lost(mqc, observed, &mut blockers) && !mqc.spec.hibernate;
     if let Err(blocker) = check_overrides(mqc) {
         frozen = true;
         blockers.push(blocker);
@@ -284,27 +285,27 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
     blockers.extend(observed.authentication.blockers.iter().cloned());
     let service_metadata = Metadata::of_service(&mqc.spec, &mut blockers);
     blockers.extend(check_listener_names(&mqc.spec.listeners));
-    blockers.extend(super::exposure::check(&mqc.spec.listeners));
+    blockers.extend(super::service_exposure::check(&mqc.spec.listeners));
     blockers.extend(check_drained_zones(&mqc.spec.placement));
     let is_decisive = |b: &&Blocker| matches!(b.reason, Reason::InvalidSpec | Reason::NameTaken);
     let unmade = blockers.iter().find(is_decisive).filter(|_| !is_running).cloned();
     let cluster = unmade.map_or(Ok(()), Err).and_then(|()| {
-        let storage_size = sizes::storage_size(mqc, &members, observed, &mut blockers)?;
+        let storage_size = volume_sizes::storage_size(mqc, &members, observed, &mut blockers)?;
         let wanted_factor = wanted_factor(mqc);
         let proves_backup = mqc.labels().contains_key(VERIFICATION_LABEL);
         let mut of_other_classes = storage_class::members_of_others(mqc, observed);
         of_other_classes.retain(|number| members.contains(number));
-        let succession = Succession::of(mqc, &of_other_classes, observed);
-        let places = Places::find(&mqc.spec.placement, &mqc.names(), &members, succession, observed);
+        let succession = MemberReplacement::of(mqc, &of_other_classes, observed);
+        let places = MemberZones::find(&mqc.spec.placement, &mqc.names(), &members, succession, observed);
         Ok(ValidatedCluster {
             names: mqc.names(),
-            authority_name: authority_name(mqc),
+            ca_name: ca_name(mqc),
             owner: mqc.owner(),
             unknown_drained_zone: drained_zones::unknown(mqc, &places, observed),
-            deferred: Deferred::default(),
+            deferred: DeferredChanges::default(),
             places,
             archives,
-            replication_factor: recorded_factor(mqc).unwrap_or(wanted_factor).min(greatest_factor(members.len())),
+            replication_factor: recorded_factor(mqc).unwrap_or(wanted_factor).min(max_factor(members.len())),
             members,
             going,
             surplus,
@@ -344,7 +345,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         }
     };
     blockers.extend(cluster.iter().flat_map(|cluster| zones_without_nodes(cluster, observed)));
-    blockers.extend(cluster.iter().flat_map(|cluster| too_old::ignored(cluster, observed)));
+    blockers.extend(cluster.iter().flat_map(|cluster| unsupported_fields::ignored(cluster, observed)));
     blockers.extend(cluster.iter().flat_map(|cluster| storage_class::check(cluster, observed)));
     blockers.extend(drained_zones::check(&mqc.spec.placement, observed));
     if let Some(problem) = &observed.storage_class_problem {
@@ -381,7 +382,7 @@ pub(super) fn invalid(message: String) -> Blocker {
 /// does not set it, the number grows with the cluster and never shrinks, since only the user may decide on fewer
 /// copies.
 fn wanted_factor(mqc: &MessageQueueCluster) -> i32 {
-    let allowed = greatest_factor(usize::try_from(mqc.spec.members).unwrap_or(1));
+    let allowed = max_factor(usize::try_from(mqc.spec.members).unwrap_or(1));
     let given = mqc.spec.given_factor().map(|factor| factor.min(allowed));
     given.unwrap_or_else(|| default_factor(mqc.spec.members).max(recorded_factor(mqc).unwrap_or(0)))
 }
@@ -414,13 +415,13 @@ fn min_in_sync_replicas(mqc: &MessageQueueCluster, factor: i32, blockers: &mut V
     mqc.status.as_ref().and_then(|s| s.replication.as_ref()?.min_in_sync_replicas).unwrap_or(0)
 }
 
-fn authority_is_lost(mqc: &MessageQueueCluster, observed: &ObservedCluster, blockers: &mut Vec<Blocker>) -> bool {
-    let Some(why) = observed.authority_lost() else { return false };
+fn ca_is_lost(mqc: &MessageQueueCluster, observed: &ObservedCluster, blockers: &mut Vec<Blocker>) -> bool {
+    let Some(why) = observed.ca_lost() else { return false };
     blockers.push(Blocker {
         reason: Reason::CertificatesInvalid,
         message: format!(
             "Secret {} {why}, and brokers run that trust the former CA: put the Secret back from a backup, or set hibernate: true, wait until no broker runs, and set it to false again; then a new CA is created",
-            mqc.names().authority_secret()
+            mqc.names().ca_secret()
         ),
     });
     true
@@ -439,7 +440,7 @@ fn members(mqc: &MessageQueueCluster, observed: &ObservedCluster, blockers: &mut
         return members::find(mqc, observed, wanted);
     }
     if wanted_factor(mqc) as usize > wanted {
-        let fewer = greatest_factor(wanted);
+        let fewer = max_factor(wanted);
         let enough = if fewer == 1 { "one replica is".to_owned() } else { format!("{fewer} replicas are") };
         blockers.push(Blocker {
             reason: Reason::MembersNotRemovable,

@@ -34,7 +34,7 @@ mod brokers;
 pub mod nodes;
 mod responses;
 
-use brokers::{Checks, GuardedBrokers};
+use brokers::{GuardedBrokers, HealthChecks};
 pub use responses::Coverage;
 
 /// Watched objects are read again after this time, in case their watch has stopped without an error.
@@ -42,10 +42,10 @@ const WATCH_TRUSTED_FOR: Duration = Duration::from_secs(120);
 /// A change of an object that is not watched, such as a Secret, is noticed within this time, plus the two seconds that a
 /// pass may wait for a broker.
 const NOTICED_WITHIN: Duration = Duration::from_millis(27_500);
-/// Passes with fresh reads that a [`Lane`] starts at the same time.
+/// Passes with fresh reads that a [`FreshPassLimiter`] starts at the same time.
 const WORKERS: usize = 8;
 /// A pass that takes longer is waiting for something, and lets the next one start.
-const TURN: Duration = Duration::from_millis(250);
+const SLOT: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
 pub struct Caches {
@@ -54,12 +54,12 @@ pub struct Caches {
     /// Set once schedules are watched.
     pub schedules: OnceLock<Store<MessageQueueBackupSchedule>>,
     /// Edited clusters do not queue behind those that an outage has hit.
-    edited: Lane,
-    others: Lane,
+    edited: FreshPassLimiter,
+    others: FreshPassLimiter,
 }
 
 /// A cluster whose next pass may use the caches.
-pub struct Steady {
+pub struct SteadyCluster {
     /// Since when it has had neither an edit nor a failed pass.
     since: Instant,
     /// The brokers that its last pass checked.
@@ -67,19 +67,19 @@ pub struct Steady {
 }
 
 /// Spreads out the passes with fresh reads, for example those of all clusters after the operator's start.
-struct Lane(Semaphore);
+struct FreshPassLimiter(Semaphore);
 
-impl Default for Lane {
+impl Default for FreshPassLimiter {
     fn default() -> Self {
         Self(Semaphore::new(WORKERS))
     }
 }
 
-impl Lane {
+impl FreshPassLimiter {
     async fn run<F: Future>(&self, start: impl FnOnce() -> F) -> F::Output {
         let worker = self.0.acquire().await;
         let mut pass = Box::pin(start());
-        if let Ok(ended) = timeout(TURN, &mut pass).await {
+        if let Ok(ended) = timeout(SLOT, &mut pass).await {
             return ended;
         }
         drop(worker);
@@ -117,11 +117,11 @@ pub async fn cached_first<T, F>(
 where
     F: Future<Output = Result<T, Error>>,
 {
-    let (uid, checks) = (mqc.uid().unwrap_or_default(), Arc::new(Checks::default()));
+    let (uid, checks) = (mqc.uid().unwrap_or_default(), Arc::new(HealthChecks::default()));
     let is_edited = mqc.metadata.generation != mqc.status.as_ref().and_then(|status| status.observed_generation);
     let steady = ctx.memory.steady.with(&uid, Option::take).filter(|_| !is_edited);
     let mut ended = None;
-    if let Some(Steady { since, endpoints }) = &steady {
+    if let Some(SteadyCluster { since, endpoints }) = &steady {
         // Hundreds of passes that wait for silent brokers would hold much memory, so the wait comes before the pass.
         if ctx.memory.caches.responses.has_pods_of(mqc) {
             join_all(endpoints.iter().map(|endpoint| checks.run(&*ctx.brokers, endpoint).map(drop))).await;
@@ -130,10 +130,10 @@ where
         let max_age = NOTICED_WITHIN.saturating_sub(mqc.spec.health.interval()).min(since.elapsed() / 2);
         let wants_change = Arc::new(Notify::new());
         let cached = context(ctx, Access::Cached { max_age, wants_change: wants_change.clone() }, &checks);
-        let before = ctx.remembered(&uid, |memory| memory.clone());
+        let before = ctx.with_cluster_state(&uid, |memory| memory.clone());
         tokio::select! {
             biased;
-            () = wants_change.notified() => ctx.remembered(&uid, |memory| *memory = before),
+            () = wants_change.notified() => ctx.with_cluster_state(&uid, |memory| *memory = before),
             result = Box::pin(pass(cached)) => ended = Some(result),
         }
     }
@@ -143,15 +143,15 @@ where
         None => lane.run(|| pass(context(ctx, Access::Fresh, &checks))).await?,
     };
     let since = steady.map_or_else(Instant::now, |steady| steady.since);
-    ctx.memory.steady.with(&uid, |steady| *steady = Some(Steady { since, endpoints: checks.endpoints() }));
+    ctx.memory.steady.with(&uid, |steady| *steady = Some(SteadyCluster { since, endpoints: checks.endpoints() }));
     Ok(value)
 }
 
 /// A context in which every way to the API server and to the brokers checks `access`.
-fn context(ctx: &Arc<Context>, access: Access, checks: &Arc<Checks>) -> Arc<Context> {
+fn context(ctx: &Arc<Context>, access: Access, checks: &Arc<HealthChecks>) -> Arc<Context> {
     let (client, parent) = (client(ctx.clone(), access.clone()), ctx.clone());
     Arc::new(Context {
-        recorder: ctx.recorder.through(client.clone()),
+        recorder: ctx.recorder.with_client(client.clone()),
         watches: client.clone(),
         client,
         is_cached: matches!(access, Access::Cached { .. }),

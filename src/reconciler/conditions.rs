@@ -6,13 +6,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use crate::api::v1alpha1::{ConditionType, Reason};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Truth {
+pub enum ConditionStatus {
     True,
     False,
     Unknown,
 }
 
-impl Truth {
+impl ConditionStatus {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::True => "True",
@@ -24,15 +24,15 @@ impl Truth {
 
 /// A condition without its type and times.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdict {
-    pub status: Truth,
+pub struct ConditionState {
+    pub status: ConditionStatus,
     pub reason: Reason,
     pub message: String,
 }
 
-impl Verdict {
+impl ConditionState {
     /// `message` says what is the case and, if a person has to act, what to do.
-    pub fn new(status: Truth, reason: Reason, message: impl Into<String>) -> Self {
+    pub fn new(status: ConditionStatus, reason: Reason, message: impl Into<String>) -> Self {
         Self { status, reason, message: message.into() }
     }
 }
@@ -41,11 +41,11 @@ impl Verdict {
 /// changes only with the status.
 pub fn merged(
     before: &[Condition],
-    verdicts: Vec<(ConditionType, Verdict)>,
+    verdicts: Vec<(ConditionType, ConditionState)>,
     generation: Option<i64>,
     now: Timestamp,
 ) -> Vec<Condition> {
-    let condition = |(type_, verdict): (ConditionType, Verdict)| {
+    let condition = |(type_, verdict): (ConditionType, ConditionState)| {
         let former = before.iter().find(|c| c.type_ == type_.to_string() && c.status == verdict.status.as_str());
         Condition {
             type_: type_.to_string(),

@@ -55,7 +55,7 @@ impl Recorder {
     }
 
     /// The same recorder with another client.
-    pub(super) fn through(&self, client: Client) -> Self {
+    pub(super) fn with_client(&self, client: Client) -> Self {
         Self { client, reporter: self.reporter.clone(), published: self.published.clone() }
     }
 

@@ -10,8 +10,8 @@ use serde_json::json;
 
 use super::{
     Context,
-    conditions::{Truth, Verdict},
-    memory::locked,
+    conditions::{ConditionState, ConditionStatus},
+    reconcile_state::locked,
 };
 use crate::api::{
     v1alpha1::{CrdSet, MessageQueueCluster, MessageQueueClusterStatus, Reason, STATUS_MANAGER},
@@ -26,14 +26,14 @@ const WHILE_CURRENT: Duration = Duration::from_secs(300);
 pub struct OutdatedCrds(Mutex<Vec<String>>);
 
 impl OutdatedCrds {
-    pub fn warning(&self) -> Option<Verdict> {
+    pub fn warning(&self) -> Option<ConditionState> {
         let plurals = locked(&self.0).join(", ");
         let message = format!(
             "CRDs are missing or older than the operator, so {} and the newest kinds and fields cannot be used ({plurals}): apply the crds/ of version {}, as in docs/upgrade.md",
             v1beta1::API_VERSION,
             env!("CARGO_PKG_VERSION"),
         );
-        (!plurals.is_empty()).then(|| Verdict::new(Truth::True, Reason::CRDsOutdated, message))
+        (!plurals.is_empty()).then(|| ConditionState::new(ConditionStatus::True, Reason::CRDsOutdated, message))
     }
 }
 
@@ -52,12 +52,12 @@ pub async fn lacks_field_of(ctx: &Context, mqc: &MessageQueueCluster, status: &M
     matches!(result, Err(kube::Error::Api(error)) if error.message.contains("field not declared in schema"))
 }
 
-pub fn warning_about_requests() -> Verdict {
+pub fn warning_about_requests() -> ConditionState {
     let message = format!(
         "the requested restart or replacement waits, since the cluster's CRD is older than the operator: apply the crds/ of version {}, as in docs/upgrade.md",
         env!("CARGO_PKG_VERSION"),
     );
-    Verdict::new(Truth::True, Reason::CRDsOutdated, message)
+    ConditionState::new(ConditionStatus::True, Reason::CRDsOutdated, message)
 }
 
 /// Never ends.

@@ -8,24 +8,24 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use crate::{
-    api::v1alpha1::MessageQueueCluster, api_error::in_words, broker_admin::BrokerAdmin, certificates::CertificateError,
-    telemetry::Telemetry,
+    api::v1alpha1::MessageQueueCluster, api_error::describe_error, broker_admin::BrokerAdmin,
+    certificates::CertificateError, telemetry::Telemetry,
 };
 
-pub mod applied;
+pub mod applied_cache;
 pub mod blocker;
 pub(crate) mod cache;
 pub mod conditions;
 mod events;
 pub(crate) mod installed_crds;
-pub(crate) mod memory;
-pub(crate) mod namespaces;
+pub(crate) mod reconcile_state;
 pub(crate) mod runner;
 pub(crate) mod status;
+pub(crate) mod watched_namespaces;
 
 pub use events::Recorder;
-pub use namespaces::Namespaces;
 pub use runner::{Kind, Runner};
+pub use watched_namespaces::Namespaces;
 
 /// The controller of objects that do not set `spec.controllerName`.
 pub const DEFAULT_CONTROLLER_NAME: &str = "holdfast.dev/operator";
@@ -50,8 +50,8 @@ pub struct Context {
     pub settings: Settings,
     pub recorder: Recorder,
     pub telemetry: Arc<Telemetry>,
-    pub memory: Arc<memory::Memories>,
-    pub applied: Arc<applied::AppliedCache>,
+    pub memory: Arc<reconcile_state::ReconcileState>,
+    pub applied: Arc<applied_cache::AppliedCache>,
     /// May reads come from caches? Only in the contexts that `cache` makes, through which nothing can be changed.
     pub is_cached: bool,
     /// Tests set their own clock.
@@ -60,13 +60,13 @@ pub struct Context {
 
 impl Context {
     /// Does this operator reconcile the cluster?
-    pub fn looks_after(&self, cluster: &MessageQueueCluster) -> bool {
+    pub fn manages(&self, cluster: &MessageQueueCluster) -> bool {
         cluster.is_for(&self.settings.controller_name, DEFAULT_CONTROLLER_NAME)
     }
 
     /// Reads the object again; None if it is gone. The watch's cache may be older than the last written status, and the
     /// pass would then repeat the previous one.
-    pub async fn fresh<K>(&self, cached: &K) -> Result<Option<K>, Error>
+    pub async fn refetch<K>(&self, cached: &K) -> Result<Option<K>, Error>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + std::fmt::Debug + DeserializeOwned,
     {
@@ -76,7 +76,7 @@ impl Context {
     }
 
     /// Watches a kind in these namespaces.
-    pub(crate) fn watch<K>(&self, namespaces: &Namespaces, config: watcher::Config) -> namespaces::Events<K>
+    pub(crate) fn watch<K>(&self, namespaces: &Namespaces, config: watcher::Config) -> watched_namespaces::Events<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
             + Clone
@@ -93,7 +93,7 @@ impl Context {
     }
 
     /// Calls `with` with what passes remember about the cluster with this UID.
-    pub fn remembered<T>(&self, uid: &str, with: impl FnOnce(&mut memory::Memory) -> T) -> T {
+    pub fn with_cluster_state<T>(&self, uid: &str, with: impl FnOnce(&mut reconcile_state::ClusterHistory) -> T) -> T {
         self.memory.clusters.with(uid, with)
     }
 
@@ -108,7 +108,7 @@ impl Context {
 /// Why a pass failed. The [`Runner`] repeats it after a pause.
 #[derive(Debug, Error)]
 pub enum Error {
-    #[error("{doing}: {}", in_words(source))]
+    #[error("{doing}: {}", describe_error(source))]
     Api {
         doing: String,
         #[source]
@@ -132,12 +132,12 @@ pub fn elapsed(since: Timestamp, now: Timestamp) -> Duration {
 }
 
 /// Adds to an error of the API server what was attempted.
-pub trait Doing<T> {
+pub trait ErrorContext<T> {
     /// `doing` begins with "cannot".
     fn doing(self, doing: impl FnOnce() -> String) -> Result<T, Error>;
 }
 
-impl<T> Doing<T> for Result<T, kube::Error> {
+impl<T> ErrorContext<T> for Result<T, kube::Error> {
     fn doing(self, doing: impl FnOnce() -> String) -> Result<T, Error> {
         self.map_err(|source| Error::Api { doing: doing(), source: Box::new(source) })
     }

@@ -28,9 +28,9 @@ use super::{
 use crate::api::v1alpha1::CrdSet;
 
 /// The pause after the first failed pass over an object. It doubles with each further failure in a row.
-const FIRST_PAUSE: Duration = Duration::from_secs(3);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(3);
 /// Where the doubling ends, unless the kind sets its own limit.
-pub const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+pub const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// What is remembered about an object is dropped within this time after the object is gone.
 const FORGET_WITHIN: Duration = Duration::from_secs(30);
 /// Objects in one response to a list. With their `managedFields`, they take many times their size once parsed. Lists must
@@ -50,8 +50,8 @@ pub trait Kind:
     fn reconcile(object: Arc<Self>, ctx: Arc<Context>) -> impl Future<Output = Result<Action, Error>> + Send;
 
     /// The limit of the back-off, for kinds whose passes do work that cannot wait, even if they fail in the end.
-    fn longest_pause(&self) -> Duration {
-        LONGEST_PAUSE
+    fn max_backoff(&self) -> Duration {
+        MAX_BACKOFF
     }
 }
 
@@ -78,7 +78,7 @@ impl Runner {
         let events = ctx
             .watch::<K>(namespaces, watcher::Config::default().page_size(PAGE))
             .modify(|object| object.meta_mut().managed_fields = None)
-            .inspect(move |event| memory.caches.responses.saw(event, Coverage::All));
+            .inspect(move |event| memory.caches.responses.on_watch_event(event, Coverage::All));
         let stored = objects.clone();
         let changed = events.reflect(writer).flat_map(move |event| match event {
             Ok(watcher::Event::Apply(object)) => stream::iter([Ok(object)]).boxed(),
@@ -160,8 +160,8 @@ fn after_error<K: Kind>(object: Arc<K>, _: &Error, ctx: Arc<Context>) -> Action 
         .memory
         .failures
         .with(&object.uid().unwrap_or_default(), |failures| std::mem::replace(failures, failures.saturating_add(1)));
-    let doubled = FIRST_PAUSE.saturating_mul(2u32.saturating_pow(earlier));
-    Action::requeue(doubled.min(object.longest_pause()).max(FIRST_PAUSE))
+    let doubled = INITIAL_BACKOFF.saturating_mul(2u32.saturating_pow(earlier));
+    Action::requeue(doubled.min(object.max_backoff()).max(INITIAL_BACKOFF))
 }
 
 #[cfg(test)]

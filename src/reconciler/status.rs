@@ -10,7 +10,7 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 
-use super::{Context, Doing, Error};
+use super::{Context, Error, ErrorContext};
 use crate::api::v1alpha1::{Reason, STATUS_MANAGER};
 
 /// Attempts per write. An attempt fails if another writer changes the object at the same time.
@@ -25,7 +25,7 @@ where
     let api = Api::<K>::namespaced(ctx.client.clone(), &object.namespace().unwrap_or_default());
     let params = PatchParams::apply(STATUS_MANAGER).force();
     for tries_left in (0..TRIES).rev() {
-        let Some(present) = ctx.fresh(object).await?.filter(|present| present.uid() == object.uid()) else {
+        let Some(present) = ctx.refetch(object).await?.filter(|present| present.uid() == object.uid()) else {
             return Ok(());
         };
         let patch = json!({
@@ -45,7 +45,7 @@ where
 }
 
 /// Publishes an Event. Failures are only logged.
-pub async fn announce(ctx: &Context, about: &ObjectReference, type_: EventType, reason: Reason, note: &str) {
+pub async fn publish_event(ctx: &Context, about: &ObjectReference, type_: EventType, reason: Reason, note: &str) {
     publish(ctx, about, event(type_, &reason.to_string(), note)).await;
 }
 

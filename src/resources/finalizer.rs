@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::{
     api::v1alpha1::MANAGER,
-    reconciler::{Context, Doing, Error},
+    reconciler::{Context, Error, ErrorContext},
 };
 
 pub fn has(object: &impl Resource, finalizer: &str) -> bool {

@@ -3,7 +3,7 @@
 use k8s_openapi::api::batch::v1::Job;
 use kube::{Api, api::DeleteParams};
 
-use crate::reconciler::{Context, Doing, Error};
+use crate::reconciler::{Context, Error, ErrorContext};
 
 pub mod observe;
 

@@ -2,7 +2,7 @@
 
 pub(crate) mod finalizer;
 pub mod jobs;
-pub mod object;
-pub mod outcome;
+pub mod outcome_annotation;
 pub mod ownership;
-pub mod snapshots;
+pub mod rendered_object;
+pub mod volume_snapshots;

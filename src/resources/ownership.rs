@@ -13,10 +13,10 @@ use kube::{
 };
 use serde_json::json;
 
-use super::object::Object;
+use super::rendered_object::Object;
 use crate::{
     api::v1alpha1::{MANAGER, MEMBER_LABEL},
-    reconciler::{Context, Doing, Error},
+    reconciler::{Context, Error, ErrorContext},
 };
 
 /// Labels that say which cluster an object belongs to, and as what part.

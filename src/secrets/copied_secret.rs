@@ -10,11 +10,11 @@ use kube::{
 };
 use serde_json::{Map, Value, json};
 
-use super::protocol_logins;
+use super::kafka_mqtt_credentials;
 use crate::{
     api::v1alpha1::{LISTENER_SECRET_KEYS, Names},
-    reconciler::{Context, Doing, Error},
-    resources::object::Object,
+    reconciler::{Context, Error, ErrorContext},
+    resources::rendered_object::Object,
     secrets::text,
 };
 
@@ -53,8 +53,13 @@ pub async fn drop_former(
     more: &[&'static str],
 ) -> Result<bool, Error> {
     let is_former = |key: &&str| text(before, key).is_some() && rendered.body["data"][key].is_null();
-    let keys =
-        more.iter().copied().chain(URIS).chain(LISTENER_SECRET_KEYS).chain(protocol_logins::KEYS).filter(is_former);
+    let keys = more
+        .iter()
+        .copied()
+        .chain(URIS)
+        .chain(LISTENER_SECRET_KEYS)
+        .chain(kafka_mqtt_credentials::KEYS)
+        .filter(is_former);
     let data: Map<String, Value> = keys.map(|key| (key.to_owned(), Value::Null)).collect();
     if data.is_empty() {
         return Ok(false);

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Secret;
 
 pub(crate) mod copied_secret;
-pub(crate) mod protocol_logins;
+pub(crate) mod kafka_mqtt_credentials;
 pub(crate) mod secret_text;
 
 /// One field of a Secret, as text.

@@ -153,7 +153,7 @@ async fn a_copy_of_a_finished_recovery_does_not_run_again() {
     approve(&world, "abc");
     world.api.change(RECOVERY, |it| it["status"] = json!({ "phase": "Completed", "endedAt": "2027-01-01T00:00:00Z" }));
     passes(&world, 1).await;
-    backups::copies::create_again(&world, RECOVERY);
+    backups::recreated_objects::create_again(&world, RECOVERY);
     assert_eq!((passes(&world, 5).await.phase, applied(&world)), (RecoveryPhase::Completed, 0));
 }
 

@@ -37,7 +37,7 @@ fn new(spec: Value) -> World {
 async fn run(world: &World, passes: usize) {
     for _ in 0..passes {
         world.run(1).await;
-        for pod in fewer_members::names(world, PODS) {
+        for pod in scale_down::names(world, PODS) {
             let image = &world.api.get(&format!("{PODS}{pod}")).expect("listed")["spec"]["containers"][0]["image"];
             let features = Vec::from_iter((image != "old").then(|| "archive".to_owned()));
             world
@@ -176,7 +176,7 @@ async fn a_cluster_whose_archive_has_lost_its_secret_still_gets_members() {
 }
 
 #[tokio::test]
-async fn a_new_cluster_with_an_old_broker_says_so_and_is_not_founded() {
+async fn a_new_cluster_with_an_old_broker_says_so_and_is_not_bootstrapped() {
     let source = json!({ "store": store("s3://dr/other") });
     let table = [
         ("archive", json!({ "store": store(OWN) }), "archive has no effect"),
@@ -249,7 +249,7 @@ async fn a_key_in_the_place_of_its_name_is_not_quoted() {
 }
 
 #[tokio::test]
-async fn no_cluster_is_founded_on_a_url_with_pages_until_the_spec_has_another() {
+async fn no_cluster_is_bootstrapped_on_a_url_with_pages_until_the_spec_has_another() {
     let world = new(json!({ "archive": { "store": store("s3://dr/used") } }));
     let (error, hint) = ("the archive has pages".into(), "use a new URL, or bootstrap.recovery".into());
     world.brokers.refuse("bootstrap", AdminError::Refused { member: FIRST.into(), status: 409, error, hint });

@@ -68,7 +68,7 @@ async fn volumes_grow_up_to_the_limit_while_the_spec_stays() {
         ("10Gi".into(), "True".into())
     );
 
-    let for_backups = holdfast::cluster_view::auto_grow::grown_size(&world.ctx, &world.mqc()).await;
+    let for_backups = holdfast::cluster_view::volume_auto_grow::grown_size(&world.ctx, &world.mqc()).await;
     assert_eq!(for_backups.expect("a size"), "20Gi");
     world.set_spec("members", json!(4));
     world.pass().await.expect("a pass");

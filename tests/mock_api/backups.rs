@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast::{
     api::v1alpha1::{BackupPhase, MessageQueueBackup, MessageQueueBackupStatus, Reason},
-    broker_admin::{AdminError, Barrier, BarrierTotals, MissingGroup},
+    broker_admin::{AdminError, Barrier, BarrierTotals, MissingRaftGroup},
     controllers::messagequeuebackup,
 };
 use http::Method;
@@ -12,10 +12,10 @@ use http::Method;
 use super::*;
 
 mod archive;
-mod classes;
-pub mod copies;
-mod cut;
-mod orphans;
+mod orphaned_holds;
+pub mod recreated_objects;
+mod snapshot_classes;
+mod snapshot_detection;
 mod storage_errors;
 mod verification;
 
@@ -72,7 +72,7 @@ fn status(world: &World) -> MessageQueueBackupStatus {
 async fn step_of(world: &World, name: &str) {
     world.seconds.fetch_add(1, Ordering::Relaxed);
     let pass = messagequeuebackup::reconcile(Arc::new(backup(world, name)), world.ctx.clone());
-    let _ = tokio::time::timeout(PATIENCE, pass).await.expect("a pass hangs");
+    let _ = tokio::time::timeout(TIMEOUT, pass).await.expect("a pass hangs");
 }
 
 async fn step(world: &World) {
@@ -85,7 +85,7 @@ async fn until(world: &World, phase: BackupPhase) {
         if status(world).phase == phase {
             return;
         }
-        if let Some(at) = backup(world, "first").pauses_until(world.now()) {
+        if let Some(at) = backup(world, "first").next_attempt_at(world.now()) {
             world.seconds.store(at.as_second(), Ordering::Relaxed);
         }
         step(world).await;
@@ -357,7 +357,7 @@ async fn a_pass_with_an_outdated_object_does_not_repeat_backup_steps() {
         older = backup(&world, "first");
         for _ in 0..2 {
             let pass = messagequeuebackup::reconcile(before.clone(), world.ctx.clone());
-            tokio::time::timeout(PATIENCE, pass).await.expect("a pass hangs").expect("a pass");
+            tokio::time::timeout(TIMEOUT, pass).await.expect("a pass hangs").expect("a pass");
         }
         storage_cuts(&world, pass > 3);
     }
@@ -571,7 +571,7 @@ async fn only_members_with_a_snapshot_keep_their_holds() {
 async fn only_a_partial_backup_leaves_out_queues_without_a_majority() {
     let world = world().await;
     let everywhere: BTreeSet<String> = (0..3).map(|n| format!("demo-{n}-0")).collect();
-    let missing = (0..25).map(|n| MissingGroup { group: n + 1, queues: vec![format!("//q{n:02}")] }).collect();
+    let missing = (0..25).map(|n| MissingRaftGroup { group: n + 1, queues: vec![format!("//q{n:02}")] }).collect();
     world.brokers.set_barrier(Barrier {
         missing,
         members: everywhere.clone(),

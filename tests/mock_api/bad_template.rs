@@ -1,6 +1,6 @@
 //! A pod template that cannot run is `Stalled` soon, so that GitOps tools apply the revert.
 
-use super::{scheduler::running, *};
+use super::{fake_scheduler::running, *};
 
 pub fn waiting(reason: &str) -> Value {
     json!({ "waiting": { "reason": reason, "message": "why" } })
@@ -21,7 +21,7 @@ fn with_bad_image(world: &World) -> String {
     let has_it = |pod: &String| {
         world.api.get(&format!("{PODS}{pod}")).is_some_and(|pod| pod["spec"]["containers"][0]["image"] == "bad")
     };
-    fewer_members::names(world, PODS).into_iter().find(has_it).expect("a pod with the new image")
+    scale_down::names(world, PODS).into_iter().find(has_it).expect("a pod with the new image")
 }
 
 async fn rolling(members: usize) -> (World, String) {

@@ -1,6 +1,6 @@
 //! The connection Secret while the CA of `listeners.clientTLS` changes.
 
-use holdfast::certificates::{fingerprint, new_authority, new_leaf};
+use holdfast::certificates::{fingerprint, new_ca, new_leaf};
 
 use super::{client_certificates::field, *};
 
@@ -13,7 +13,7 @@ pub struct Issued {
 
 /// Puts a certificate of a new CA into the Secret.
 pub fn issue(world: &World, secret: &str) -> Issued {
-    let ca = new_authority("issuer", world.now()).expect("a CA");
+    let ca = new_ca("issuer", world.now()).expect("a CA");
     let leaf = new_leaf(&ca, "issuer", "mq", &["mq".into()], world.now()).expect("a certificate").pair;
     let data = [("ca.crt", &ca.certificate), ("tls.crt", &leaf.certificate), ("tls.key", &leaf.key)];
     let data: Value = data.into_iter().map(|(key, text)| (key, encoded(text))).collect();

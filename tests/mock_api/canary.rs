@@ -5,7 +5,7 @@ use holdfast_admin::{Canary, CanaryState};
 
 use super::{
     bad_template::{fail, waiting},
-    fewer_members::names,
+    scale_down::names,
     *,
 };
 
@@ -21,7 +21,7 @@ pub fn gated() -> Value {
 /// Kubernetes and the brokers do their part. A broker behaves as the name of its image says, unless [`afflict`] has
 /// given its pod another behaviour.
 pub fn work(world: &World) {
-    fewer_members::work(world);
+    scale_down::work(world);
     for name in names(world, PODS) {
         let (path, Some(mut health)) = (format!("{PODS}{name}"), world.brokers.get(&name)) else { continue };
         if world.api.get(&path).expect("listed")["metadata"]["creationTimestamp"].is_null() {

@@ -2,7 +2,7 @@
 
 use holdfast::broker_admin::AdminError;
 
-use super::{scheduler::running, *};
+use super::{fake_scheduler::running, *};
 
 pub fn put_file(world: &World, text: &str) {
     let secret = json!({ "metadata": { "name": "file" }, "data": { "definitions.json": encoded(text) } });
@@ -55,7 +55,7 @@ async fn missing_or_refused_definitions_stall_the_cluster_and_hold_up_no_roll_or
         world.brokers.silence("demo-2-0");
         world.api.change(&format!("{VOLUMES}data-demo-2-0"), |claim| claim["status"]["phase"] = json!("Lost"));
         world.run(14).await;
-        assert_eq!(fewer_members::names(&world, SETS), ["demo-0", "demo-1", "demo-3"], "{expected}");
+        assert_eq!(scale_down::names(&world, SETS), ["demo-0", "demo-1", "demo-3"], "{expected}");
         assert_eq!(world.stalled().as_deref(), Some("DefinitionsRefused"));
         assert!(world.message(ConditionType::Stalled).contains(expected));
 

@@ -10,16 +10,16 @@ use bytes::Bytes;
 use futures::{FutureExt, TryFutureExt};
 use holdfast::broker_admin::{
     AdminError, ApplySourceRequest, ArchiveBackup, ArchiveBackupRequest, Barrier, BarrierRequest, Bootstrap,
-    BrokerAdmin, Call, Credentials, Endpoint, ExpectedMember, Group, Health, KnownMember, Managing, MemberState, Queue,
-    QuorumLoss, Rebalance, RecoveryPart, RecoveryPlan, RecoveryStep, Replica, RestoreProgress, SourceOrder,
-    SpaceShortage, Survey,
+    BrokerAdmin, Call, Credentials, Endpoint, ExpectedMember, Health, KnownMember, ManagementRequest, MemberState,
+    Queue, QuorumLoss, RaftGroupInfo, RawInventory, Rebalance, RecoveryPart, RecoveryPlan, RecoveryStep, Replica,
+    RestoreProgress, SourceOrder, SpaceShortage,
 };
 use serde_json::Value;
 use tokio::time::Instant;
 
 mod archive;
 mod management;
-mod survivors;
+mod recovery_state;
 
 /// Founding, joining, users and leaders behave as in the admin API. A member does not answer unless [`Self::set`] has
 /// given it a health.
@@ -33,7 +33,7 @@ struct FakeState {
     members: BTreeMap<String, Health>,
     users: BTreeMap<String, String>,
     calls: Vec<String>,
-    groups: BTreeMap<String, Vec<Group>>,
+    groups: BTreeMap<String, Vec<RaftGroupInfo>>,
     queues: Vec<Queue>,
     /// Calls that fail: the member (None for all), the kind of call (`bootstrap`, …), and the error.
     refuse: Option<(Option<String>, String, AdminError)>,
@@ -53,11 +53,11 @@ struct FakeState {
     shortages: Vec<SpaceShortage>,
     /// The highest member id so far. An id is never given to a second member.
     last_id: u64,
-    things: management::Things,
+    things: management::BrokerObjects,
 }
 
 impl FakeState {
-    fn found(&mut self, founder: &str, request: &Bootstrap) {
+    fn found(&mut self, bootstrap_member: &str, request: &Bootstrap) {
         self.users.insert(request.user.name.clone(), request.user.password.clone());
         let known: Vec<KnownMember> = (1..)
             .zip(&request.members)
@@ -78,10 +78,10 @@ impl FakeState {
                 health.state = MemberState::Started;
                 health.ready = true;
                 health.quorum = true;
-                health.metadata_leader = Some(founder.to_owned());
+                health.metadata_leader = Some(bootstrap_member.to_owned());
                 health.zone_fault_tolerant = true;
                 health.groups.total = 1;
-                health.groups.leading = u64::from(member.name == founder);
+                health.groups.leading = u64::from(member.name == bootstrap_member);
                 health.members = known.clone();
             }
         }
@@ -178,12 +178,12 @@ impl FakeBrokers {
         }
     }
 
-    pub fn set_survey_time(&self, time: Duration) {
+    pub fn set_inventory_time(&self, time: Duration) {
         self.lock().survey_time = time;
     }
 
     /// Sets the groups that the broker lists. The default is only the metadata group.
-    pub fn set_groups(&self, member: &str, groups: Vec<Group>) {
+    pub fn set_groups(&self, member: &str, groups: Vec<RaftGroupInfo>) {
         self.lock().groups.insert(member.into(), groups);
     }
 
@@ -279,7 +279,7 @@ impl BrokerAdmin for FakeBrokers {
     }
 
     fn bootstrap<'a>(&'a self, endpoint: &'a Endpoint, request: &'a Bootstrap) -> Call<'a, ()> {
-        let founded = self.change("bootstrap", endpoint, |state| {
+        let bootstrapped = self.change("bootstrap", endpoint, |state| {
             let is_free = state.restore.backup.is_none();
             if is_free {
                 state.found(&endpoint.member, request);
@@ -292,7 +292,11 @@ impl BrokerAdmin for FakeBrokers {
             error: "a backup is being restored on this member".into(),
             hint: "DELETE /v1/restore/{backup} gives it up".into(),
         };
-        founded.map(move |founded| founded.and_then(|founded| founded.then_some(()).ok_or_else(refused))).boxed()
+        bootstrapped
+            .map(move |bootstrapped| {
+                bootstrapped.and_then(|bootstrapped| bootstrapped.then_some(()).ok_or_else(refused))
+            })
+            .boxed()
     }
 
     fn put_members<'a>(&'a self, endpoint: &'a Endpoint, members: &'a [ExpectedMember]) -> Call<'a, ()> {
@@ -375,15 +379,15 @@ impl BrokerAdmin for FakeBrokers {
         self.change(&format!("put_factor {replicas}"), endpoint, |_| ())
     }
 
-    fn groups<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Vec<Group>> {
+    fn groups<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Vec<RaftGroupInfo>> {
         let state = self.lock();
         let answer = state.members.get(&endpoint.member).ok_or_else(|| silence(endpoint)).map(|health| {
             let replica = |m: &KnownMember| Replica { name: m.name.clone(), voter: true, ..Replica::default() };
-            let metadata = || Group {
+            let metadata = || RaftGroupInfo {
                 leading: health.metadata_leader.as_deref() == Some(&endpoint.member),
                 in_sync_replicas: Some(health.members.len()),
                 replicas: health.members.iter().map(replica).collect(),
-                ..Group::default()
+                ..RaftGroupInfo::default()
             };
             state.groups.get(&endpoint.member).cloned().unwrap_or_else(|| vec![metadata()])
         });
@@ -414,9 +418,9 @@ impl BrokerAdmin for FakeBrokers {
         })
     }
 
-    fn recovery_survey<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Survey> {
+    fn recovery_inventory<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, RawInventory> {
         let time = self.lock().survey_time;
-        let answer = self.change("survey", endpoint, |state| state.survey(&endpoint.member));
+        let answer = self.change("survey", endpoint, |state| state.inventory(&endpoint.member));
         async move {
             if !time.is_zero() {
                 tokio::time::sleep(time).await;
@@ -426,7 +430,7 @@ impl BrokerAdmin for FakeBrokers {
         .boxed()
     }
 
-    fn recovery_plan<'a>(&'a self, endpoint: &'a Endpoint, found: &'a [Survey]) -> Call<'a, RecoveryPlan> {
+    fn recovery_plan<'a>(&'a self, endpoint: &'a Endpoint, found: &'a [RawInventory]) -> Call<'a, RecoveryPlan> {
         self.change(&format!("plan of {}", found.len()), endpoint, |state| state.plan_from(found.len()))
     }
 
@@ -557,8 +561,8 @@ impl BrokerAdmin for FakeBrokers {
         })
     }
 
-    fn manage<'a>(&'a self, endpoint: &'a Endpoint, request: Managing<'a>) -> Call<'a, Bytes> {
-        let Managing { method, path, user, .. } = request;
+    fn manage<'a>(&'a self, endpoint: &'a Endpoint, request: ManagementRequest<'a>) -> Call<'a, Bytes> {
+        let ManagementRequest { method, path, user, .. } = request;
         let user = user.map(|user| format!(" as {}", user.name)).unwrap_or_default();
         let answer = self.attempt(&format!("{method} {path}{user}"), endpoint, |state| match *method {
             http::Method::GET => state.things.read(path),

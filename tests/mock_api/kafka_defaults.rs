@@ -18,7 +18,7 @@ async fn the_defaults_of_topics_need_a_broker_that_has_them_and_change_no_pod_wh
 #[tokio::test]
 async fn a_broker_is_too_old_even_if_a_webhook_rewrites_its_image() {
     for windows in [Value::Null, maintenance::nightly()] {
-        let world = scheduler::running(json!({ "maintenance": windows })).await;
+        let world = fake_scheduler::running(json!({ "maintenance": windows })).await;
         world.set_spec("kafkaTopics", json!({ "retentionMs": -1 }));
         for _ in 0..6 {
             for pod in world.api.below(PODS) {

@@ -2,7 +2,7 @@
 
 use holdfast_admin::{LIVE_SETTINGS_FILE, SettingsStatus};
 
-use super::{canary::gated, client_certificates::variable, fewer_members::names, *};
+use super::{canary::gated, client_certificates::variable, scale_down::names, *};
 
 fn files(world: &World, pod: &str) -> Value {
     world.api.get(&format!("/api/v1/namespaces/shop/configmaps/{}", &pod[..6])).expect("a ConfigMap")["data"].take()

@@ -3,58 +3,58 @@
 
 mod additional_services;
 mod approved_recovery;
+mod archive_fixture;
 mod archives;
-mod archiving;
 mod audit;
 mod authentication;
 mod auto_grow;
+mod backup_schedules;
 mod backups;
 mod bad_template;
+mod bootstrap;
 mod ca_overlap;
-mod calls;
+mod call_observer;
 mod canary;
-mod changes;
 mod client_certificates;
-mod copies;
+mod cluster_changes;
+mod copied_objects;
+mod default_user_secret;
 mod definitions;
-mod dialects;
-mod diverged;
+mod diverged_replicas;
 mod extra_listeners;
+mod fake_api_server;
 mod fake_brokers;
-mod fewer_members;
-mod fleet;
-mod founding;
+mod fake_scheduler;
+mod full_operator;
 mod health;
 mod ignored_fields;
 mod kafka_defaults;
-mod killed;
 mod live_changes;
 mod maintenance;
-mod names;
-mod obstacles;
+mod name_conflicts;
 mod openshift;
-mod own_secret;
+mod operator_crash;
 mod peer_settings;
 mod placement;
-mod planned;
+mod planned_downtime;
 mod pod_overrides;
 mod pod_resize;
+mod pod_start_blockers;
 mod readiness;
 mod rebalancing;
 mod recovery;
 mod rejected_objects;
 mod replacement;
-mod requests;
+mod replacement_placement;
+mod restart_requests;
 mod restore;
 mod restore_in_place;
-mod scheduler;
-mod schedules;
+mod scale_down;
 mod services;
 mod settings;
 mod shovels;
+mod stomp_mqtt;
 mod storage_class;
-mod successors;
-mod support;
 mod topology;
 mod volumes;
 
@@ -66,6 +66,7 @@ use std::{
     time::Duration,
 };
 
+use fake_api_server::FakeApi;
 use fake_brokers::FakeBrokers;
 use holdfast::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus},
@@ -77,7 +78,6 @@ use jiff::Timestamp;
 use kube::Client;
 use kube::runtime::{controller::Action, events::Reporter};
 use serde_json::{Value, json};
-use support::FakeApi;
 
 const CLUSTER: &str = "/apis/holdfast.dev/v1alpha1/namespaces/shop/messagequeueclusters/demo";
 const SETS: &str = "/apis/apps/v1/namespaces/shop/statefulsets/";
@@ -85,7 +85,7 @@ const PODS: &str = "/api/v1/namespaces/shop/pods/";
 const SECRETS: &str = "/api/v1/namespaces/shop/secrets/";
 const VOLUMES: &str = "/api/v1/namespaces/shop/persistentvolumeclaims/";
 /// A pass that takes longer hangs, and the test fails.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct World {
     api: FakeApi,
@@ -165,8 +165,8 @@ impl World {
     async fn run(&self, passes: usize) {
         for _ in 0..passes {
             self.pass().await.expect("a pass");
-            scheduler::schedule(self);
-            fewer_members::work(self);
+            fake_scheduler::schedule(self);
+            scale_down::work(self);
         }
     }
 
@@ -177,7 +177,7 @@ impl World {
     async fn pass(&self) -> Result<Action, Error> {
         // Advance the clock by more than the shortest time between two writes of a status.
         self.seconds.fetch_add(11, Ordering::Relaxed);
-        tokio::time::timeout(PATIENCE, Box::pin(reconcile(Arc::new(self.mqc()), self.ctx.clone())))
+        tokio::time::timeout(TIMEOUT, Box::pin(reconcile(Arc::new(self.mqc()), self.ctx.clone())))
             .await
             .expect("a pass hangs")
     }

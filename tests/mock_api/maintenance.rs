@@ -9,7 +9,7 @@ use super::{
     *,
 };
 
-mod early;
+mod early_update;
 
 const DAY: i64 = 24 * 3600;
 const NEW: &str = "broker:2";
@@ -183,7 +183,7 @@ async fn a_cluster_wakes_with_the_present_spec() {
 async fn another_certificate_waits_only_if_the_present_one_lasts() {
     let listeners = |secret: &str| json!({ "clientTLS": { "secretName": secret } });
     let world = World::new(json!({ "maintenance": nightly(), "listeners": listeners("old") }));
-    let pair = certificates::new_authority("test", world.now()).expect("a certificate");
+    let pair = certificates::new_ca("test", world.now()).expect("a certificate");
     for name in ["old", "new"] {
         let data = json!({ "tls.crt": encoded(&pair.certificate), "tls.key": encoded(&pair.key) });
         world.api.put(&format!("{SECRETS}{name}"), json!({ "metadata": { "name": name }, "data": data }));
@@ -191,7 +191,7 @@ async fn another_certificate_waits_only_if_the_present_one_lasts() {
     until(&world, is_done).await;
     world.set_spec("listeners", listeners("new"));
     assert_waits(&world).await;
-    let renewed = certificates::new_authority("renewed", world.now()).expect("a certificate").certificate;
+    let renewed = certificates::new_ca("renewed", world.now()).expect("a certificate").certificate;
     world.api.change(&format!("{SECRETS}old"), |it| it["data"]["ca.crt"] = encoded(&renewed));
     assert_waits(&world).await;
     let trusted = world.api.get(&format!("{SECRETS}demo-default-user")).expect("a Secret")["data"]["ca.crt"].take();

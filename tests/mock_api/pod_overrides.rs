@@ -1,6 +1,6 @@
 //! What `spec.pod` replaces and removes.
 
-use super::{scheduler::running, *};
+use super::{fake_scheduler::running, *};
 
 #[tokio::test]
 async fn alternatives_replace_ours_and_fields_are_removed_without_null() {

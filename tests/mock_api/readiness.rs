@@ -8,8 +8,8 @@ use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 use super::{
     definitions::{put_file, rename_user},
-    fewer_members::work,
-    scheduler::schedule,
+    fake_scheduler::schedule,
+    scale_down::work,
     *,
 };
 
@@ -138,7 +138,7 @@ async fn once_a_cluster_is_ready_no_later_pass_changes_anything_but_its_status()
 
 #[tokio::test]
 async fn a_cluster_is_not_ready_between_two_replacements() {
-    let world = scheduler::running(json!({ "members": 6 })).await;
+    let world = fake_scheduler::running(json!({ "members": 6 })).await;
     world.set_spec("placement", json!({ "drainZones": ["zone-3"] }));
     for _ in 0..30 {
         world.run(1).await;

@@ -1,8 +1,8 @@
 //! `placement.rebalanceAfterSeconds`: a member moves to a zone that has returned.
 
 use super::{
-    fewer_members::{asked_to_leave, names},
-    scheduler::{NODES, running},
+    fake_scheduler::{NODES, running},
+    scale_down::{asked_to_leave, names},
     *,
 };
 
@@ -55,7 +55,7 @@ async fn a_member_moves_once_the_zone_has_been_in_service_without_a_break() {
         }
         run_until(&world, |status| status.leaving.is_some()).await;
         // The scheduler would prefer this node, and a new operator knows only the status.
-        scheduler::add_node(&world, "n0", "zone-2");
+        fake_scheduler::add_node(&world, "n0", "zone-2");
         world.ctx = operator(world.ctx.client.clone(), world.brokers.clone(), world.seconds.clone());
         for _ in 0..3 {
             world.pass().await.expect("a pass");

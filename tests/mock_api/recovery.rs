@@ -1,7 +1,7 @@
 //! Forced recovery without a person: when the operator starts it, and when it must not.
 
 use holdfast::broker_admin::{
-    MemberState, PersonNeeded, PlannedCluster, PlannedGroup, PlannedPosition, PlannedQueue, RecoveryPlan,
+    ApprovalNeeded, MemberState, PlannedCluster, PlannedPosition, PlannedQueue, PlannedRaftGroup, RecoveryPlan,
 };
 
 use super::*;
@@ -10,7 +10,7 @@ use super::*;
 const PASS: i64 = 11;
 
 pub fn plan(person: Option<&str>) -> RecoveryPlan {
-    let group = |group, outcome: &str, name: &str| PlannedGroup {
+    let group = |group, outcome: &str, name: &str| PlannedRaftGroup {
         group,
         outcome: outcome.into(),
         source: 1,
@@ -21,13 +21,13 @@ pub fn plan(person: Option<&str>) -> RecoveryPlan {
         plan_hash: "abc".into(),
         needed: true,
         may_lose: true,
-        person_needed: PersonNeeded { on_failure: person.map(str::to_owned), on_shutdown: None },
+        person_needed: ApprovalNeeded { on_failure: person.map(str::to_owned), on_shutdown: None },
         plan: PlannedCluster {
             epoch: 1,
             absent: vec!["demo-1-0".into(), "demo-2-0".into()],
             names: (1..=3).map(|id| (id, format!("demo-{}-0", id - 1))).collect(),
             groups: vec![
-                PlannedGroup { source: 1, ..PlannedGroup::default() },
+                PlannedRaftGroup { source: 1, ..PlannedRaftGroup::default() },
                 group(1, "unknown", "orders"),
                 group(2, "whole", "events"),
             ],
@@ -115,11 +115,12 @@ async fn a_returning_member_gets_time_to_find_the_others() {
     world.brokers.silence("demo-1-0");
     passes(&world, 300).await;
     world.new_disk("demo-1-0");
-    let founder = world.brokers.get("demo-0-0").expect("a broker");
+    let bootstrap_member = world.brokers.get("demo-0-0").expect("a broker");
     let back = world.brokers.get("demo-1-0").expect("a broker");
-    world
-        .brokers
-        .set("demo-1-0", Health { cluster_id: founder.cluster_id, cluster_epoch: founder.cluster_epoch, ..back });
+    world.brokers.set(
+        "demo-1-0",
+        Health { cluster_id: bootstrap_member.cluster_id, cluster_epoch: bootstrap_member.cluster_epoch, ..back },
+    );
     start_anew(&world, "demo-1-0");
     passes(&world, 60).await;
     assert_eq!(recovery_calls(&world), Vec::<String>::new());
@@ -215,7 +216,7 @@ async fn a_recovery_works_with_disks_that_take_long_to_read() {
     world.brokers.set_recovery_plan(one_lost);
     world.new_disk("demo-2-0");
     ["demo-0-0", "demo-1-0"].iter().for_each(|member| lose_quorum(&world, member));
-    world.brokers.set_survey_time(Duration::from_secs(2_000));
+    world.brokers.set_inventory_time(Duration::from_secs(2_000));
     let begun = tokio::time::Instant::now();
     for _ in 0..14 {
         world.seconds.fetch_add(PASS, Ordering::Relaxed);

@@ -4,8 +4,8 @@ use http::Method;
 
 use super::{
     client_certificates::field,
-    own_secret::{log_in, pods, put_own},
-    scheduler::running,
+    default_user_secret::{log_in, pods, put_own},
+    fake_scheduler::running,
     *,
 };
 

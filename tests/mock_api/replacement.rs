@@ -1,7 +1,7 @@
 //! Members are replaced because their volume is lost, or because their zone is to be emptied.
 
 use super::{
-    fewer_members::{asked_to_leave, names, work},
+    scale_down::{asked_to_leave, names, work},
     *,
 };
 

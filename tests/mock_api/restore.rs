@@ -5,9 +5,9 @@ use http::Method;
 
 use super::*;
 
-pub mod classes;
 mod former_user;
-mod unread;
+pub mod storage_classes;
+mod unreadable_snapshots;
 
 const BACKUP: &str = "/apis/holdfast.dev/v1alpha1/namespaces/shop/messagequeuebackups/nightly";
 const SNAPSHOTS: &str = "/apis/snapshot.storage.k8s.io/v1/namespaces/shop/volumesnapshots";
@@ -160,7 +160,7 @@ async fn a_new_cluster_is_restored_once_from_its_backup() {
 }
 
 #[tokio::test]
-async fn a_cluster_founded_empty_never_reports_a_restore() {
+async fn a_cluster_bootstrapped_empty_never_reports_a_restore() {
     let world = World::new(json!({}));
     world.settle().await;
     backup(&world, "Completed");
@@ -324,7 +324,7 @@ async fn a_restored_cluster_names_queues_missing_from_the_backup() {
 }
 
 #[tokio::test]
-async fn a_founders_write_error_is_reported_and_the_restore_retried() {
+async fn a_initial_voters_write_error_is_reported_and_the_restore_retried() {
     let world = begun(from_backup()).await;
     backup(&world, "Completed");
     snapshot(&world, "nightly-1-0", "b-1", true);
@@ -339,7 +339,7 @@ async fn a_founders_write_error_is_reported_and_the_restore_retried() {
 }
 
 #[tokio::test]
-async fn a_founder_discards_data_of_another_backup() {
+async fn a_bootstrap_member_discards_data_of_another_backup() {
     let world = begun(json!({ "volumeSnapshots": ["a"] })).await;
     snapshot(&world, "a", "b-2", true);
     world.brokers.set_restore(progress(RestoreState::Complete, 90));
@@ -449,26 +449,26 @@ async fn a_verification_waits_until_every_snapshot_was_read() {
     let (of_a, of_b) = (job_of(&world, "a"), job_of(&world, "b"));
     world.api.change(&of_a, |job| job["status"] = json!({ "conditions": [{ "type": "Complete", "status": "True" }] }));
     world.brokers.set_restore(progress(RestoreState::Complete, 90));
-    let founded = || world.brokers.calls().contains(&"restore b-1 demo-0-0".to_owned());
+    let bootstrapped = || world.brokers.calls().contains(&"restore b-1 demo-0-0".to_owned());
     let ready = || world.status().condition(ConditionType::Ready).expect("a condition").message.clone();
 
     let unbound =
         json!({ "type": "PodScheduled", "status": "False", "message": "pod has unbound PersistentVolumeClaims" });
     pod_of(&world, &of_b, json!({ "conditions": [unbound] }));
     pass(&world).await;
-    assert!(!founded() && ready().contains("VolumeSnapshot b: pod has unbound"), "{}", ready());
+    assert!(!bootstrapped() && ready().contains("VolumeSnapshot b: pod has unbound"), "{}", ready());
     world.api.remove(&of_b);
     world.api.below(&format!("{PODS}demo-restore-")).iter().for_each(|pod| world.api.remove(pod));
     pass(&world).await;
     assert_eq!(world.api.below(JOBS).len(), 2, "it is made anew though nothing lacks");
     pass(&world).await;
-    assert!(!founded() && ready().contains("not read yet: b"), "{}", ready());
+    assert!(!bootstrapped() && ready().contains("not read yet: b"), "{}", ready());
 
     pod_of(&world, &of_b, changed());
     pass(&world).await;
-    assert!(!founded(), "what is known of b would be lost with an operator that ends now");
+    assert!(!bootstrapped(), "what is known of b would be lost with an operator that ends now");
     world.settle().await;
-    assert!(founded());
+    assert!(bootstrapped());
     let damaged = world.status().restore.expect("a restore").damaged;
     assert_eq!(damaged, ["VolumeSnapshot b: segment-0000000001.log is changed"]);
 }

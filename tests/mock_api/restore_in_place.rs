@@ -101,7 +101,7 @@ async fn step(world: &World) {
     world.seconds.fetch_add(1, Ordering::Relaxed);
     let Some(restore) = restore(world) else { return };
     let pass = messagequeuerestore::reconcile(Arc::new(restore), world.ctx.clone());
-    let _ = tokio::time::timeout(PATIENCE, pass).await.expect("a pass hangs");
+    let _ = tokio::time::timeout(TIMEOUT, pass).await.expect("a pass hangs");
     world.api.collect_garbage();
 }
 
@@ -536,7 +536,7 @@ async fn a_copy_of_a_finished_restore_does_not_run_again() {
     for (name, phase, words) in
         [("orders-monday", RestorePhase::Completed, "700 messages"), ("edited", RestorePhase::Failed, "another spec")]
     {
-        backups::copies::create_again(&world, RESTORE);
+        backups::recreated_objects::create_again(&world, RESTORE);
         world.api.change(RESTORE, |copy| copy["spec"]["queue"]["newName"] = json!(name));
         step(&world).await;
         step(&world).await;
@@ -552,7 +552,7 @@ async fn a_restore_from_a_blank_volume_names_the_storage_class() {
     create(&world, json!({ "from": { "backup": { "name": "nightly" }, "storageClassName": "local" } }));
     step(&world).await;
     step(&world).await;
-    end_one(&world, 65, crate::restore::classes::NO_MANIFEST);
+    end_one(&world, 65, crate::restore::storage_classes::NO_MANIFEST);
     let (_, said) = cleaned_up(&world).await;
     assert!(said.contains("storage class 'local' cannot restore"), "{said}");
 }

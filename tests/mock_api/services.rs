@@ -2,7 +2,7 @@
 
 use http::Method;
 
-use super::{client_certificates::field, scheduler::running, *};
+use super::{client_certificates::field, fake_scheduler::running, *};
 
 const SERVICE: &str = "/api/v1/namespaces/shop/services/demo";
 const MANAGEMENT: &str = "/api/v1/namespaces/shop/services/demo-management";

@@ -3,8 +3,8 @@
 use http::Method;
 
 use super::{
-    fewer_members::{asked_to_leave, names},
-    scheduler::running,
+    fake_scheduler::running,
+    scale_down::{asked_to_leave, names},
     *,
 };
 
@@ -61,8 +61,8 @@ async fn until(world: &World, is_reached: fn(&World) -> bool) {
         if is_reached(world) {
             return;
         }
-        scheduler::schedule(world);
-        fewer_members::work(world);
+        fake_scheduler::schedule(world);
+        scale_down::work(world);
     }
     panic!("not reached: {:#?}", world.status());
 }
@@ -79,7 +79,7 @@ async fn members_are_replaced_one_by_one_in_their_zones() {
         let (before, former) = (zones(&world), names(&world, PODS));
         add_class(&world, "fast");
         // The scheduler prefers empty nodes.
-        (4..8).for_each(|number| scheduler::add_node(&world, &format!("n{number}"), "zone-2"));
+        (4..8).for_each(|number| fake_scheduler::add_node(&world, &format!("n{number}"), "zone-2"));
         set_class(&world, "fast");
         finish(&world).await;
         assert_eq!((classes(&world), zones(&world)), (vec![json!("fast"); members], before), "{listed}");
@@ -230,7 +230,7 @@ async fn retained_volumes_of_another_class_are_adopted_and_then_replaced() {
 }
 
 #[tokio::test]
-async fn a_new_cluster_is_founded_once_a_mistyped_class_is_corrected_or_removed() {
+async fn a_new_cluster_is_bootstrapped_once_a_mistyped_class_is_corrected_or_removed() {
     for class in [json!("local"), Value::Null] {
         let world = World::new(json!({ "storage": { "storageClassName": "typo" } }));
         world.pass().await.expect("a pass");

@@ -2,26 +2,26 @@
 //! `green` the virtual host `g`.
 
 use holdfast::broker_admin::AdminError;
-use holdfast::controllers::topology::{ClusterName, Declared, KINDS, Reconciler};
+use holdfast::controllers::topology::{ClusterName, KINDS, Reconciler, TopologyResource};
 use sha2::{Digest, Sha512};
 
 use super::*;
 
+mod access_restrictions;
 mod argo_cd;
-mod commits;
 mod connection_secrets;
-mod copies;
-mod declaring;
-mod deleting;
-mod former_users;
+mod copied_users;
+mod declare;
+mod delete;
+mod gitops_commits;
 mod kafka_topics;
-mod links;
-mod many;
+mod message_routes;
+mod permission_user_change;
 mod quotas;
-mod restrictions;
-mod routes;
-mod selected;
+mod scale;
+mod selected_namespaces;
 mod service_accounts;
+mod shovel_federation;
 mod teams;
 mod topics;
 mod users;
@@ -181,12 +181,14 @@ impl Site {
     }
 
     /// What the watches would show.
-    pub fn objects(&self) -> Vec<Arc<Declared>> {
+    pub fn objects(&self) -> Vec<Arc<TopologyResource>> {
         let kinds: Vec<_> = KINDS.iter().map(|kind| ((kind.resource)().kind, kind)).collect();
         let read = |path: String| {
             let object = self.api.get(&path)?;
             let (_, kind) = kinds.iter().find(|(name, _)| object["kind"] == *name)?;
-            Some(Arc::new(Declared::new(kind, serde_json::from_value(object).expect("an object")).expect("a spec")))
+            Some(Arc::new(
+                TopologyResource::new(kind, serde_json::from_value(object).expect("an object")).expect("a spec"),
+            ))
         };
         self.api.below(GROUP).into_iter().filter_map(read).collect()
     }
@@ -201,7 +203,7 @@ impl Site {
         self.reconciler.pass(&self.ctx, &self.objects()).await.expect("a pass")
     }
 
-    async fn follow_with(&self, objects: &[Arc<Declared>]) -> Result<Duration, Error> {
+    async fn follow_with(&self, objects: &[Arc<TopologyResource>]) -> Result<Duration, Error> {
         self.seconds.fetch_add(30, Ordering::Relaxed);
         self.reconciler.pass(&self.ctx, objects).await
     }
@@ -231,20 +233,20 @@ impl Site {
     }
 
     /// The row under this path of the management API, or null.
-    pub fn thing(&self, path: &str) -> Value {
-        self.brokers.things().remove(path).unwrap_or_default()
+    pub fn broker_object(&self, path: &str) -> Value {
+        self.brokers.broker_objects().remove(path).unwrap_or_default()
     }
 
     fn has(&self, path: &str) -> bool {
-        !self.thing(path).is_null()
+        !self.broker_object(path).is_null()
     }
 
-    pub fn set_thing(&self, path: &str, field: &str, value: Value) {
-        self.brokers.change_things(|things| things.entry(path.into()).or_default()[field] = value);
+    pub fn set_broker_object(&self, path: &str, field: &str, value: Value) {
+        self.brokers.change_broker_objects(|things| things.entry(path.into()).or_default()[field] = value);
     }
 
     pub fn has_password(&self, user: &str, password: &str) -> bool {
-        let hash = self.thing(&format!("users/{user}"))["password_hash"].take();
+        let hash = self.broker_object(&format!("users/{user}"))["password_hash"].take();
         let hash = serde_json::from_value::<k8s_openapi::ByteString>(hash).unwrap_or_default().0;
         hash.split_at_checked(4)
             .is_some_and(|(salt, digest)| Sha512::digest([salt, password.as_bytes()].concat())[..] == *digest)
@@ -253,7 +255,7 @@ impl Site {
     /// Makes a user as an administrator would.
     fn put_user(&self, name: &str, tags: &[&str]) {
         let row = json!({ "name": name, "password_hash": "theirs", "tags": tags });
-        self.brokers.change_things(|things| drop(things.insert(format!("users/{name}"), row)));
+        self.brokers.change_broker_objects(|things| drop(things.insert(format!("users/{name}"), row)));
     }
 
     /// The writes to the API server since the last call, and how many requests have changed the brokers at all.

@@ -276,7 +276,7 @@ fn unbind(world: &World, members: impl IntoIterator<Item = u32>) {
 }
 
 #[tokio::test]
-async fn claims_without_a_volume_are_deleted_with_an_unfounded_cluster() {
+async fn claims_without_a_volume_are_deleted_with_an_unbootstrapped_cluster() {
     for class in ["no-such", "local"] {
         let world = World::new(json!({ "storage": { "storageClassName": class } }));
         world.pass().await.expect("a pass");
@@ -302,7 +302,7 @@ async fn claims_without_a_volume_are_deleted_with_an_unfounded_cluster() {
 }
 
 #[tokio::test]
-async fn pending_claims_of_a_founded_cluster_are_retained() {
+async fn pending_claims_of_a_bootstrapped_cluster_are_retained() {
     let world = World::new(json!({}));
     world.settle().await;
     let third = format!("{VOLUMES}data-demo-2-0");

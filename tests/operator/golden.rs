@@ -10,12 +10,12 @@ use holdfast::{
     },
     controllers::{
         messagequeuecluster::{build::build, plan::plan},
-        messagequeuerestore::build::{abandoner, loader},
+        messagequeuerestore::build::{cleanup_job, loader},
     },
     reconciler::Settings,
     resources::{
-        object::Object,
-        snapshots::{Source, SourceSnapshot},
+        rendered_object::Object,
+        volume_snapshots::{Source, SourceSnapshot},
     },
 };
 use k8s_openapi::api::{
@@ -314,7 +314,7 @@ fn jobs(mqc: &MessageQueueCluster) -> [Object; 2] {
         missing: Default::default(),
     };
     let loader = loader(&restore, &built, &source, &readings, &readings[1]).expect("a loader");
-    [loader, abandoner(&restore, &built, "orders-monday-abandon")]
+    [loader, cleanup_job(&restore, &built, "orders-monday-abandon")]
 }
 
 /// OpenShift assigns user and group ids to each namespace, and refuses pods that set others.

@@ -5,4 +5,4 @@ mod controller_imports;
 mod crds;
 mod golden;
 mod manifests;
-mod starting;
+mod startup;

@@ -11,14 +11,14 @@
 
 #![allow(clippy::disallowed_methods, reason = "it measures")]
 
-mod whole_member;
+mod member_harness;
 
 use std::process::ExitCode;
 
 use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 use holdfast_queue::time::Duration;
 
-use whole_member::{BODY_BYTES, CONSUMER, Driver, PUBLISHER};
+use member_harness::{BODY_BYTES, CONSUMER, Driver, PUBLISHER};
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]

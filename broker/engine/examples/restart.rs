@@ -12,7 +12,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "it drives a member in real time")]
 
-mod whole_member;
+mod member_harness;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant as Clock};
@@ -21,7 +21,7 @@ use holdfast_amqp_codec::{Method, ShortStr};
 use holdfast_queue::ids::BootId;
 use holdfast_queue::time::Instant;
 
-use whole_member::{CONSUMER, Driver, Longest, PUBLISHER};
+use member_harness::{CONSUMER, Driver, Longest, PUBLISHER};
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
@@ -40,7 +40,7 @@ fn start(folder: &str) -> ExitCode {
     let began = Clock::now();
     let boot = BootId(u64::from(std::process::id()) + 8);
     let mut driver = Driver::open(folder, boot.0);
-    driver.waits_for_chores = false;
+    driver.waits_for_tasks = false;
     let opened = began.elapsed();
     let first = driver.now;
     let real_time = |driver: &mut Driver| {
@@ -80,7 +80,7 @@ fn stand_still(folder: &str, happens: impl FnOnce(&mut Driver)) -> ExitCode {
     let mut driver = Driver::open(folder, u64::from(std::process::id()) + 8);
     driver.wait(|driver| driver.member.ready());
     driver.log_in(PUBLISHER);
-    driver.waits_for_chores = false;
+    driver.waits_for_tasks = false;
     driver.longest = Longest::default();
     happens(&mut driver);
     let Longest { step, write } = driver.longest;

@@ -1,26 +1,26 @@
 //! One member of a cluster without its I/O: sessions, routing, replicas, effects.
 //!
-//! The driver of a [`Member`] is either the node, with real sockets and files, or the simulator, with fakes. [`seam`]
+//! The driver of a [`Member`] is either the node, with real sockets and files, or the simulator, with fakes. [`io`]
 //! is the interface between them.
 //!
 //! | part | holds |
 //! |---|---|
-//! | `seam`, `member` | inputs and outputs; a round: handle many inputs, flush once, poll; which part handles what |
+//! | `io`, `member` | inputs and outputs; a round: handle many inputs, flush once, poll; which part handles what |
 //! | `cx` | what any handler may use: time, configuration, outputs, counters, random numbers |
 //! | `cluster` | this member among the others: identity, replicas, links, the metadata and their leases |
 //! | `clients` | AMQP sessions: calls, routes, confirms, deliveries; commands to groups and their answers |
 //! | `leaders` | what the leader of a queue does: entries, effects, copies, dead letters, reads |
 //! | `placement` | where replicas and leaders are: moves, repair |
-//! | `safekeeping` | backups, the archive, restores and forced recovery |
+//! | `backup_recovery` | backups, the archive, restores and forced recovery |
 //! | `shovels` | shovels and federation links: which run here, their connections and status |
 //! | `kafka` | Kafka clients, and the coordinators of their groups |
 //! | `admin` | carries out the requests of the admin API, and makes the reports |
 //! | `api` | the types of the admin API's requests, replies and errors |
-//! | `waiting`, `protocol` | who waits for a command to a group; what members tell each other |
-//! | `amqp`, `figures`, `subject` | what gateways and leaders know of messages; what reports and log events carry |
+//! | `command_waiters`, `peer_protocol` | who waits for a command to a group; what members tell each other |
+//! | `amqp`, `stats`, `log_subject` | what gateways and leaders know of messages; what reports and log events carry |
 //!
 //! Each folder's `mod.rs` lists its files. `Clients`, `Leaders` and `Placer` never see each other's state. Code that
-//! needs the state of several of them is in methods of `Member`. `tests/it/walls.rs` has the table of who may use whom.
+//! needs the state of several of them is in methods of `Member`. `tests/it/module_layering.rs` has the table of who may use whom.
 //!
 //! Invariants:
 //! - Messages between members may be lost, arrive twice, or overtake each other. A gateway therefore numbers its
@@ -36,56 +36,56 @@
 pub mod admin;
 mod amqp;
 mod api;
+mod backup_recovery;
 mod clients;
 mod cluster;
+mod command_waiters;
 mod cx;
-mod figures;
+pub mod io;
 mod kafka;
 mod leaders;
+mod log_subject;
 pub mod member;
+mod peer_protocol;
 mod placement;
-mod protocol;
-mod safekeeping;
-pub mod seam;
 mod shovels;
-mod subject;
-mod waiting;
+mod stats;
 
 pub use amqp::arguments::{arguments_of, field_of};
 pub use api::alarms::Alarms;
-pub use clients::adapters::forwarding::SINGLE_CLUSTER_ID;
-pub use clients::adapters::plain_text::PLAIN_TEXT_PARAMETER;
-pub use clients::logins::refused_log_ins::RefusedLogIns;
+pub use backup_recovery::{backup, queue_recovery};
+pub use clients::adapters::amqp1_text_bodies::PLAIN_TEXT_PARAMETER;
+pub use clients::adapters::link_deduplication::SINGLE_CLUSTER_ID;
+pub use clients::logins::refusal_log::RefusedLogins;
 pub use cluster::identity;
+pub use cluster::network::frame_compression::wire_format::expanded_bytes;
 pub use cluster::network::peer_message::is_sent_again;
-pub use cluster::network::short_frames::format::expanded_bytes;
-pub use cluster::replicas::hosts::{Hosts, MOST_WORKERS};
-pub use cluster::replicas::workers::{Crew, InTurn, Worker};
-pub use cx::budgets::{Budgets, QueueLimit};
+pub use cluster::replicas::sharded_hosts::{Hosts, MAX_WORKERS};
+pub use cluster::replicas::workers::{SequentialPool, Worker, WorkerPool};
 pub use cx::config::{ArchiveSettings, Compression, LiveConfig, MaxBacklog, MemberConfig, RepackSettings};
-pub use cx::metrics::{Metrics, Savings, Sizes};
+pub use cx::memory_budgets::{Budgets, QueueLimit};
+pub use cx::metrics::{MessageSizeHistogram, Metrics, TrafficSavings};
 pub use holdfast_kafka::topics::{Address, TopicDefaults};
 pub use holdfast_replica::{Encoded, Encoding, ReplayProgress, is_guarded};
 pub use holdfast_session::TaggedPosition;
-pub use holdfast_session::origin::ORIGIN_HEADER;
-pub use member::lease_facts::{LeaseMessage, Overheard, overhear};
-pub use member::peer_traffic::PeerTraffic;
-pub use member::{Member, Start};
-pub use safekeeping::{backup, queue_recovery};
-pub use seam::archive::{ArchiveJob, ArchiveLane, ArchiveNews};
-pub use seam::archive_pages::{PageJob, PageNews};
-pub use seam::archive_parts::{ShipJob, ShipNews};
-pub use seam::audit::{AuditLevel, AuditOutcome, AuditRecord, UnknownAuditLevel};
-pub use seam::certificates::{CertificateUsers, CertifiedUser};
-pub use seam::inside::{InsideClient, Move, Purpose};
-pub use seam::kafka::{ClientJob, KafkaDone, KafkaJob};
-pub use seam::kafka_turns::KafkaTurns;
-pub use seam::listeners::{ClientIdRule, Listener, ListenerClient, OfflineRules, Protocol};
-pub use seam::reading::{PayloadsRead, Reading};
-pub use seam::remote::{RemoteId, RemoteNews, RemoteOrder};
-pub use seam::usage::Usage;
-pub use seam::{
-    AWAITED_FOR, AdminRequestId, ConnId, Event, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Memory, Output,
+pub use holdfast_session::origin_header::ORIGIN_HEADER;
+pub use io::archive_jobs::{ArchiveJob, ArchiveJobResult, ArchiveLane};
+pub use io::archive_pages::{PageJob, PageJobResult};
+pub use io::archive_upload::{ShipJob, ShipJobResult};
+pub use io::audit::{AuditLevel, AuditOutcome, AuditRecord, UnknownAuditLevel};
+pub use io::certificate_login::{CertificateUsers, CertifiedUser};
+pub use io::in_process_clients::{InProcessClient, Move, Purpose};
+pub use io::kafka_job_scheduler::KafkaJobScheduler;
+pub use io::kafka_jobs::{ClientJob, KafkaJob, KafkaJobResult};
+pub use io::listeners::{ClientIdRule, Listener, ListenerClient, OfflineRules, Protocol};
+pub use io::payload_reads::{PayloadReadJob, PayloadsRead};
+pub use io::remote_brokers::{RemoteCommand, RemoteEvent, RemoteId};
+pub use io::resource_usage::ResourceUsage;
+pub use io::{
+    AWAITED_FOR, AdminRequestId, ConnId, Event, FRAME_OVERHEAD_BYTES, Input, LinkId, LinkOrigin, Memory, Output,
     PasswordToken, Severity,
 };
-pub use subject::{Subject, SubjectNames};
+pub use log_subject::{Subject, SubjectNames};
+pub use member::lease_introspection::{LeaseMessage, ObservedLeaseMessage, observe_lease_messages};
+pub use member::peer_traffic::PeerTraffic;
+pub use member::{Member, Start};

@@ -1,52 +1,52 @@
 //! The whole member without its I/O: passes inputs to the parts, and runs rounds and ticks.
 
-mod answers;
-mod changes;
-mod host_outputs;
-mod intake;
-mod leading;
-pub(crate) mod lease_facts;
-mod links;
-mod listeners;
-mod messages;
+mod concurrency_limit;
+mod delivery_references;
+mod input_budget;
+mod leadership;
+pub(crate) mod lease_introspection;
+mod listener_dispatch;
+mod metadata_changes;
+mod peer_message_dispatch;
 pub(crate) mod peer_traffic;
-mod references;
-mod replicas;
-mod service;
-mod streams;
-mod turns;
+mod replica_outputs;
+mod replica_reconciliation;
+mod response_dispatch;
+mod serving_transitions;
+mod shovel_dispatch;
+mod stream_dispatch;
 
 use holdfast_journal::{AnyReader, EntryReader, Recovered};
 use holdfast_queue::Machine;
-use holdfast_queue::ids::{BootId, GroupId};
+use holdfast_queue::ids::{BootId, RaftGroupId};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::admin::queue_reports::queues_lacking_replicas;
 use crate::admin::requests::AdminState;
+use crate::backup_recovery::BackupRecovery;
+use crate::backup_recovery::in_place_restore::InPlaceRestore;
 use crate::clients::Clients;
-use crate::clients::connections::caller::Caller;
+use crate::clients::connections::caller_kind::Caller;
 use crate::clients::connections::endpoint::Endpoint;
-use crate::clients::dispatch::turns::tick_quotas;
+use crate::clients::dispatch::quota_scheduler::tick_quotas;
 use crate::cluster::Cluster;
 use crate::cluster::identity::{Identity, IdentityError, MemberUuid};
-use crate::cluster::membership::local::AfterIdentity;
+use crate::cluster::membership::local_identity::AfterIdentity;
 use crate::cluster::metadata::leases::LEASE;
-use crate::cluster::replicas::hosts::Hosts;
-use crate::cluster::replicas::workers::Crew;
+use crate::cluster::replicas::sharded_hosts::Hosts;
+use crate::cluster::replicas::workers::WorkerPool;
 use crate::cx::config::MemberConfig;
 use crate::cx::metrics::Metrics;
 use crate::cx::{Cx, TICK};
+use crate::io::{ConnId, Input, Output};
 use crate::kafka::Kafka;
 use crate::leaders::Leaders;
-use crate::leaders::cleaning::clean;
-use crate::leaders::dead_letters::Publisher;
+use crate::leaders::dead_letters::DeadLetterPublisher;
+use crate::leaders::topic_compaction::clean;
+use crate::log_subject::{Subject, SubjectNames};
 use crate::placement::Placer;
-use crate::safekeeping::Safekeeping;
-use crate::safekeeping::in_place::InPlace;
-use crate::seam::{ConnId, Input, Output};
 use crate::shovels::Shovels;
-use crate::subject::{Subject, SubjectNames};
-pub use intake::{Intake, ROUND_BYTES};
+pub use input_budget::{InputBudget, ROUND_BYTES};
 
 /// A tick that is this late means that the process was paused.
 const PAUSED: Duration = Duration::from_millis(300);
@@ -77,7 +77,7 @@ pub struct Start<R> {
 
 /// The phases of an orderly stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stopping {
+enum ShutdownPhase {
     /// Leaderships are being handed over, links stop, and what waits for a quota is stored.
     Draining {
         until: Instant,
@@ -90,7 +90,7 @@ enum Stopping {
     Done,
 }
 
-/// One member of a cluster, as a deterministic object. [`crate::seam`] explains how to drive it.
+/// One member of a cluster, as a deterministic object. [`crate::io`] explains how to drive it.
 pub struct Member {
     pub(crate) cx: Cx,
     pub(crate) cluster: Cluster,
@@ -98,11 +98,11 @@ pub struct Member {
     pub(crate) leaders: Leaders,
     pub(crate) placement: Placer,
     pub(crate) admin: AdminState,
-    pub(crate) safekeeping: Safekeeping,
+    pub(crate) backup_recovery: BackupRecovery,
     pub(crate) shovels: Shovels,
     pub(crate) kafka: Kafka,
     next_tick: Instant,
-    stopping: Option<Stopping>,
+    stopping: Option<ShutdownPhase>,
 }
 
 impl Member {
@@ -129,7 +129,7 @@ impl Member {
             leaders: Leaders::default(),
             placement: Placer::default(),
             admin: AdminState::default(),
-            safekeeping: Safekeeping::of(boot),
+            backup_recovery: BackupRecovery::of(boot),
             shovels: Shovels::default(),
             kafka: Kafka::default(),
             next_tick: now,
@@ -146,8 +146,8 @@ impl Member {
     /// Lets `crew` run the work of the replicas, for example on several threads. Without a crew, the calling thread
     /// does it.
     #[must_use]
-    pub fn with_crew(mut self, crew: Box<dyn Crew + Send>) -> Self {
-        self.cluster.replicas.set_crew(crew);
+    pub fn with_worker_pool(mut self, crew: Box<dyn WorkerPool + Send>) -> Self {
+        self.cluster.replicas.set_worker_pool(crew);
         self
     }
 
@@ -167,7 +167,7 @@ impl Member {
         self.cx.now = self.cx.now.max(now);
         (self.cx.wall_ms, self.cx.wall_read) = (wall_ms, now);
         if stood_still {
-            self.clients.commands.return_held(&mut self.clients.connections, &mut self.cluster);
+            self.clients.commands.requeue_held(&mut self.clients.connections, &mut self.cluster);
         }
         if let Some(input) = self.clients.logins.admission.pass(input, &mut self.cx) {
             self.dispatch(input);
@@ -175,9 +175,9 @@ impl Member {
     }
 
     /// How much the next round may take from clients.
-    pub fn intake(&self) -> Intake {
+    pub fn input_budget(&self) -> InputBudget {
         // Twice, because the work for a byte differs far more than that for a login.
-        Intake::of_bytes(self.cx.window.scale(self.cx.window.scale(ROUND_BYTES)))
+        InputBudget::of_bytes(self.cx.window.scale(self.cx.window.scale(ROUND_BYTES)))
     }
 
     fn dispatch(&mut self, input: Input) {
@@ -185,14 +185,14 @@ impl Member {
             Input::ClientConnected { conn, peer, tls_subject, plain_port } => {
                 let endpoint = Endpoint::new(Caller::Network, peer, plain_port, &self.cx);
                 self.clients.connections.client_connected(conn, endpoint, tls_subject, &self.cluster, &mut self.cx);
-                listeners::close_if_stopping(self, conn);
+                listener_dispatch::close_if_stopping(self, conn);
             }
-            Input::InsideConnected { conn, client } => {
-                self.clients.connections.connect_inside(conn, *client, &self.cluster, &mut self.cx);
-                listeners::close_if_stopping(self, conn);
+            Input::InProcessConnected { conn, client } => {
+                self.clients.connections.connect_in_process(conn, *client, &self.cluster, &mut self.cx);
+                listener_dispatch::close_if_stopping(self, conn);
             }
             Input::ClientSocket { conn, details } => self.clients.connections.client_socket(conn, details),
-            Input::ListenerConnected { conn, client } => listeners::connected(self, conn, *client),
+            Input::ListenerConnected { conn, client } => listener_dispatch::connected(self, conn, *client),
             Input::ClientBytes { conn, bytes } if self.kafka.has(conn) => {
                 self.kafka.received(conn, bytes, &mut self.clients, &self.cx)
             }
@@ -209,16 +209,16 @@ impl Member {
             Input::LinkUp { link, origin } => self.cluster.link_up(link, origin, &mut self.cx),
             Input::LinkFrame { link, bytes } => self.link_frame(link, bytes),
             Input::LinkDown { link, .. } => self.cluster.link_down(link, &self.cx),
-            Input::Remote(news) => self.shovels.remote_news(news, &self.cx),
+            Input::Remote(news) => self.shovels.handle_remote_event(news, &self.cx),
             Input::Written(written) => {
                 let batch = written.batch;
-                self.cluster.second.disk_advanced(written.sequence, &self.cluster.local);
+                self.cluster.duplicates.disk_advanced(written.sequence, &self.cluster.local);
                 if let Some(host) = self.cluster.replicas.hosts_mut() {
                     host.written(written, self.cx.now);
                 }
                 self.cluster.identity_written(batch, &mut self.cx);
             }
-            Input::Upkeep(upkeep) => self.cluster.journal_upkeep(upkeep, &mut self.cx),
+            Input::Maintenance(maintenance) => self.cluster.journal_maintenance(maintenance, &mut self.cx),
             Input::Memory(memory) => {
                 self.clients.connections.charges.memory_seen(memory);
                 self.cx.config.budgets.memory_seen(memory, self.cluster.metadata());
@@ -233,16 +233,16 @@ impl Member {
                 self.cx
                     .outputs
                     .push_back(Output::Exit { clean: false, reason: format!("the journal failed: {error}") });
-                self.stopping = Some(Stopping::Done);
+                self.stopping = Some(ShutdownPhase::Done);
             }
-            Input::Hold(news) => self.safekeeping.backup.hold_news(news, &mut self.cluster, &mut self.cx),
-            Input::Archive(news) => self.safekeeping.archive.news(news, &mut self.cluster, &mut self.cx),
+            Input::Hold(news) => self.backup_recovery.backup.handle_hold_result(news, &mut self.cluster, &mut self.cx),
+            Input::Archive(news) => self.backup_recovery.archive.handle_result(news, &mut self.cluster, &mut self.cx),
             Input::Encoded(encoded) => {
                 if let Some(host) = self.cluster.replicas.hosts_mut() {
                     host.handle_encoded(encoded, self.cx.now);
                 }
             }
-            Input::Kafka(done) => listeners::kafka_job_done(self, done),
+            Input::Kafka(done) => listener_dispatch::kafka_job_done(self, done),
             Input::Read(read) if read.is_for_stream() => self.stream_payloads_read(read),
             Input::Read(read) => self.leaders.payloads_read(read, &mut self.cluster, &mut self.cx),
             Input::PasswordChecked { token, outcome } => {
@@ -262,7 +262,7 @@ impl Member {
     /// Stops the member because the cluster has continued without its disk.
     pub(crate) fn stop_left_behind(&mut self, reason: String) {
         self.cx.outputs.push_back(Output::LeftBehind { reason });
-        self.stopping = Some(Stopping::Done);
+        self.stopping = Some(ShutdownPhase::Done);
     }
 
     /// Ends a round of inputs: proposes one entry for each group with new commands, and sends one frame to each peer.
@@ -271,8 +271,8 @@ impl Member {
         for input in self.clients.logins.admission.begin_round(&mut self.cx) {
             self.dispatch(input);
         }
-        self.cluster.work_off_envelopes(&mut self.cx);
-        self.leaders.tell_ended_boots(&mut self.cluster, &mut self.cx);
+        self.cluster.drain_envelopes(&mut self.cx);
+        self.leaders.send_ended_boots(&mut self.cluster, &mut self.cx);
         self.clients.begin_round(&mut self.cluster, &mut self.cx);
         self.shovels.begin_round();
         loop {
@@ -283,13 +283,13 @@ impl Member {
             self.clients.publishers.quotas.follow_metadata(&self.cluster, &self.cx);
             self.cluster.begin_to_compare_clocks(&mut self.cx);
             self.adopt_groups();
-            any |= self.safekeeping.archive.flush(&mut self.cluster, &mut self.cx);
+            any |= self.backup_recovery.archive.flush(&mut self.cluster, &mut self.cx);
             any |= self.cluster.release_visible(&mut self.cx);
             any |= self.leaders.release_held_back(&mut self.cluster, &mut self.cx);
             any |= self.leaders.attach_proven(&mut self.cluster, &mut self.cx);
             any |= self.leaders.release_copied(&mut self.cluster, &mut self.cx);
             self.cluster.report_applied(&mut self.cx);
-            any |= self.leaders.tell_stream_ends(&mut self.cluster, &mut self.cx);
+            any |= self.leaders.send_stream_ends(&mut self.cluster, &mut self.cx);
             any |= self.clients.streams.serve_readers(
                 &mut self.clients.connections,
                 &mut self.clients.commands,
@@ -300,7 +300,7 @@ impl Member {
             any |= self.kafka.flush(&mut self.clients, &mut self.cluster, &mut self.cx);
             any |= self.drive_links();
             any |= self.clients.pump_clients(&mut self.cluster, &mut self.cx);
-            any |= self.limit_uses();
+            any |= self.gather_connection_counts();
             any |= self.clients.check_all_barriers(&mut self.cluster, &mut self.cx);
             any |= self.publisher().send_dead_letters();
             any |= self.clients.commands.send_sequences(
@@ -308,7 +308,7 @@ impl Member {
                 &mut self.cluster,
                 &mut self.cx,
             );
-            any |= self.cluster.send_questions(&mut self.cx);
+            any |= self.cluster.send_metadata_requests(&mut self.cx);
             any |= self.take_to_self();
             if self.leaders.run_transient(&mut self.cluster, &mut self.cx) {
                 any = true;
@@ -339,9 +339,9 @@ impl Member {
         }
         if self.cx.now >= self.next_tick {
             let late = self.cx.now.since(self.next_tick);
-            self.cluster.slowness.meter.ticked(late);
+            self.cluster.slowness.sampler.ticked(late);
             self.cx.window.tick(late);
-            self.tick_turns(late);
+            self.tick_concurrency_limit(late);
             self.clients.logins.admission.tick(&mut self.cx);
             if late >= LATE {
                 self.cx.still_ms.add(late.as_millis() as u64, wall_ms);
@@ -349,14 +349,14 @@ impl Member {
             if late >= PAUSED {
                 // The process was paused, so messages of other members may still be unread. Their silence proves
                 // nothing.
-                self.cluster.network.peers.forgive_silence(self.cx.now);
+                self.cluster.network.peers.reset_silence_timers(self.cx.now);
             }
             self.next_tick = self.cx.now + TICK;
             // Without a lease, what waits for quotas joins the held requests before any of those is refused.
             tick_quotas(&mut self.clients, self.leaders.transient_machine(), &mut self.cluster, &mut self.cx);
             if !self.cluster.lease_fresh(&self.cx) {
-                self.clients.commands.return_held(&mut self.clients.connections, &mut self.cluster);
-                self.clients.refuse_held(&mut self.cluster, &mut self.cx);
+                self.clients.commands.requeue_held(&mut self.clients.connections, &mut self.cluster);
+                self.clients.refuse_deferred(&mut self.cluster, &mut self.cx);
             }
             self.cluster.tick_peers(&mut self.cx);
             self.cluster.tick_clocks(&mut self.cx);
@@ -364,12 +364,12 @@ impl Member {
             self.take_to_self();
             self.cluster.tick_leases(&mut self.cx);
             self.take_to_self();
-            self.tend_links();
-            self.shovels.tick_crowding(&self.cx);
+            self.reconcile_links();
+            self.shovels.tick_backpressure(&self.cx);
             self.tick_service();
             self.clients.commands.tick_sequences(&mut self.cluster, &mut self.cx);
             self.clients.commands.tick_congestion(&mut self.clients.connections, &self.cx);
-            self.clients.commands.drop_leftovers(&self.clients.connections, &self.cx);
+            self.clients.commands.drop_orphaned_commands(&self.clients.connections, &self.cx);
             self.leaders.tick_copies(&mut self.cluster, &mut self.cx);
             self.leaders.tick_reads(&mut self.cluster, &mut self.cx);
             self.clients.commands.fail_overdue_publishes(&mut self.clients.connections, &self.cluster, &mut self.cx);
@@ -420,14 +420,14 @@ impl Member {
             self.clients.consumers.tick_timeouts(&mut self.clients.connections, &self.cluster, &self.cx);
             self.clients.publishers.tick_replies(&mut self.clients.connections, &self.cluster, &mut self.cx);
             self.clients.tick_deletions(&mut self.cluster, &mut self.cx);
-            self.safekeeping.queue_recovery.tick(&self.placement, &mut self.cluster, &mut self.cx);
+            self.backup_recovery.queue_recovery.tick(&self.placement, &mut self.cluster, &mut self.cx);
             self.clients.mqtt.memory.tick(
                 self.leaders.transient_machine(),
                 &mut self.clients.commands,
                 &mut self.cluster,
                 &mut self.cx,
             );
-            self.tick_causes();
+            self.tick_alarm_causes();
             self.cluster.alarms.combine(&mut self.cluster.network, &mut self.cx);
             self.leaders.tick_transient(&mut self.cluster, &self.cx);
             self.leaders.tick_history(&self.cluster, &self.cx);
@@ -443,21 +443,21 @@ impl Member {
             let version = self.cluster.metadata().map(Machine::version);
             self.cluster.network.short_frames.tick(version, self.cx.config.compression, self.cx.now);
             self.leaders.retry_proposals(&mut self.cluster, &mut self.cx);
-            if self.cluster.care_for_members(&mut self.cx) {
+            if self.cluster.maintain_membership(&mut self.cx) {
                 self.placement.coordinate(&mut self.cluster, &mut self.cx);
             }
             self.admin.tick_admin(&mut self.shovels, &mut self.cluster, &mut self.cx);
-            self.clients.release_held(&mut self.cluster, &mut self.cx);
+            self.clients.release_deferred(&mut self.cluster, &mut self.cx);
             self.cluster.destroy_unknown_groups(&mut self.cx);
-            self.tend_deferred_replicas();
-            self.tend_damaged();
+            self.reconcile_deferred_replicas();
+            self.replace_damaged_replicas();
             self.placement.tick_shedding(&mut self.cluster, &self.cx);
             self.placement.tick_mover(&mut self.cluster, &mut self.cx);
-            self.placement.tick_synchronising(&mut self.cluster, &self.cx);
+            self.placement.tick_manual_sync(&mut self.cluster, &self.cx);
             self.leaders.tick_versions(&mut self.cluster, &mut self.cx);
-            self.safekeeping.backup.drive_barrier(&mut self.cluster, &mut self.cx);
-            self.safekeeping.backup.drive_sealing(&mut self.cluster, &mut self.cx);
-            self.safekeeping.archive.tick(&mut self.cluster, &mut self.cx);
+            self.backup_recovery.backup.drive_barrier(&mut self.cluster, &mut self.cx);
+            self.backup_recovery.backup.drive_sealing(&mut self.cluster, &mut self.cx);
+            self.backup_recovery.archive.tick(&mut self.cluster, &mut self.cx);
             self.cluster.check_ready(&mut self.cx);
             self.cluster.readiness.catch_up.tick(&self.cluster.replicas, &mut self.cx);
             self.tick_shutdown();
@@ -475,7 +475,7 @@ impl Member {
         host.into_iter()
             .chain(self.leaders.next_deadline())
             .chain(self.cluster.effect_barrier.paused_until())
-            .chain(self.safekeeping.archive.next_deadline())
+            .chain(self.backup_recovery.archive.next_deadline())
             .chain(self.shovels.next_deadline(&self.clients, &self.cx))
             .fold(self.next_tick, Instant::min)
     }
@@ -531,8 +531,8 @@ impl Member {
     }
 
     /// The groups to which this member sends commands as a gateway. For the simulator's invariants and for tests.
-    pub fn groups_spoken_to(&self) -> impl Iterator<Item = GroupId> + '_ {
-        self.clients.commands.groups_told()
+    pub fn addressed_raft_groups(&self) -> impl Iterator<Item = RaftGroupId> + '_ {
+        self.clients.commands.addressed_groups()
     }
 
     /// Returns the name that was set for the cluster, or else its id.
@@ -548,7 +548,7 @@ impl Member {
         };
         SubjectNames {
             queue: subject.group.and_then(queue_of),
-            member: subject.member.map(|member| self.cluster.roster().name_or_number(member)),
+            member: subject.member.map(|member| self.cluster.member_view().name_or_number(member)),
         }
     }
 
@@ -556,11 +556,11 @@ impl Member {
         let mut metrics = self.cx.metrics;
         metrics.waiting_connections = self.clients.logins.admission.waiting_count() as u64;
         self.cluster.count_cluster(&mut metrics);
-        metrics.queues_lacking_replicas = queues_lacking_replicas(self.cluster.roster());
+        metrics.queues_lacking_replicas = queues_lacking_replicas(self.cluster.member_view());
         metrics.slow = self.cluster.slowness.own_cause();
         self.cluster.time.count_clocks(&mut metrics, &self.cx);
-        self.safekeeping.archive.shipping.count(&mut metrics, &self.cx);
-        self.safekeeping.archive.coordinator.count(&mut metrics, &self.cluster, &self.cx);
+        self.backup_recovery.archive.shipping.count(&mut metrics, &self.cx);
+        self.backup_recovery.archive.coordinator.count(&mut metrics, &self.cluster, &self.cx);
         self.clients.connections.count_clients(self.clients.commands.retained_bytes(), &mut metrics);
         self.leaders.count_leaders(&mut metrics, &self.cluster);
         self.shovels.count_links(&mut metrics);
@@ -568,14 +568,14 @@ impl Member {
         metrics
     }
 
-    fn publisher(&mut self) -> Publisher<'_> {
+    fn publisher(&mut self) -> DeadLetterPublisher<'_> {
         let Self { leaders, clients, cluster, cx, .. } = self;
-        Publisher { leaders, gateway: clients, cluster, cx }
+        DeadLetterPublisher { leaders, gateway: clients, cluster, cx }
     }
 
-    pub(crate) fn in_place(&mut self) -> InPlace<'_> {
+    pub(crate) fn in_place(&mut self) -> InPlaceRestore<'_> {
         let Self { clients, cluster, cx, .. } = self;
-        InPlace { gateway: clients, cluster, cx }
+        InPlaceRestore { gateway: clients, cluster, cx }
     }
 
     pub(crate) fn stopping(&self) -> bool {
@@ -591,31 +591,31 @@ impl Member {
         match self.cluster.replicas.hosts_mut() {
             Some(host) if !alone => {
                 host.drain(until, now);
-                self.stopping = Some(Stopping::Draining { until, flush_until: until });
+                self.stopping = Some(ShutdownPhase::Draining { until, flush_until: until });
             }
-            _ => self.stopping = Some(Stopping::Draining { until: now, flush_until: until }),
+            _ => self.stopping = Some(ShutdownPhase::Draining { until: now, flush_until: until }),
         }
         self.clients.publishers.quotas.begin_shutdown();
-        self.tend_links();
+        self.reconcile_links();
         self.tick_shutdown();
     }
 
     fn tick_shutdown(&mut self) {
         match self.stopping {
-            Some(Stopping::Draining { until, flush_until }) => {
+            Some(ShutdownPhase::Draining { until, flush_until }) => {
                 let is_flushed = self.cx.now >= flush_until
                     || self.clients.publishers.quotas.is_flushed(&self.clients.connections, self.cx.now);
                 let leaderships = self.cluster.replicas.hosts().map_or(0, Hosts::leaderships);
                 if (leaderships == 0 || self.cx.now >= until) && self.shovels.is_idle() && is_flushed {
                     self.clients.connections.close_clients("broker shutting down", &self.cx);
-                    self.stopping = Some(Stopping::Closing { until: self.cx.now + CLOSE_FOR });
+                    self.stopping = Some(ShutdownPhase::Closing { until: self.cx.now + CLOSE_FOR });
                 }
             }
-            Some(Stopping::Closing { until })
+            Some(ShutdownPhase::Closing { until })
                 if (self.clients.connections.has_no_clients() && self.clients.commands.retained_bytes() == 0)
                     || self.cx.now >= until =>
             {
-                self.stopping = Some(Stopping::Done);
+                self.stopping = Some(ShutdownPhase::Done);
                 if let Some(hosts) = self.cluster.replicas.hosts_mut() {
                     hosts.checkpoint_for_shutdown();
                 }

@@ -30,7 +30,7 @@ pub struct ProcessMemory {
 
 /// What the system says about repeated packets.
 #[derive(Clone, Copy, Debug)]
-pub struct Attempts {
+pub struct TcpRetransmits {
     /// The system had to repeat a packet, and is still waiting for the acknowledgement.
     pub failed: bool,
     /// Time since the last packet arrived.
@@ -62,7 +62,7 @@ mod tests {
     #[test]
     fn the_limit_on_open_files_can_be_raised_to_the_highest() {
         use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-        setrlimit(Resource::Nofile, Rlimit { current: most_open_files(), ..getrlimit(Resource::Nofile) }).unwrap();
+        setrlimit(Resource::Nofile, Rlimit { current: max_open_files(), ..getrlimit(Resource::Nofile) }).unwrap();
     }
 
     #[test]

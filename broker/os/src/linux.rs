@@ -12,7 +12,7 @@ use rustix::io::{Errno, ReadWriteFlags};
 use rustix::process::{self, Resource, Signal};
 use rustix::time::ClockId;
 
-use crate::{Attempts, ProcessMemory, Scheduling};
+use crate::{ProcessMemory, Scheduling, TcpRetransmits};
 
 /// A monotonic clock that continues while the machine is suspended.
 pub const SINCE_BOOT: ClockId = ClockId::Boottime;
@@ -84,7 +84,7 @@ pub fn disk_read_bytes() -> Option<u64> {
 }
 
 /// The highest limit on open files that this process may give itself. `None` is no limit.
-pub fn most_open_files() -> Option<u64> {
+pub fn max_open_files() -> Option<u64> {
     process::getrlimit(Resource::Nofile).maximum
 }
 
@@ -125,14 +125,14 @@ fn change_policy(thread: libc::pid_t, from: libc::c_int, to: libc::c_int) {
 }
 
 /// Asks the system about repeated packets. Returns `None` if the system does not tell.
-pub fn tcp_attempts(socket: RawFd) -> Option<Attempts> {
+pub fn tcp_retransmits(socket: RawFd) -> Option<TcpRetransmits> {
     // SAFETY: the struct consists of plain numbers, for which zeros are valid.
     let mut info: libc::tcp_info = unsafe { std::mem::zeroed() };
     let mut size = size_of::<libc::tcp_info>() as libc::socklen_t;
     // SAFETY: the kernel writes at most `size` bytes to `info`, and refuses what is no TCP socket.
     let result =
         unsafe { libc::getsockopt(socket, libc::IPPROTO_TCP, libc::TCP_INFO, (&raw mut info).cast(), &raw mut size) };
-    (result == 0).then(|| Attempts {
+    (result == 0).then(|| TcpRetransmits {
         // `tcpi_probes` counts tests of whether the other side has space again. One test may be unanswered, since
         // systems limit how often they answer.
         failed: info.tcpi_retransmits > 0 || info.tcpi_probes > 1,
@@ -141,7 +141,7 @@ pub fn tcp_attempts(socket: RawFd) -> Option<Attempts> {
 }
 
 /// Fails if this process cannot listen on the address, or another one does.
-pub fn check_free(address: SocketAddr) -> io::Result<()> {
+pub fn check_address_free(address: SocketAddr) -> io::Result<()> {
     std::net::TcpListener::bind(address).map(drop)
 }
 

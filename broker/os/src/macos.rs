@@ -13,7 +13,7 @@ use rustix::io::Errno;
 use rustix::process::{self, Resource, Signal};
 use rustix::time::ClockId;
 
-use crate::{Attempts, ProcessMemory, Scheduling};
+use crate::{ProcessMemory, Scheduling, TcpRetransmits};
 
 /// Unlike that of Linux, it continues during sleep.
 pub const SINCE_BOOT: ClockId = ClockId::Monotonic;
@@ -80,7 +80,7 @@ pub fn disk_read_bytes() -> Option<u64> {
 }
 
 /// The hard limit is usually "unlimited", but the kernel has one of its own.
-pub fn most_open_files() -> Option<u64> {
+pub fn max_open_files() -> Option<u64> {
     const OPEN_MAX: u32 = 10_240;
     let of_kernel = u64::from(sysctl(c"kern.maxfilesperproc").map_or(OPEN_MAX, u32::from_ne_bytes));
     Some(process::getrlimit(Resource::Nofile).maximum.map_or(of_kernel, |hard| hard.min(of_kernel)))
@@ -106,13 +106,13 @@ pub fn set_thread_niceness(_niceness: i32) -> io::Result<()> {
 pub fn schedule_threads(_names: &[&str], _scheduling: Scheduling) {}
 
 /// Members on one machine lose no packets.
-pub fn tcp_attempts(_socket: RawFd) -> Option<Attempts> {
+pub fn tcp_retransmits(_socket: RawFd) -> Option<TcpRetransmits> {
     None
 }
 
 /// Binding 127.0.0.1 succeeds even if another process, such as Docker, listens on every address. It would lose its
 /// clients.
-pub fn check_free(address: SocketAddr) -> io::Result<()> {
+pub fn check_address_free(address: SocketAddr) -> io::Result<()> {
     drop(TcpListener::bind(address)?);
     match TcpStream::connect_timeout(&address, Duration::from_millis(100)) {
         Ok(_) => Err(io::ErrorKind::AddrInUse.into()),

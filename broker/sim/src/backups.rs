@@ -20,15 +20,15 @@ use holdfast_recovery::holds::{MANIFEST, contents, read_file, verify};
 use holdfast_recovery::restore::HoldCopy;
 
 use crate::Violation;
+use crate::backup_restore;
 use crate::client::Role;
 use crate::disk::SimDisk;
-use crate::drawn::{Draws, Fault};
+use crate::dynamic_faults::{FaultKind, FaultRngs};
 use crate::ledger::{Ledger, MessageId, decode_body};
 use crate::mutants::Mutation;
-use crate::plan::Profile;
-use crate::restored;
 use crate::rng::Rng;
-use crate::run::{Failure, Summary, Watch, found, in_world};
+use crate::run::{Failure, Summary, Watch, bootstrap, in_world};
+use crate::run_plan::Profile;
 use crate::world::{Event, MEMBERS, World};
 
 const SECOND_US: u64 = 1_000_000;
@@ -69,10 +69,10 @@ enum Stage {
     Copying { manifest: Box<Manifest>, copies: Vec<Copy>, piece: u64, next_us: u64, before: Before, after: After },
 }
 
-struct Play<'a> {
+struct BackupRun<'a> {
     world: &'a mut World,
     rng: &'a mut Rng,
-    draws: &'a mut Draws,
+    draws: &'a mut FaultRngs,
     stage: Stage,
     asked: u64,
     succeeded: u64,
@@ -85,7 +85,7 @@ struct Play<'a> {
 pub fn run_seed(
     seed: u64,
     mutation: Option<Mutation>,
-    draws: &mut Draws,
+    draws: &mut FaultRngs,
     live: Option<Watch>,
 ) -> Result<Summary, Box<Failure>> {
     let mut rng = Rng::new(seed ^ 0x0062_6163_6b75_7073);
@@ -94,8 +94,8 @@ pub fn run_seed(
     in_world(seed, mutation, &mut rng, &plan, live, |world, rng| play(world, rng, draws))
 }
 
-fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws) -> Result<Summary, Violation> {
-    found(world)?;
+fn play(world: &mut World, rng: &mut Rng, draws: &mut FaultRngs) -> Result<Summary, Violation> {
+    bootstrap(world)?;
     for _ in 0..2 {
         world.add_client("orders", Role::Producer { total: rng.range(3_000, 8_000), eagerness: 20, confirms: 90 });
     }
@@ -112,20 +112,20 @@ fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws) -> Result<Summary, 
     }
     world.add_client("inbox", Role::Mover { to: "outbox" });
     let stage = Stage::Idle { next_us: world.now_us + 2 * SECOND_US };
-    let mut play = Play { world, rng, draws, stage, asked: 0, succeeded: 0 };
+    let mut play = BackupRun { world, rng, draws, stage, asked: 0, succeeded: 0 };
     play.under_faults()?;
     play.afterwards()?;
     play.judge()
 }
 
-impl Play<'_> {
+impl BackupRun<'_> {
     fn under_faults(&mut self) -> Result<(), Violation> {
         let end = self.world.now_us + self.draws.faults_us(FAULTS_US);
         let mut next_fault = self.world.now_us + self.rng.range(4 * SECOND_US, 8 * SECOND_US);
         while self.world.now_us < end {
             if self.world.now_us >= next_fault {
-                if let Some(rng) = self.draws.next(Fault::Strike, self.rng) {
-                    self.strike();
+                if let Some(rng) = self.draws.next(FaultKind::Transient, self.rng) {
+                    self.inject_fault();
                     *self.rng = rng;
                 }
                 next_fault = self.world.now_us + self.rng.range(SECOND_US, 9 * SECOND_US);
@@ -164,7 +164,7 @@ impl Play<'_> {
         })
     }
 
-    fn strike(&mut self) {
+    fn inject_fault(&mut self) {
         let (victim, other) = (self.rng.index(MEMBERS), self.rng.index(MEMBERS));
         match self.rng.range(0, 100) {
             0..45 => {
@@ -196,21 +196,21 @@ impl Play<'_> {
         };
         self.world.step(until_us.min(wakes.max(self.world.now_us)))?;
         let stage = std::mem::replace(&mut self.stage, Stage::Idle { next_us: 0 });
-        self.stage = self.go_on(stage)?;
+        self.stage = self.advance(stage)?;
         Ok(())
     }
 
-    fn go_on(&mut self, stage: Stage) -> Result<Stage, Violation> {
+    fn advance(&mut self, stage: Stage) -> Result<Stage, Violation> {
         let now = self.world.now_us;
         match stage {
             Stage::Idle { next_us } if now >= next_us => self.ask(),
             Stage::Asked { request, since_us, before } => {
                 let idle = |rng: &mut Rng| Stage::Idle { next_us: now + rng.range(SECOND_US / 2, 4 * SECOND_US) };
-                match self.world.answer(request).cloned() {
+                match self.world.admin_response(request).cloned() {
                     None if now >= since_us + ANSWERED_WITHIN_US => Ok(idle(self.rng)),
                     None => Ok(Stage::Asked { request, since_us, before }),
                     Some(Err(why)) => {
-                        self.world.trace.note(now, format!("the barrier failed: {why}"));
+                        self.world.trace.record(now, format!("the barrier failed: {why}"));
                         Ok(idle(self.rng))
                     }
                     Some(Ok(())) => self.copy(before),
@@ -228,7 +228,7 @@ impl Play<'_> {
                 check(&manifest, &copies, &before, &after)?;
                 // Only some backups are restored, because a restore takes as long as the rest of the run.
                 if self.rng.chance(RESTORED_PERCENT) {
-                    restored::play(&manifest, copies, self.rng)?;
+                    backup_restore::play(&manifest, copies, self.rng)?;
                 }
                 self.succeeded += 1;
                 for process in &self.world.processes {
@@ -255,7 +255,7 @@ impl Play<'_> {
         self.asked += 1;
         let id = format!("b{}", self.asked);
         let barrier = BarrierRequest { id, hold_seconds: HOLD_SECONDS, allow_partial: false };
-        let request = self.world.ask(member, AdminAction::Barrier(barrier))?;
+        let request = self.world.admin_request(member, AdminAction::Barrier(barrier))?;
         Ok(Stage::Asked { request, since_us: now, before })
     }
 
@@ -290,15 +290,15 @@ impl Play<'_> {
 impl Copy {
     /// Copies the next piece of every file. Files grow and shrink meanwhile.
     fn take(&mut self, piece: u64) -> Result<(), Violation> {
-        let trouble = |error: std::io::Error| format!("a hold cannot be copied: {error}");
-        for name in self.hold.list().map_err(trouble)? {
-            let file = self.hold.open(&name).map_err(trouble)?;
-            let length = file.len().map_err(trouble)?;
+        let problem = |error: std::io::Error| format!("a hold cannot be copied: {error}");
+        for name in self.hold.list().map_err(problem)? {
+            let file = self.hold.open(&name).map_err(problem)?;
+            let length = file.len().map_err(problem)?;
             let copy = self.files.entry(name).or_default();
             let from = copy.len();
             let to = from.max((length * (piece + 1) / PIECES) as usize);
             copy.resize(to, 0);
-            file.read_at(from as u64, &mut copy[from..to]).map_err(trouble)?;
+            file.read_at(from as u64, &mut copy[from..to]).map_err(problem)?;
         }
         Ok(())
     }

@@ -4,14 +4,14 @@
 //! the client reports that, and the world connects it to the next member.
 
 mod amqp1;
-mod churner;
-mod dialects;
-mod mortal;
-mod mover;
-mod poison;
-mod publishing;
-mod relay;
-mod settling;
+mod churn;
+mod consumer_acks;
+mod message_mover;
+mod message_relay;
+mod poison_messages;
+mod producer;
+mod stomp_mqtt;
+mod ttl_queue;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,20 +23,20 @@ use holdfast_amqp_codec::{
 };
 
 use crate::Violation;
-use crate::exact::board::Board;
-use crate::exact::{Exact, Program};
 use crate::ledger::{Ledger, MessageId};
+use crate::model_clients::shared_model::SharedModel;
+use crate::model_clients::{ModelClient, Program};
 use crate::rng::Rng;
 
 pub use amqp1::{AMQP1_QUEUES, JMS_QUEUE};
-pub use dialects::{MQTT_QUEUES, STOMP_QUEUE};
-pub use mortal::MORTAL;
-pub use poison::{DELIVERY_LIMIT, Fate, GRAVEYARD, POISONED};
-pub use relay::Relay;
+pub use message_relay::Relay;
+pub use poison_messages::{DEAD_LETTER_QUEUE, DELIVERY_LIMIT, POISONED, PoisonHandling};
+pub use stomp_mqtt::{MQTT_QUEUES, STOMP_QUEUE};
+pub use ttl_queue::TTL_QUEUE;
 
 const CHANNEL: u16 = 1;
 /// After this virtual time without a reply, a client gives up its connection.
-const PATIENCE_US: u64 = 15_000_000;
+const TIMEOUT_US: u64 = 15_000_000;
 /// Maximum number of unconfirmed publishes of one producer.
 const WINDOW: usize = 64;
 /// The most channels that one client opens, over all of its connections. With this limit, [`Client::session`] gives
@@ -72,7 +72,7 @@ pub enum Role {
         prefetch: u16,
     },
     /// Takes one message, and settles it only after [`Client::drain`].
-    Keeper,
+    Scheduler,
     /// Publishes each message that it receives to another queue, which must exist, and acknowledges the original once
     /// the copy is confirmed.
     Mover {
@@ -154,10 +154,10 @@ pub struct Client {
     /// Descriptions of what the client did since the last check.
     pub notes: Vec<String>,
     /// The program of a client without a ledger. Most of the fields above are then unused.
-    exact: Option<Exact>,
+    exact: Option<ModelClient>,
     amqp1: amqp1::Amqp1State,
-    speech: dialects::DialectState,
-    board: Rc<RefCell<Board>>,
+    speech: stomp_mqtt::StompMqttState,
+    board: Rc<RefCell<SharedModel>>,
 }
 
 struct Partial {
@@ -169,9 +169,9 @@ struct Partial {
 
 impl Client {
     #[must_use]
-    pub fn new(id: u32, queue: &str, role: Role, mut rng: Rng, board: &Rc<RefCell<Board>>) -> Self {
+    pub fn new(id: u32, queue: &str, role: Role, mut rng: Rng, board: &Rc<RefCell<SharedModel>>) -> Self {
         let exact = match role {
-            Role::Exact(program) => Some(Exact::new(id, program, rng.split(1), board.clone())),
+            Role::Exact(program) => Some(ModelClient::new(id, program, rng.split(1), board.clone())),
             _ => None,
         };
         Self {
@@ -229,9 +229,9 @@ impl Client {
     #[must_use]
     pub fn is_done(&self) -> bool {
         match self.role {
-            Role::Exact(_) => self.exact.as_ref().is_none_or(Exact::is_done),
+            Role::Exact(_) => self.exact.as_ref().is_none_or(ModelClient::is_done),
             Role::Producer { total, .. } => (self.draining || self.confirmed >= total) && self.unconfirmed.is_empty(),
-            Role::Consumer { .. } | Role::Keeper | Role::Getter | Role::Mover { .. } | Role::Taker => {
+            Role::Consumer { .. } | Role::Scheduler | Role::Getter | Role::Mover { .. } | Role::Taker => {
                 self.held.is_empty() && self.acked.is_empty() && self.awaiting_sync.is_empty()
             }
             Role::Giver => self.unconfirmed.is_empty(),
@@ -293,8 +293,8 @@ impl Client {
         if self.speaks_amqp1() {
             self.greet_in_amqp1();
         }
-        if self.dialect().is_some() {
-            self.greet_in_dialect();
+        if self.protocol().is_some() {
+            self.greet_in_stomp_or_mqtt();
         }
     }
 
@@ -326,7 +326,7 @@ impl Client {
 
     #[must_use]
     pub fn wants_to_close(&self) -> bool {
-        self.gave_up || self.exact.as_ref().is_some_and(Exact::wants_to_close)
+        self.gave_up || self.exact.as_ref().is_some_and(ModelClient::wants_to_close)
     }
 
     pub fn take_outgoing(&mut self) -> Option<Bytes> {
@@ -345,8 +345,8 @@ impl Client {
             self.complaint = self.received_in_amqp1(now_us, &bytes, ledger).err().map(|Violation(what)| what);
             return;
         }
-        if self.dialect().is_some() {
-            self.complaint = self.received_in_dialect(now_us, &bytes, ledger).err().map(|Violation(what)| what);
+        if self.protocol().is_some() {
+            self.complaint = self.received_in_stomp_or_mqtt(now_us, &bytes, ledger).err().map(|Violation(what)| what);
             return;
         }
         self.decoder.feed(bytes);
@@ -365,15 +365,15 @@ impl Client {
     /// Adds the notes, confirms and complaint of a client without a ledger to the fields of this client.
     fn hear_exact(&mut self) {
         let Some(exact) = &mut self.exact else { return };
-        self.notes.extend(exact.take_notes());
+        self.notes.extend(exact.take_trace_lines());
         self.confirms.extend(exact.take_confirms());
-        self.complaint = self.complaint.take().or_else(|| exact.take_complaint());
+        self.complaint = self.complaint.take().or_else(|| exact.take_violation());
     }
 
     /// Returns the number of confirms that a client without a ledger has read.
     #[must_use]
     pub fn confirmed_exactly(&self) -> u64 {
-        self.exact.as_ref().map_or(0, Exact::confirmed)
+        self.exact.as_ref().map_or(0, ModelClient::confirmed)
     }
 
     /// Called at regular intervals: the client publishes, acknowledges, or gives up waiting.
@@ -382,7 +382,7 @@ impl Client {
             exact.tick(now_us);
             return self.hear_exact();
         }
-        if self.waiting_since.is_some_and(|since| now_us > since + PATIENCE_US) {
+        if self.waiting_since.is_some_and(|since| now_us > since + TIMEOUT_US) {
             self.gave_up = true;
         }
         if self.stage != Stage::Ready || self.gave_up {
@@ -391,12 +391,12 @@ impl Client {
         if self.speaks_amqp1() {
             return self.tick_in_amqp1(now_us, ledger);
         }
-        if self.dialect().is_some() {
-            return self.tick_in_dialect(now_us, ledger);
+        if self.protocol().is_some() {
+            return self.tick_in_stomp_or_mqtt(now_us, ledger);
         }
         match self.role {
             Role::Producer { total, eagerness, .. } => self.publish_some(now_us, total, eagerness, ledger),
-            Role::Consumer { .. } | Role::Keeper => self.settle_some(now_us, ledger),
+            Role::Consumer { .. } | Role::Scheduler => self.settle_some(now_us, ledger),
             Role::Getter => self.get_one(now_us, ledger),
             Role::Churner { .. } => self.churn(now_us),
             Role::Taker => self.take_some(now_us, ledger),
@@ -405,7 +405,7 @@ impl Client {
             Role::Exact(_) => {}
         }
         let is_churner = matches!(self.role, Role::Churner { .. });
-        let may_close = !self.draining && !matches!(self.role, Role::Mover { .. } | Role::Keeper);
+        let may_close = !self.draining && !matches!(self.role, Role::Mover { .. } | Role::Scheduler);
         if may_close && self.rng.range(0, TICKS_PER_CLOSE) == 0 {
             self.close(now_us, ledger);
         } else if may_close && !is_churner && self.rng.range(0, TICKS_PER_CLOSE) == 0 {
@@ -521,17 +521,17 @@ impl Client {
                 self.deleted = true;
                 self.churned += 1;
             }
-            Method::ConfirmSelectOk {} if matches!(self.role, Role::Mover { .. }) => self.qos(mover::PREFETCH),
+            Method::ConfirmSelectOk {} if matches!(self.role, Role::Mover { .. }) => self.qos(message_mover::PREFETCH),
             Method::ConfirmSelectOk {} => self.ready(),
             Method::BasicQosOk {} => self.qos_ok(now_us, ledger),
             Method::BasicConsumeOk { .. } => self.ready(),
             Method::BasicAck { delivery_tag, multiple } => self.confirmed(now_us, delivery_tag, multiple, ledger),
             Method::BasicNack { delivery_tag, multiple, .. } => self.refused(now_us, delivery_tag, multiple, ledger),
             Method::BasicGetOk { delivery_tag, redelivered, .. } => {
-                self.got(ledger);
+                self.on_get_ok(ledger);
                 self.partial = Some(Partial { tag: delivery_tag, redelivered, size: None, body: Vec::new() });
             }
-            Method::BasicGetEmpty { .. } => self.got_nothing(now_us, ledger),
+            Method::BasicGetEmpty { .. } => self.on_get_empty(now_us, ledger),
             Method::ConnectionCloseOk {} => self.closed(ledger),
             Method::ChannelCloseOk {} => self.channel_closed(now_us, ledger),
             Method::BasicDeliver { delivery_tag, redelivered, .. } => {
@@ -549,7 +549,7 @@ impl Client {
     }
 
     fn declare(&mut self, queue: &str) {
-        let arguments = if queue == MORTAL { mortal::arguments() } else { poison::arguments_of(queue) };
+        let arguments = if queue == TTL_QUEUE { ttl_queue::arguments() } else { poison_messages::arguments_of(queue) };
         let queue = ShortStr::truncated(queue);
         self.send(&Method::QueueDeclare {
             queue,
@@ -567,8 +567,8 @@ impl Client {
             Role::Producer { .. } if self.has_confirms => self.send(&Method::ConfirmSelect { no_wait: false }),
             Role::Producer { .. } | Role::Getter => self.ready(),
             Role::Consumer { prefetch } => self.qos(prefetch),
-            Role::Keeper => self.qos(1),
-            Role::Taker => self.qos(mover::PREFETCH),
+            Role::Scheduler => self.qos(1),
+            Role::Taker => self.qos(message_mover::PREFETCH),
             Role::Mover { .. } | Role::Giver => self.send(&Method::ConfirmSelect { no_wait: false }),
             Role::Churner { .. } => {
                 if messages > 0 && self.deleted {

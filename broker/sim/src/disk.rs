@@ -1,8 +1,8 @@
 //! A disk that keeps only its promises. Synced bytes and names survive a crash. Any other sector may be kept or lost.
 
-mod damage;
-mod holds;
-mod rot;
+mod backup_holds;
+mod bit_rot;
+mod offline_corruption;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use holdfast_journal::{DiskSpace, FileSystem, StoredFile};
 
 use crate::rng::Rng;
-pub use damage::Damage;
-use holds::directory_of;
+use backup_holds::directory_of;
+pub use offline_corruption::Damage;
 
 /// The unit that a disk writes whole.
 const SECTOR_BYTES: usize = 512;
@@ -310,7 +310,7 @@ impl State {
         named.into_iter().filter_map(|inode| self.inodes.get(inode)).map(|inode| inode.bytes.len() as u64).sum()
     }
 
-    fn room_for(&self, bytes: usize) -> io::Result<()> {
+    fn ensure_space(&self, bytes: usize) -> io::Result<()> {
         match self.capacity {
             Some(capacity) if bytes > 0 && self.used_bytes() + bytes as u64 > capacity => {
                 let is_quota = self.hides_capacity;
@@ -328,7 +328,7 @@ impl State {
     fn find(&self, name: &str) -> io::Result<u64> {
         let inode = *self.names.get(name).ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
         match self.inodes.get(&inode).is_some_and(|inode| inode.is_damaged) {
-            true => Err(io::Error::from_raw_os_error(damage::EUCLEAN)),
+            true => Err(io::Error::from_raw_os_error(offline_corruption::EUCLEAN)),
             false => Ok(inode),
         }
     }
@@ -349,7 +349,7 @@ impl FileSystem for SimDisk {
             return Err(io::Error::from(io::ErrorKind::AlreadyExists));
         }
         // Even an empty file needs some space, for its name.
-        state.room_for(size_bytes.max(1) as usize)?;
+        state.ensure_space(size_bytes.max(1) as usize)?;
         state.next_inode += 1;
         let inode = state.next_inode;
         state.inodes.insert(inode, Inode { bytes: vec![0; size_bytes as usize], ..Inode::default() });
@@ -424,7 +424,7 @@ impl StoredFile for SimFile {
         }
         let (start, end) = (offset as usize, offset as usize + data.len());
         let grows_by = end.saturating_sub(state.inode(self.inode)?.bytes.len());
-        state.room_for(grows_by)?;
+        state.ensure_space(grows_by)?;
         state.written_bytes += data.len() as u64;
         let inode = state.inode(self.inode)?;
         inode.last_write = offset;
@@ -483,7 +483,7 @@ impl StoredFile for SimFile {
         let mut state = self.disk.lock();
         state.spend()?;
         let grows_by = (size_bytes as usize).saturating_sub(state.inode(self.inode)?.bytes.len());
-        state.room_for(grows_by)?;
+        state.ensure_space(grows_by)?;
         let inode = state.inode(self.inode)?;
         let (old, new) = (inode.bytes.len(), size_bytes as usize);
         inode.bytes.resize(new, 0);

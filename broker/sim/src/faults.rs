@@ -1,31 +1,31 @@
 //! The fault list, and how its 35 faults are simulated: for each fault, the strikes that cause it, and what is checked
 //! in addition to the invariants of every run (see [`crate::invariants`]).
 
-mod clients;
-mod clocks;
+mod clock_skew;
+mod leader_changes;
 mod mixed;
 mod network;
 mod storm;
 
 use holdfast_queue::MachineVersion;
 
-use crate::client::{GRAVEYARD, POISONED, Role};
+use crate::client::{DEAD_LETTER_QUEUE, POISONED, Role};
 use crate::disk::Damage;
-use crate::exact::Program;
-use crate::nemesis::{Strike, Timed, TransferHit, Who};
-use crate::plan::{MOVES_WITHIN_US, Plan, PlannedClient, Promises, SECOND_US, consumer};
+use crate::fault_injection::{Fault, FaultTarget, TimedFault, TransferHit};
+use crate::model_clients::Program;
 use crate::rng::Rng;
 use crate::run::Summary;
+use crate::run_plan::{Expectations, MOVES_WITHIN_US, Plan, PlannedClient, SECOND_US, consumer};
 use crate::world::MEMBERS;
 
 /// One fault of the list.
 #[derive(Clone, Copy, Debug)]
-pub struct Fault {
+pub struct FaultScenario {
     pub number: u8,
     /// What happens to the cluster.
     pub what: &'static str,
     /// How the fault is simulated, and what is checked besides the invariants of every run; or why it is not simulated.
-    pub how: How,
+    pub how: Coverage,
     /// After 95 of 100 such faults, a message that is published after the fault must be confirmed within this time.
     pub next_confirm_us: Option<u64>,
     /// For faults that only happen if the members do certain things: returns how often the fault happened in a run. The
@@ -35,7 +35,7 @@ pub struct Fault {
 
 /// How a fault is simulated, or why it is not.
 #[derive(Clone, Copy, Debug)]
-pub enum How {
+pub enum Coverage {
     /// What is checked, and the function that draws the strikes.
     Simulated(&'static str, fn(&mut Rng, &mut Draft)),
     /// What is checked in runs of another kind; see [`crate::membership`].
@@ -44,26 +44,26 @@ pub enum How {
     Elsewhere(&'static str),
 }
 
-pub use clients::client_strikes;
-pub use clocks::wrong_clock;
-pub use mixed::{mixed_strikes, rot_while_running};
-pub use storm::storm_strikes;
+pub use clock_skew::wrong_clock;
+pub use leader_changes::client_faults;
+pub use mixed::{mixed_faults, rot_while_running};
+pub use storm::storm_faults;
 
-use How::{Elsewhere, OfMembership, Simulated};
-use clocks::clocks;
+use Coverage::{Elsewhere, OfMembership, Simulated};
+use clock_skew::clocks;
 use network::{NOTICED_US, cut_publisher, flapping, isolate_leader, non_transitive, one_way, slow_network};
 
-const fn fault(number: u8, what: &'static str, how: How) -> Fault {
-    Fault { number, what, how, next_confirm_us: None, must_strike: None }
+const fn fault(number: u8, what: &'static str, how: Coverage) -> FaultScenario {
+    FaultScenario { number, what, how, next_confirm_us: None, must_strike: None }
 }
 
 /// A fault whose next confirm is bounded by the fault list.
-const fn bounded(number: u8, what: &'static str, next_confirm_us: u64, how: How) -> Fault {
-    Fault { number, what, how, next_confirm_us: Some(next_confirm_us), must_strike: None }
+const fn bounded(number: u8, what: &'static str, next_confirm_us: u64, how: Coverage) -> FaultScenario {
+    FaultScenario { number, what, how, next_confirm_us: Some(next_confirm_us), must_strike: None }
 }
 
 /// The fault list, in its order.
-pub const FAULTS: [Fault; 35] = [
+pub const FAULTS: [FaultScenario; 35] = [
     bounded(
         1,
         "the leader is killed, again and again",
@@ -154,7 +154,7 @@ pub const FAULTS: [Fault; 35] = [
         "a queue is deleted and made again while a member is down",
         Simulated("a new queue is empty; no replica of the old one is left", recreate),
     ),
-    Fault {
+    FaultScenario {
         must_strike: Some(|summary| summary.transfers_cut),
         ..fault(
             27,
@@ -197,25 +197,25 @@ pub const FAULTS: [Fault; 35] = [
 ];
 
 #[must_use]
-pub fn find(number: u8) -> Option<&'static Fault> {
+pub fn find(number: u8) -> Option<&'static FaultScenario> {
     FAULTS.iter().find(|fault| fault.number == number)
 }
 
 /// A plan while it is drawn.
 #[derive(Debug)]
 pub struct Draft {
-    strikes: Vec<Timed>,
+    faults: Vec<TimedFault>,
     clients: Vec<Option<PlannedClient>>,
     faults_us: u64,
-    promises: Promises,
+    promises: Expectations,
     small_limits: bool,
-    /// See [`Plan::rolls_from`].
-    rolls_from: Option<MachineVersion>,
+    /// See [`Plan::upgrades_from`].
+    upgrades_from: Option<MachineVersion>,
 }
 
 impl Draft {
-    fn at(&mut self, at_us: u64, strike: Strike) {
-        self.strikes.push(Timed { at_us, strike });
+    fn at(&mut self, at_us: u64, strike: Fault) {
+        self.faults.push(TimedFault { at_us, fault: strike });
     }
 }
 
@@ -229,31 +229,31 @@ fn confirmed_producer(rng: &mut Rng) -> Option<PlannedClient> {
 #[must_use]
 pub fn plan(number: u8, rng: &mut Rng) -> Plan {
     let mut draft = Draft {
-        strikes: Vec::new(),
+        faults: Vec::new(),
         clients: vec![confirmed_producer(rng), confirmed_producer(rng), consumer("orders", rng.range(1, 50) as u16)],
         faults_us: 20 * SECOND_US,
-        promises: Promises::default(),
+        promises: Expectations::default(),
         small_limits: rng.chance(60),
-        rolls_from: None,
+        upgrades_from: None,
     };
-    if let Some(Fault { how: Simulated(_, draw), .. }) = find(number) {
+    if let Some(FaultScenario { how: Simulated(_, draw), .. }) = find(number) {
         draw(rng, &mut draft);
     }
-    draft.strikes.sort_by_key(|timed| timed.at_us);
+    draft.faults.sort_by_key(|timed| timed.at_us);
     let mut plan = Plan {
         has_small_limits: draft.small_limits,
         min_in_sync: [0, 0, 2][rng.index(3)],
         segment_bytes: 64 << 10,
         clients: draft.clients,
-        strikes: draft.strikes,
+        faults: draft.faults,
         faults_us: draft.faults_us,
         quiet_us: SECOND_US,
-        least_us: if draft.rolls_from.is_some() { draft.faults_us + RISES_WITHIN_US } else { 0 },
-        rolls_from: draft.rolls_from,
+        min_us: if draft.upgrades_from.is_some() { draft.faults_us + RISES_WITHIN_US } else { 0 },
+        upgrades_from: draft.upgrades_from,
         archive: None,
         promises: draft.promises,
     };
-    if plan.has_exact_clients() {
+    if plan.has_model_clients() {
         plan.min_in_sync = 0; // These clients expect no publish to be refused.
     }
     plan
@@ -274,11 +274,11 @@ fn down(rng: &mut Rng) -> u64 {
     rng.range(20_000, 3 * SECOND_US)
 }
 
-const LEADER: Who = Who::LeaderOr(0);
+const LEADER: FaultTarget = FaultTarget::LeaderOr(0);
 
 fn kill_leader(rng: &mut Rng, draft: &mut Draft) {
     for at in times(rng, draft, 4 * SECOND_US) {
-        let strike = Strike::Kill { who: LEADER, power_loss: false, down_us: rng.range(20_000, 2 * SECOND_US) };
+        let strike = Fault::Kill { who: LEADER, power_loss: false, down_us: rng.range(20_000, 2 * SECOND_US) };
         draft.at(at, strike);
     }
 }
@@ -286,14 +286,14 @@ fn kill_leader(rng: &mut Rng, draft: &mut Draft) {
 fn kill_random(rng: &mut Rng, draft: &mut Draft) {
     draft.faults_us = 30 * SECOND_US;
     for at in (1..6).map(|n| n * 5 * SECOND_US) {
-        let who = Who::Member(rng.index(MEMBERS));
-        draft.at(at, Strike::Kill { who, power_loss: false, down_us: down(rng) });
+        let who = FaultTarget::Member(rng.index(MEMBERS));
+        draft.at(at, Fault::Kill { who, power_loss: false, down_us: down(rng) });
     }
 }
 
 fn kill_all(rng: &mut Rng, draft: &mut Draft) {
     for at in times(rng, draft, 5 * SECOND_US) {
-        draft.at(at, Strike::KillAll { power_loss: false, down_us: [down(rng), down(rng), down(rng)] });
+        draft.at(at, Fault::KillAll { power_loss: false, down_us: [down(rng), down(rng), down(rng)] });
     }
     // Nobody can use a queue while all members are down, so that time must not count for `x-expires`.
     if rng.chance(30) {
@@ -304,14 +304,14 @@ fn kill_all(rng: &mut Rng, draft: &mut Draft) {
 
 fn power_loss_one(rng: &mut Rng, draft: &mut Draft) {
     for at in times(rng, draft, 3 * SECOND_US) {
-        let who = if rng.chance(50) { LEADER } else { Who::Member(rng.index(MEMBERS)) };
-        draft.at(at, Strike::Kill { who, power_loss: true, down_us: down(rng) });
+        let who = if rng.chance(50) { LEADER } else { FaultTarget::Member(rng.index(MEMBERS)) };
+        draft.at(at, Fault::Kill { who, power_loss: true, down_us: down(rng) });
     }
 }
 
 fn power_loss_all(rng: &mut Rng, draft: &mut Draft) {
     for at in times(rng, draft, 5 * SECOND_US) {
-        draft.at(at, Strike::KillAll { power_loss: true, down_us: [down(rng), down(rng), down(rng)] });
+        draft.at(at, Fault::KillAll { power_loss: true, down_us: [down(rng), down(rng), down(rng)] });
     }
 }
 
@@ -319,10 +319,11 @@ fn power_loss_and_pause(rng: &mut Rng, draft: &mut Draft) {
     for at in times(rng, draft, 5 * SECOND_US) {
         let first = rng.index(MEMBERS);
         let for_us = rng.range(300_000, 2 * SECOND_US);
-        draft.at(at, Strike::Pause { who: Who::Member(first), for_us });
-        let second = Who::Member((first + 1) % MEMBERS);
-        draft.at(at + for_us, Strike::Pause { who: second, for_us });
-        let loss = Strike::Kill { who: Who::Member((first + 2) % MEMBERS), power_loss: true, down_us: down(rng) };
+        draft.at(at, Fault::Pause { who: FaultTarget::Member(first), for_us });
+        let second = FaultTarget::Member((first + 1) % MEMBERS);
+        draft.at(at + for_us, Fault::Pause { who: second, for_us });
+        let loss =
+            Fault::Kill { who: FaultTarget::Member((first + 2) % MEMBERS), power_loss: true, down_us: down(rng) };
         draft.at(at + rng.range(0, 2 * for_us), loss);
     }
 }
@@ -330,7 +331,7 @@ fn power_loss_and_pause(rng: &mut Rng, draft: &mut Draft) {
 fn pause_leader(rng: &mut Rng, draft: &mut Draft) {
     draft.faults_us = 35 * SECOND_US;
     let at = rng.range(SECOND_US, 4 * SECOND_US);
-    draft.at(at, Strike::Pause { who: LEADER, for_us: 30 * SECOND_US });
+    draft.at(at, Fault::Pause { who: LEADER, for_us: 30 * SECOND_US });
 }
 
 fn pause_majority(rng: &mut Rng, draft: &mut Draft) {
@@ -338,16 +339,16 @@ fn pause_majority(rng: &mut Rng, draft: &mut Draft) {
         let first = rng.index(MEMBERS);
         let for_us = rng.range(SECOND_US, 6 * SECOND_US);
         for member in [first, (first + 1) % MEMBERS] {
-            draft.at(at, Strike::Pause { who: Who::Member(member), for_us });
+            draft.at(at, Fault::Pause { who: FaultTarget::Member(member), for_us });
         }
     }
 }
 
 fn torn_tail(rng: &mut Rng, draft: &mut Draft) {
     for at in times(rng, draft, 2 * SECOND_US) {
-        let who = Who::Member(rng.index(MEMBERS));
-        draft.at(at, Strike::Stall { who, each_us: rng.range(1_000, 50_000), for_us: SECOND_US });
-        draft.at(at + 100_000, Strike::Kill { who, power_loss: true, down_us: rng.range(20_000, SECOND_US) });
+        let who = FaultTarget::Member(rng.index(MEMBERS));
+        draft.at(at, Fault::Stall { who, each_us: rng.range(1_000, 50_000), for_us: SECOND_US });
+        draft.at(at + 100_000, Fault::Kill { who, power_loss: true, down_us: rng.range(20_000, SECOND_US) });
     }
 }
 
@@ -359,29 +360,32 @@ fn rot_then_campaign(rng: &mut Rng, draft: &mut Draft) {
     // One member falls behind, so only the two others hold the confirmed messages. Then one of these two is damaged and
     // the other is stopped. The damaged member and the one that lags are a majority that must not serve.
     let lag_us = rng.range(SECOND_US, 4 * SECOND_US);
-    draft.at(at, Strike::Isolate { who: Who::Member(behind), for_us: lag_us });
+    draft.at(at, Fault::Isolate { who: FaultTarget::Member(behind), for_us: lag_us });
     // In half of the cases, the damaged member cannot read the end of its log, which must not be taken for a torn
     // write.
     let damage = if lag_us.is_multiple_of(2) { Damage::UnreadableSector } else { Damage::SegmentBit };
-    let damage = Strike::Damage { who: Who::Member(damaged), damage, down_us: 20_000 };
+    let damage = Fault::Damage { who: FaultTarget::Member(damaged), damage, down_us: 20_000 };
     draft.at(at + lag_us - 1_000, damage);
-    let gone =
-        Strike::Kill { who: Who::Member(sound), power_loss: false, down_us: rng.range(2 * SECOND_US, 5 * SECOND_US) };
+    let gone = Fault::Kill {
+        who: FaultTarget::Member(sound),
+        power_loss: false,
+        down_us: rng.range(2 * SECOND_US, 5 * SECOND_US),
+    };
     draft.at(at + lag_us - 500, gone);
 }
 
 fn damage_one(rng: &mut Rng, draft: &mut Draft, kinds: &[Damage]) {
-    let who = Who::Member(rng.index(MEMBERS));
+    let who = FaultTarget::Member(rng.index(MEMBERS));
     let kind = kinds[rng.index(kinds.len())];
     let at = rng.range(4 * SECOND_US, 8 * SECOND_US);
     for at in [at, at + 5 * SECOND_US] {
-        draft.at(at, Strike::Damage { who, damage: kind, down_us: rng.range(20_000, SECOND_US) });
+        draft.at(at, Fault::Damage { who, damage: kind, down_us: rng.range(20_000, SECOND_US) });
     }
 }
 
 fn rot(rng: &mut Rng, draft: &mut Draft) {
     if rng.chance(40) {
-        let who = Who::Member(rng.index(MEMBERS));
+        let who = FaultTarget::Member(rng.index(MEMBERS));
         for at in times(rng, draft, 4 * SECOND_US) {
             draft.at(at, rot_while_running(rng, who));
         }
@@ -407,30 +411,30 @@ fn eio(rng: &mut Rng, draft: &mut Draft) {
     }
     if rng.chance(30) {
         // Only one disk fails, again and again. Its unreadable records must be restored from the other members.
-        let who = Who::Member(rng.index(MEMBERS));
+        let who = FaultTarget::Member(rng.index(MEMBERS));
         for at in times(rng, draft, SECOND_US) {
-            draft.at(at, Strike::FailReads { who, count: rng.range(1, 30) });
+            draft.at(at, Fault::FailReads { who, count: rng.range(1, 30) });
         }
         return;
     }
     for at in times(rng, draft, 4 * SECOND_US) {
-        let who = if rng.chance(50) { LEADER } else { Who::Member(rng.index(MEMBERS)) };
-        draft.at(at, Strike::FailSync { who });
+        let who = if rng.chance(50) { LEADER } else { FaultTarget::Member(rng.index(MEMBERS)) };
+        draft.at(at, Fault::FailSync { who });
         // A power loss soon after the failed sync shows whether anything relied on data that the sync did not write.
         if rng.chance(50) {
-            draft.at(at + rng.range(1_000, 600_000), Strike::Kill { who, power_loss: true, down_us: down(rng) });
+            draft.at(at + rng.range(1_000, 600_000), Fault::Kill { who, power_loss: true, down_us: down(rng) });
         }
     }
 }
 
 fn full(rng: &mut Rng, draft: &mut Draft) {
     draft.faults_us = 65 * SECOND_US;
-    let who = if rng.chance(50) { LEADER } else { Who::Member(rng.index(MEMBERS)) };
+    let who = if rng.chance(50) { LEADER } else { FaultTarget::Member(rng.index(MEMBERS)) };
     // Replicas hold the same data, so disks of equal size become full together. Then no member has space for
     // acknowledgements either.
-    let struck = if rng.chance(50) { (0..MEMBERS).map(Who::Member).collect() } else { vec![who] };
+    let struck = if rng.chance(50) { (0..MEMBERS).map(FaultTarget::Member).collect() } else { vec![who] };
     for who in struck {
-        draft.at(SECOND_US, Strike::Full { who, for_us: 60 * SECOND_US });
+        draft.at(SECOND_US, Fault::Full { who, for_us: 60 * SECOND_US });
     }
 }
 
@@ -438,23 +442,23 @@ fn memory(rng: &mut Rng, draft: &mut Draft) {
     // This consumer settles nothing.
     draft.clients.push(consumer("orders", u16::MAX));
     for at in times(rng, draft, 6 * SECOND_US) {
-        let who = if rng.chance(50) { LEADER } else { Who::Member(rng.index(MEMBERS)) };
+        let who = if rng.chance(50) { LEADER } else { FaultTarget::Member(rng.index(MEMBERS)) };
         let for_us = rng.range(SECOND_US, 4 * SECOND_US).min(draft.faults_us - at);
-        draft.at(at, Strike::Memory { who, for_us });
+        draft.at(at, Fault::Memory { who, for_us });
         if rng.chance(50) {
             let power_loss = rng.chance(30);
-            draft.at(at + rng.range(0, for_us), Strike::Kill { who: LEADER, power_loss, down_us: down(rng) });
+            draft.at(at + rng.range(0, for_us), Fault::Kill { who: LEADER, power_loss, down_us: down(rng) });
         }
     }
 }
 
 fn stall(rng: &mut Rng, draft: &mut Draft) {
     if rng.chance(50) {
-        draft.at(3 * SECOND_US, Strike::Stall { who: LEADER, each_us: 10 * SECOND_US, for_us: 10 * SECOND_US });
+        draft.at(3 * SECOND_US, Fault::Stall { who: LEADER, each_us: 10 * SECOND_US, for_us: 10 * SECOND_US });
         draft.promises.slowest_confirm_us = Some(NOTICED_US);
     } else {
-        let who = Who::FollowerAfter(rng.index(MEMBERS));
-        draft.at(3 * SECOND_US, Strike::Stall { who, each_us: 10 * SECOND_US, for_us: 10 * SECOND_US });
+        let who = FaultTarget::FollowerAfter(rng.index(MEMBERS));
+        draft.at(3 * SECOND_US, Fault::Stall { who, each_us: 10 * SECOND_US, for_us: 10 * SECOND_US });
         draft.promises.slowest_confirm_us = Some(SECOND_US);
     }
 }
@@ -465,12 +469,12 @@ fn recreate(rng: &mut Rng, draft: &mut Draft) {
         draft.clients.push(Some(PlannedClient { queue: "again".into(), role }));
     }
     for at in times(rng, draft, 5 * SECOND_US) {
-        let who = Who::Member(rng.index(MEMBERS));
+        let who = FaultTarget::Member(rng.index(MEMBERS));
         let (power_loss, down_us) = (rng.chance(30), rng.range(SECOND_US, 6 * SECOND_US));
-        draft.at(at, Strike::Kill { who, power_loss, down_us });
+        draft.at(at, Fault::Kill { who, power_loss, down_us });
         if rng.chance(30) {
             let down_us = [down(rng), down(rng), down(rng)];
-            draft.at(at + rng.range(0, down_us[0]), Strike::KillAll { power_loss: false, down_us });
+            draft.at(at + rng.range(0, down_us[0]), Fault::KillAll { power_loss: false, down_us });
         }
     }
 }
@@ -481,10 +485,9 @@ fn cut_transfer(rng: &mut Rng, draft: &mut Draft) {
         let percent = [10, 50, 90][rng.index(3)];
         let for_us = rng.range(100_000, 4 * SECOND_US);
         let hits = [TransferHit::Link, TransferHit::Sender, TransferHit::Receiver][rng.index(3)];
-        draft.at(at, Strike::CutTransfer { percent, hits, for_us });
-        let who = Who::FollowerAfter(rng.index(MEMBERS));
-        draft
-            .at(at, Strike::Kill { who, power_loss: rng.chance(30), down_us: rng.range(3 * SECOND_US, 6 * SECOND_US) });
+        draft.at(at, Fault::CutTransfer { percent, hits, for_us });
+        let who = FaultTarget::FollowerAfter(rng.index(MEMBERS));
+        draft.at(at, Fault::Kill { who, power_loss: rng.chance(30), down_us: rng.range(3 * SECOND_US, 6 * SECOND_US) });
     }
 }
 
@@ -502,23 +505,26 @@ fn rolling_restart(rng: &mut Rng, draft: &mut Draft) {
         let at = (1 + EACH_S * turn as u64) * SECOND_US;
         draft.at(
             at,
-            Strike::Shutdown { who: Who::Member((first + turn) % MEMBERS), down_us: rng.range(200_000, 2 * SECOND_US) },
+            Fault::Shutdown {
+                who: FaultTarget::Member((first + turn) % MEMBERS),
+                down_us: rng.range(200_000, 2 * SECOND_US),
+            },
         );
     }
     if rng.chance(50) {
         // Each member restarts with a newer build. Once all have done so, the cluster changes to the newest machine
         // version. At about that time, a leader dies.
-        draft.rolls_from = Some(MachineVersion::OLDEST);
+        draft.upgrades_from = Some(MachineVersion::OLDEST);
         draft.faults_us += 30 * SECOND_US;
         let at = draft.faults_us - rng.range(0, 8 * SECOND_US);
-        draft.at(at, Strike::Kill { who: LEADER, power_loss: rng.chance(50), down_us: down(rng) });
+        draft.at(at, Fault::Kill { who: LEADER, power_loss: rng.chance(50), down_us: down(rng) });
     }
 }
 
 fn blank(rng: &mut Rng, draft: &mut Draft) {
-    let who = Who::Member(rng.index(MEMBERS));
+    let who = FaultTarget::Member(rng.index(MEMBERS));
     let at = rng.range(2 * SECOND_US, 8 * SECOND_US);
-    draft.at(at, Strike::Wipe { who, down_us: rng.range(20_000, 3 * SECOND_US) });
+    draft.at(at, Fault::Wipe { who, down_us: rng.range(20_000, 3 * SECOND_US) });
 }
 
 fn churn(rng: &mut Rng, draft: &mut Draft) {
@@ -527,10 +533,10 @@ fn churn(rng: &mut Rng, draft: &mut Draft) {
         draft.clients.push(Some(PlannedClient { queue: "churn".into(), role }));
     }
     for at in times(rng, draft, 50_000) {
-        draft.at(at, Strike::CutClient { client: rng.index(5) });
+        draft.at(at, Fault::CutClient { client: rng.index(5) });
     }
     for at in times(rng, draft, 4 * SECOND_US) {
-        draft.at(at, Strike::Kill { who: LEADER, power_loss: false, down_us: down(rng) });
+        draft.at(at, Fault::Kill { who: LEADER, power_loss: false, down_us: down(rng) });
     }
 }
 
@@ -543,18 +549,18 @@ fn poisoned_clients(rng: &mut Rng, eagerness: u64) -> Vec<Option<PlannedClient>>
 
 fn poison(rng: &mut Rng, draft: &mut Draft) {
     draft.clients = poisoned_clients(rng, 15);
-    draft.clients.push(consumer(GRAVEYARD, rng.range(1, 50) as u16));
+    draft.clients.push(consumer(DEAD_LETTER_QUEUE, rng.range(1, 50) as u16));
     if rng.chance(50) {
-        draft.strikes = mixed_strikes(rng, draft.clients.len(), draft.faults_us, 3 * SECOND_US, false);
+        draft.faults = mixed_faults(rng, draft.clients.len(), draft.faults_us, 3 * SECOND_US, false);
         return;
     }
     for at in times(rng, draft, 3 * SECOND_US) {
-        let who = if rng.chance(60) { LEADER } else { Who::Member(rng.index(MEMBERS)) };
+        let who = if rng.chance(60) { LEADER } else { FaultTarget::Member(rng.index(MEMBERS)) };
         let strike = match rng.index(4) {
-            0 => Strike::CutClient { client: rng.index(4) },
-            1 => Strike::Isolate { who, for_us: rng.range(SECOND_US, 3 * SECOND_US) },
-            2 => Strike::Pause { who, for_us: rng.range(300_000, 4 * SECOND_US) },
-            _ => Strike::Kill { who, power_loss: rng.chance(50), down_us: down(rng) },
+            0 => Fault::CutClient { client: rng.index(4) },
+            1 => Fault::Isolate { who, for_us: rng.range(SECOND_US, 3 * SECOND_US) },
+            2 => Fault::Pause { who, for_us: rng.range(300_000, 4 * SECOND_US) },
+            _ => Fault::Kill { who, power_loss: rng.chance(50), down_us: down(rng) },
         };
         draft.at(at, strike);
     }
@@ -568,21 +574,21 @@ fn no_target(rng: &mut Rng, draft: &mut Draft) {
     if rng.chance(50) {
         let member = rng.index(MEMBERS);
         gateway = Some(member);
-        draft.clients.push(consumer(GRAVEYARD, 50));
-        draft.at(SECOND_US, Strike::Confine { queue: GRAVEYARD, member });
-        let gone = Strike::Kill { who: Who::Member(member), power_loss: rng.chance(50), down_us: AWAY_US };
+        draft.clients.push(consumer(DEAD_LETTER_QUEUE, 50));
+        draft.at(SECOND_US, Fault::Confine { queue: DEAD_LETTER_QUEUE, member });
+        let gone = Fault::Kill { who: FaultTarget::Member(member), power_loss: rng.chance(50), down_us: AWAY_US };
         draft.at(5 * SECOND_US, gone);
         draft.promises.replicas_stay = false;
         draft.promises.serves_within_us = MOVES_WITHIN_US;
     } else {
-        draft.at(AWAY_US, Strike::Open { queue: GRAVEYARD });
+        draft.at(AWAY_US, Fault::Open { queue: DEAD_LETTER_QUEUE });
     }
     // Leaders change meanwhile, and each new leader must handle all waiting messages.
     for at in times(rng, draft, 60 * SECOND_US) {
         let who =
             (0..MEMBERS).map(|step| (rng.index(MEMBERS) + step) % MEMBERS).find(|member| Some(*member) != gateway);
-        let who = Who::Member(who.unwrap_or_default());
-        draft.at(at, Strike::Kill { who, power_loss: false, down_us: rng.range(20_000, SECOND_US) });
+        let who = FaultTarget::Member(who.unwrap_or_default());
+        draft.at(at, Fault::Kill { who, power_loss: false, down_us: rng.range(20_000, SECOND_US) });
     }
 }
 
@@ -592,7 +598,7 @@ fn lose_majority(rng: &mut Rng, draft: &mut Draft) {
         let power_loss = rng.chance(50);
         for member in [first, (first + 1) % MEMBERS] {
             let down_us = rng.range(3 * SECOND_US, 8 * SECOND_US);
-            draft.at(at, Strike::Kill { who: Who::Member(member), power_loss, down_us });
+            draft.at(at, Fault::Kill { who: FaultTarget::Member(member), power_loss, down_us });
         }
     }
 }

@@ -1,43 +1,43 @@
 //! What must hold after every step, whatever faults there are. The ledger checks the promises to clients.
 
-mod acknowledged;
-mod committed;
-mod contents;
-mod converged;
-mod copies;
+mod clone_rejection;
+mod disk_usage;
+mod election_safety;
 mod leases;
-mod one_history;
-mod one_leader;
-mod one_process;
-mod sound;
-mod space;
-mod sums;
-mod visible;
-mod warned;
+mod metadata_visibility;
+mod min_in_sync;
+mod no_false_divergence;
+mod payloads_present;
+mod raft_durability;
+mod replica_convergence;
+mod state_consistency;
+mod state_machine_safety;
+mod stream_checksums;
+mod unbounded_stream_warning;
 
-pub use contents::voters_have_contents;
-pub use converged::{apart, converged, differences};
-pub use one_process::believes_no_copy;
-pub use space::space_is_bounded;
-pub use sums::streams_have_their_sums;
-pub use visible::changes_are_visible;
-pub use warned::{STREAM_WARNING, has_not_warned};
+pub use clone_rejection::accepts_no_clone;
+pub use disk_usage::space_is_bounded;
+pub use metadata_visibility::changes_are_visible;
+pub use payloads_present::voters_have_contents;
+pub use replica_convergence::{converged, describe_unconverged, differences};
+pub use stream_checksums::stream_checksums_match;
+pub use unbounded_stream_warning::{STREAM_WARNING, has_not_warned};
 
-use holdfast_journal::GroupKey;
+use holdfast_journal::RaftGroupKey;
 
 use crate::Violation;
-use crate::process::Process;
+use crate::broker_process::Process;
 
 #[derive(Default)]
 pub struct Invariants {
-    one_leader: one_leader::OneLeader,
-    committed: committed::Committed,
+    one_leader: election_safety::ElectionSafety,
+    committed: state_machine_safety::StateMachineSafety,
     /// Checked when a client reads a confirm.
-    pub copies: copies::OnDisks,
+    pub copies: min_in_sync::DurableCopies,
     /// Reads every frame on the links, and is checked after each round of a member.
     pub leases: leases::Leases,
-    acknowledged: acknowledged::Acknowledged,
-    sound: sound::Sound,
+    acknowledged: raft_durability::RaftDurability,
+    sound: state_consistency::StateConsistency,
     /// The member whose disk is of another history than the others. Its replicas are not compared with theirs.
     pub of_other_history: Option<usize>,
 }
@@ -51,7 +51,7 @@ impl Invariants {
         if self.of_other_history == Some(member) {
             return self.sound.check(member, process);
         }
-        one_history::check(member, process)?;
+        no_false_divergence::check(member, process)?;
         self.one_leader.check(member, process)?;
         self.sound.check(member, process)?;
         self.committed.check(member, process)
@@ -59,7 +59,7 @@ impl Invariants {
 
     /// The digest that the replicas of a group had at an index, if it was recorded.
     #[must_use]
-    pub fn digest_at(&self, key: GroupKey, index: u64) -> Option<u64> {
+    pub fn digest_at(&self, key: RaftGroupKey, index: u64) -> Option<u64> {
         self.committed.digest_at(key, index)
     }
 

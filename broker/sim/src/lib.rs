@@ -6,18 +6,18 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `plan` | the plan of a run: clients, strikes, promises; parts can be left out |
+//! | `run_plan` | the plan of a run: clients, strikes, promises; parts can be left out |
 //! | `faults` | the fault list: for each fault its strikes and what is asserted |
 //! | `run` | one seed: founding, faults, settling, verdict |
 //! | `world` | the agenda of events in virtual time; links and client connections |
-//! | `process`, `disk` | a machine: its process, and its disk, which keeps only synced data |
-//! | `network`, `nemesis` | the links between machines, and the strikes (injected faults) |
+//! | `broker_process`, `disk` | a machine: its process, and its disk, which keeps only synced data |
+//! | `network`, `fault_injection` | the links between machines, and the strikes (injected faults) |
 //! | `client`, `ledger` | AMQP clients, and what they were told |
-//! | `exact` | clients that know exactly which messages they must receive |
+//! | `model_clients` | clients that know exactly which messages they must receive |
 //! | `invariants` | one promise in each file, with its source |
 //! | `violation` | the error that ends a run |
-//! | `campaign`, `minimize` | many seeds over threads, with reports; a failing run made smaller |
-//! | `drawn` | runs whose faults are drawn while they run: those of `membership`, `backups` and `replicas` |
+//! | `seed_runner`, `minimize` | many seeds over threads, with reports; a failing run made smaller |
+//! | `dynamic_faults` | runs whose faults are drawn while they run: those of `membership`, `backups` and `raft_only` |
 //! | `membership` | members that come, go, are replaced and have damaged disks, under load and other faults |
 //! | `backups` | backups under load and other faults, with slow copies of the held files |
 //! | `archive` | an archive in a store that fails: every point is checked; standbys, switchovers, failovers |
@@ -25,54 +25,54 @@
 //! | `streams` | streams with readers and named consumers, also after restores and recoveries: an offset names one message |
 //! | `kafka` | Kafka clients: idempotent and transactional producers, consumer groups and compaction, also after restores |
 //! | `overload` | members whose work takes time, and a fleet of devices: the cluster recovers once the load falls |
-//! | `slow` | the same members with a slow disk, CPU or network: leaders leave a slow one, and do not wander |
+//! | `slow_members` | the same members with a slow disk, CPU or network: leaders leave a slow one, and do not wander |
 //! | `quotas` | workers without confirms under changing quotas: no job is gone without its results |
-//! | `jms` | a consumer that releases its prefetch after each message, under a delivery limit |
+//! | `jms_consumer` | a consumer that releases its prefetch after each message, under a delivery limit |
 //! | `mqtt_recovery` | a QoS 2 publisher that goes on in a cluster with an older state of its session |
-//! | `restored` | a new cluster that is built from such copies, and whose messages are consumed |
-//! | `in_place` | a virtual host that is restored into that cluster, while its TTLs and delays end |
-//! | `copies` | copies of the disks that run beside their originals |
-//! | `diverged` | a cluster that starts from disks which were copied at different times |
+//! | `backup_restore` | a new cluster that is built from such copies, and whose messages are consumed |
+//! | `restore_in_place` | a virtual host that is restored into that cluster, while its TTLs and delays end |
+//! | `cloned_disks` | copies of the disks that run beside their originals |
+//! | `diverged_replicas` | a cluster that starts from disks which were copied at different times |
 //! | `mutants` | planted bugs that the simulator must find |
 //! | `assertions` | fails a run in which an assertion of the broker is violated |
-//! | `panics` | which panics a run expects, and does not print |
-//! | `replicas` | replication and journal alone, for many more leader changes in the same time |
+//! | `expected_panics` | which panics a run expects, and does not print |
+//! | `raft_only` | replication and journal alone, for many more leader changes in the same time |
 //!
 //! Invariant: no code of a run reads a clock, or depends on threads or on the order of a hash map. The same seed and
 //! the same code give the same run, event by event. `tests/scenarios/regressions.rs` names the bugs that were found.
 
 pub mod archive;
 mod assertions;
+pub mod backup_restore;
 pub mod backups;
-pub mod campaign;
+pub mod broker_process;
 pub mod client;
-pub mod copies;
+pub mod cloned_disks;
 pub mod disk;
-pub mod diverged;
-pub mod drawn;
-pub mod exact;
+pub mod diverged_replicas;
+pub mod dynamic_faults;
+mod expected_panics;
+pub mod fault_injection;
 pub mod faults;
-pub mod in_place;
 pub mod invariants;
-mod jms;
+mod jms_consumer;
 pub mod kafka;
 pub mod membership;
 pub mod minimize;
+pub mod model_clients;
 mod mqtt_recovery;
 pub mod mutants;
-pub mod nemesis;
 pub mod network;
 mod overload;
-mod panics;
-pub mod plan;
-pub mod process;
 mod quotas;
-pub mod replicas;
-pub mod restored;
+pub mod raft_only;
+pub mod restore_in_place;
 pub mod rng;
 pub mod run;
+pub mod run_plan;
+pub mod seed_runner;
 pub mod shovels;
-mod slow;
+mod slow_members;
 pub mod streams;
 pub mod trace;
 mod violation;

@@ -1,14 +1,14 @@
 //! `holdfast-sim`: runs seeds, prints progress and a summary, and the command that replays a failing seed.
 
 use clap::{Parser, ValueEnum};
-use holdfast_sim::campaign::{Campaign, mutants, sim_faults};
-use holdfast_sim::drawn::Drawn;
-use holdfast_sim::faults::{self, Fault, How};
+use holdfast_sim::dynamic_faults::DynamicProfile;
+use holdfast_sim::faults::{self, Coverage, FaultScenario};
 use holdfast_sim::membership::Kind;
-use holdfast_sim::minimize::{minimize, minimize_drawn};
+use holdfast_sim::minimize::{minimize, minimize_dynamic};
 use holdfast_sim::mutants::Mutation;
-use holdfast_sim::plan::{Cut, Profile};
 use holdfast_sim::run::{Run, Watch};
+use holdfast_sim::run_plan::{PlanSubset, Profile};
+use holdfast_sim::seed_runner::{Campaign, mutants, sim_faults};
 use std::process::ExitCode;
 
 /// One seed of `clients` is run for this many seeds of `mixed`.
@@ -16,7 +16,7 @@ const CLIENTS_SHARE: u64 = 4;
 
 /// What is simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Named {
+enum ProfileName {
     /// One queue, a few seconds of faults: many seeds a minute.
     Small,
     /// Everything together.
@@ -90,7 +90,7 @@ struct Arguments {
     mutation: Option<String>,
     /// What to simulate. Default: `mixed`, and then a quarter as many seeds of `clients`.
     #[arg(long, value_enum)]
-    profile: Option<Named>,
+    profile: Option<ProfileName>,
     /// Simulate one fault of the fault list, by its number.
     #[arg(long, value_parser = simulated_fault)]
     fault: Option<u8>,
@@ -125,7 +125,9 @@ struct Arguments {
 fn simulated_fault(number: &str) -> Result<u8, String> {
     let fault = number.parse().ok().and_then(faults::find);
     match fault.ok_or_else(|| format!("the list has the faults 1 to {}", faults::FAULTS.len()))? {
-        Fault { how: How::Elsewhere(why), .. } => Err(format!("{why}; `make drill FAULT=list` lists what runs there")),
+        FaultScenario { how: Coverage::Elsewhere(why), .. } => {
+            Err(format!("{why}; `make drill FAULT=list` lists what runs there"))
+        }
         fault => Ok(fault.number),
     }
 }
@@ -143,76 +145,76 @@ impl Arguments {
     fn run(&self, seed: u64, mutation: Option<Mutation>) -> Run {
         let profile = match (self.fault, self.profile) {
             (Some(number), _) => Profile::Fault(number),
-            (None, Some(Named::Small)) => Profile::Small,
-            (None, Some(Named::Rot)) => Profile::Rot,
-            (None, Some(Named::Dialects)) => Profile::Dialects,
-            (None, Some(Named::Amqp1)) => Profile::Amqp1,
-            (None, Some(Named::Overload)) => Profile::Overload,
-            (None, Some(Named::Slow)) => Profile::Slow,
-            (None, Some(Named::Storm)) => Profile::Storm,
-            (None, Some(Named::Clients)) => Profile::Clients,
-            (None, Some(Named::Archive)) => Profile::Archive,
-            (None, Some(Named::Shovels)) => Profile::Shovels,
-            (None, Some(Named::Kafka)) => Profile::Kafka,
-            (None, Some(Named::Transactions)) => Profile::Transactions,
-            (None, Some(Named::Streams)) => Profile::Streams,
+            (None, Some(ProfileName::Small)) => Profile::Small,
+            (None, Some(ProfileName::Rot)) => Profile::Rot,
+            (None, Some(ProfileName::Dialects)) => Profile::Dialects,
+            (None, Some(ProfileName::Amqp1)) => Profile::Amqp1,
+            (None, Some(ProfileName::Overload)) => Profile::Overload,
+            (None, Some(ProfileName::Slow)) => Profile::Slow,
+            (None, Some(ProfileName::Storm)) => Profile::Storm,
+            (None, Some(ProfileName::Clients)) => Profile::Clients,
+            (None, Some(ProfileName::Archive)) => Profile::Archive,
+            (None, Some(ProfileName::Shovels)) => Profile::Shovels,
+            (None, Some(ProfileName::Kafka)) => Profile::Kafka,
+            (None, Some(ProfileName::Transactions)) => Profile::Transactions,
+            (None, Some(ProfileName::Streams)) => Profile::Streams,
             (None, None) => mutation.map_or(Profile::Mixed, Mutation::profile),
             (None, _) => Profile::Mixed,
         };
-        Run { profile, seed, cut: self.cut(), mutation }
+        Run { profile, seed, cut: self.plan_subset(), mutation }
     }
 
     fn names_runs(&self) -> bool {
         self.profile.is_some() || self.fault.is_some() || self.mutation.is_some()
     }
 
-    fn cut(&self) -> Cut {
-        Cut {
-            strikes: self.strikes.clone(),
+    fn plan_subset(&self) -> PlanSubset {
+        PlanSubset {
+            faults: self.strikes.clone(),
             clients: self.clients.clone(),
             faults_us: self.faults_ms.map(|ms| ms * 1000),
         }
     }
 
     /// None for runs whose faults are planned.
-    fn drawn(&self, mutation: Option<Mutation>) -> Option<Drawn> {
+    fn dynamic_profile(&self, mutation: Option<Mutation>) -> Option<DynamicProfile> {
         if self.profile.is_none() && self.fault.is_none() {
-            return mutation?.drawn();
+            return mutation?.dynamic_profile();
         }
         let fault = self.fault.and_then(faults::find);
-        match self.profile.unwrap_or(Named::Mixed) {
-            Named::Membership => Some(Drawn::Members(Kind::Members)),
-            Named::Policies => Some(Drawn::Members(Kind::Policies)),
-            Named::Growth => Some(Drawn::Members(Kind::Growth)),
-            Named::Volumes => Some(Drawn::Members(Kind::Volumes)),
-            Named::Halves => Some(Drawn::Members(Kind::Halves)),
-            Named::Backups => Some(Drawn::Backups),
-            Named::Diverged => Some(Drawn::Diverged),
-            Named::Copies => Some(Drawn::Copies),
-            Named::Quotas => Some(Drawn::Quotas),
-            Named::Replicas => Some(Drawn::Replicas),
-            Named::Small
-            | Named::Mixed
-            | Named::Rot
-            | Named::Dialects
-            | Named::Amqp1
-            | Named::Overload
-            | Named::Slow
-            | Named::Storm
-            | Named::Clients
-            | Named::Archive
-            | Named::Streams
-            | Named::Kafka
-            | Named::Transactions
-            | Named::Shovels => {
-                fault.filter(|fault| matches!(fault.how, How::OfMembership(_))).map(|_| Drawn::Members(Kind::Members))
-            }
+        match self.profile.unwrap_or(ProfileName::Mixed) {
+            ProfileName::Membership => Some(DynamicProfile::Members(Kind::Members)),
+            ProfileName::Policies => Some(DynamicProfile::Members(Kind::Policies)),
+            ProfileName::Growth => Some(DynamicProfile::Members(Kind::Growth)),
+            ProfileName::Volumes => Some(DynamicProfile::Members(Kind::Volumes)),
+            ProfileName::Halves => Some(DynamicProfile::Members(Kind::Halves)),
+            ProfileName::Backups => Some(DynamicProfile::Backups),
+            ProfileName::Diverged => Some(DynamicProfile::Diverged),
+            ProfileName::Copies => Some(DynamicProfile::Copies),
+            ProfileName::Quotas => Some(DynamicProfile::Quotas),
+            ProfileName::Replicas => Some(DynamicProfile::Replicas),
+            ProfileName::Small
+            | ProfileName::Mixed
+            | ProfileName::Rot
+            | ProfileName::Dialects
+            | ProfileName::Amqp1
+            | ProfileName::Overload
+            | ProfileName::Slow
+            | ProfileName::Storm
+            | ProfileName::Clients
+            | ProfileName::Archive
+            | ProfileName::Streams
+            | ProfileName::Kafka
+            | ProfileName::Transactions
+            | ProfileName::Shovels => fault
+                .filter(|fault| matches!(fault.how, Coverage::OfMembership(_)))
+                .map(|_| DynamicProfile::Members(Kind::Members)),
         }
     }
 
     fn campaign(&self) -> Campaign {
         let threads = self.threads.or_else(|| std::thread::available_parallelism().ok().map(usize::from)).unwrap_or(1);
-        Campaign { first: self.first, seeds: self.seeds, threads, least_per_minute: self.at_least_per_minute }
+        Campaign { first: self.first, seeds: self.seeds, threads, min_per_minute: self.at_least_per_minute }
     }
 }
 
@@ -229,15 +231,15 @@ fn main() -> ExitCode {
         mutants(&arguments.campaign())
     } else if arguments.faults {
         sim_faults(&arguments.campaign())
-    } else if let Some(drawn) = arguments.drawn(mutation) {
-        of_drawn(&arguments, drawn, mutation)
+    } else if let Some(drawn) = arguments.dynamic_profile(mutation) {
+        of_dynamic(&arguments, drawn, mutation)
     } else if let Some(seed) = arguments.minimize {
         minimize(&arguments.run(seed, mutation)).is_some()
     } else if let Some(seed) = arguments.seed {
         one(&arguments, seed, mutation)
     } else {
         let run = arguments.run(0, mutation);
-        arguments.campaign().go(&run) && (arguments.names_runs() || of_clients(&arguments))
+        arguments.campaign().run_profile(&run) && (arguments.names_runs() || of_clients(&arguments))
     };
     if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -245,8 +247,8 @@ fn main() -> ExitCode {
 /// Runs the seeds of the profile `clients`, which by default follow those of `mixed`.
 fn of_clients(arguments: &Arguments) -> bool {
     let seeds = arguments.seeds.div_ceil(CLIENTS_SHARE);
-    let campaign = Campaign { seeds, least_per_minute: 0, ..arguments.campaign() };
-    campaign.go(&Run::new(Profile::Clients, 0))
+    let campaign = Campaign { seeds, min_per_minute: 0, ..arguments.campaign() };
+    campaign.run_profile(&Run::new(Profile::Clients, 0))
 }
 
 fn one(arguments: &Arguments, seed: u64, mutation: Option<Mutation>) -> bool {
@@ -255,8 +257,8 @@ fn one(arguments: &Arguments, seed: u64, mutation: Option<Mutation>) -> bool {
     for (place, client) in plan.clients.iter().enumerate() {
         println!("client {place}: {client:?}");
     }
-    for (place, timed) in plan.strikes.iter().enumerate() {
-        println!("strike {place} at {} ms: {:?}", timed.at_us / 1000, timed.strike);
+    for (place, timed) in plan.faults.iter().enumerate() {
+        println!("strike {place} at {} ms: {:?}", timed.at_us / 1000, timed.fault);
     }
     match run.play(Some(Watch { group: arguments.watch })) {
         Ok(summary) => println!("seed {seed}: {summary:?}"),
@@ -268,12 +270,12 @@ fn one(arguments: &Arguments, seed: u64, mutation: Option<Mutation>) -> bool {
     true
 }
 
-fn of_drawn(arguments: &Arguments, drawn: Drawn, mutation: Option<Mutation>) -> bool {
+fn of_dynamic(arguments: &Arguments, drawn: DynamicProfile, mutation: Option<Mutation>) -> bool {
     if let Some(seed) = arguments.minimize {
-        return minimize_drawn(drawn, seed, mutation, &arguments.cut()).is_some();
+        return minimize_dynamic(drawn, seed, mutation, &arguments.plan_subset()).is_some();
     }
-    let Some(seed) = arguments.seed else { return arguments.campaign().go_drawn(drawn, mutation) };
-    let outcome = drawn.play(seed, mutation, &arguments.cut(), Some(Watch { group: arguments.watch }));
+    let Some(seed) = arguments.seed else { return arguments.campaign().run_dynamic(drawn, mutation) };
+    let outcome = drawn.play(seed, mutation, &arguments.plan_subset(), Some(Watch { group: arguments.watch }));
     println!("seed {seed}: {:?}", outcome.as_ref().map_err(|failure| &failure.what));
     outcome.is_ok()
 }

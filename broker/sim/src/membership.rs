@@ -4,29 +4,29 @@
 //! A disk is removed or damaged only while the cluster is whole. Nobody can restore what two of three disks lost
 //! together. All other faults may happen at any time.
 //!
-//! Other kinds of runs are in `policies` (replication policies change), `growth` (a member joins busy ones),
-//! `volumes` (disks are small) and `halves` (queues with two replicas lose disks).
+//! Other kinds of runs are in `replication_policies` (replication policies change), `scale_out` (a member joins busy ones),
+//! `full_volumes` (disks are small) and `two_replica_recovery` (queues with two replicas lose disks).
 
-mod growth;
-mod halves;
-mod policies;
-mod volumes;
+mod full_volumes;
+mod replication_policies;
+mod scale_out;
+mod two_replica_recovery;
 
-pub(crate) use halves::halves;
+pub(crate) use two_replica_recovery::two_replica_policy;
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::ids::GroupId;
-use holdfast_queue::meta::{GroupInfo, MetaMachine, Standing};
+use holdfast_queue::ids::RaftGroupId;
+use holdfast_queue::meta::{MemberLifecycle, MetaMachine, RaftGroupMetadata};
 
 use crate::Violation;
 use crate::client::{Client, Role};
 use crate::disk::Damage;
-use crate::drawn::{Draws, Fault};
+use crate::dynamic_faults::{FaultKind, FaultRngs};
 use crate::ledger::Ledger;
 use crate::mutants::Mutation;
-use crate::plan::Profile;
 use crate::rng::Rng;
-use crate::run::{Failure, Summary, Watch, compare, found, in_world};
+use crate::run::{Failure, Summary, Watch, bootstrap, compare, in_world};
+use crate::run_plan::Profile;
 use crate::world::{Event, MEMBERS, World};
 
 const SECOND_US: u64 = 1_000_000;
@@ -35,7 +35,7 @@ const CHANGES_US: u64 = 90 * SECOND_US;
 /// After the last change, the cluster must be whole and idle within this time.
 const SETTLES_WITHIN_US: u64 = 90 * SECOND_US;
 /// The percentage of runs in which the first member founds the cluster before the others are there.
-const FOUNDED_ALONE_PERCENT: u64 = 30;
+const BOOTSTRAPPED_ALONE_PERCENT: u64 = 30;
 /// The percentage of removed disks for which the other members lose power at the same moment.
 const POWER_GOES_TOO_PERCENT: u64 = 40;
 /// Machines besides the first three.
@@ -45,21 +45,21 @@ const DAMAGE_SHOWS_US: u64 = 3 * SECOND_US;
 
 /// A change of the members. It is requested until it is done.
 #[derive(Clone, Debug)]
-enum Wish {
+enum MembershipChange {
     /// This machine should join.
     Add { member: usize, asked: Option<u64> },
     /// This machine should leave.
     Remove { member: usize, asked: Option<u64> },
 }
 
-struct Play<'a> {
+struct MembershipRun<'a> {
     world: &'a mut World,
     rng: &'a mut Rng,
-    draws: &'a mut Draws,
+    draws: &'a mut FaultRngs,
     /// Machines that are members or join.
     members: Vec<usize>,
     spares: Vec<usize>,
-    wish: Option<Wish>,
+    pending_change: Option<MembershipChange>,
     /// Since when a disk may have damage that its process has not noticed.
     damaged_at_us: u64,
     kind: Kind,
@@ -100,7 +100,7 @@ pub fn run_seed(
     kind: Kind,
     seed: u64,
     mutation: Option<Mutation>,
-    draws: &mut Draws,
+    draws: &mut FaultRngs,
     live: Option<Watch>,
 ) -> Result<Summary, Box<Failure>> {
     let mut rng = Rng::new(seed ^ 0x006d_656d_6265_7273);
@@ -112,16 +112,16 @@ pub fn run_seed(
     // and the member gets an empty disk after ten attempts.
     plan.promises.new_disk_after = Some(10);
     if kind == Kind::Volumes {
-        (plan.segment_bytes, plan.rolls_from) = (volumes::SEGMENT_BYTES, None);
+        (plan.segment_bytes, plan.upgrades_from) = (full_volumes::SEGMENT_BYTES, None);
     }
     in_world(seed, mutation, &mut rng, &plan, live, |world, rng| play(world, rng, draws, kind))
 }
 
-fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws, kind: Kind) -> Result<Summary, Violation> {
-    if !matches!(kind, Kind::Growth | Kind::Volumes) && rng.chance(FOUNDED_ALONE_PERCENT) {
-        found_alone(world, rng)?
+fn play(world: &mut World, rng: &mut Rng, draws: &mut FaultRngs, kind: Kind) -> Result<Summary, Violation> {
+    if !matches!(kind, Kind::Growth | Kind::Volumes) && rng.chance(BOOTSTRAPPED_ALONE_PERCENT) {
+        bootstrap_alone(world, rng)?
     } else {
-        found(world)?
+        bootstrap(world)?
     }
     let mut spares = Vec::new();
     for _ in 0..SPARES {
@@ -131,12 +131,12 @@ fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws, kind: Kind) -> Resu
         add_workload(world, rng);
     }
     let members = (0..MEMBERS).collect();
-    let mut play = Play { world, rng, draws, members, spares, wish: None, damaged_at_us: 0, kind };
+    let mut play = MembershipRun { world, rng, draws, members, spares, pending_change: None, damaged_at_us: 0, kind };
     match kind {
         Kind::Growth => play.grow()?,
         Kind::Volumes => play.outgrow_volume()?,
         Kind::Halves => {
-            play.halve_queues()?;
+            play.set_two_replicas()?;
             play.change_members()?;
         }
         _ => play.change_members()?,
@@ -146,7 +146,7 @@ fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws, kind: Kind) -> Resu
 }
 
 /// Founds the cluster on the first machine. The others join once clients have declared their queues.
-fn found_alone(world: &mut World, rng: &mut Rng) -> Result<(), Violation> {
+fn bootstrap_alone(world: &mut World, rng: &mut Rng) -> Result<(), Violation> {
     for member in 1..MEMBERS {
         world.crash(member, true);
         let at = world.now_us + rng.range(3 * SECOND_US, 15 * SECOND_US);
@@ -155,7 +155,7 @@ fn found_alone(world: &mut World, rng: &mut Rng) -> Result<(), Violation> {
     world.bootstrap(0)?;
     let end = world.now_us + SETTLES_WITHIN_US;
     let serves = |world: &World| world.processes[0].running.as_ref().is_some_and(|running| running.member.ready());
-    while !(world.founded() && serves(world)) {
+    while !(world.is_bootstrapped() && serves(world)) {
         if !world.step(end)? {
             return Err(Violation("the cluster was not founded by its first member alone".to_owned()));
         }
@@ -177,7 +177,7 @@ fn add_workload(world: &mut World, rng: &mut Rng) {
     }
 }
 
-impl Play<'_> {
+impl MembershipRun<'_> {
     fn change_members(&mut self) -> Result<(), Violation> {
         let end = self.world.now_us + self.draws.faults_us(CHANGES_US);
         let mut next_change = self.world.now_us + self.rng.range(SECOND_US, 4 * SECOND_US);
@@ -187,15 +187,15 @@ impl Play<'_> {
             while self.world.step(until)? {}
             let now = self.world.now_us;
             if now >= next_fault {
-                if let Some(rng) = self.draws.next(Fault::Strike, self.rng) {
-                    self.strike();
+                if let Some(rng) = self.draws.next(FaultKind::Transient, self.rng) {
+                    self.inject_fault();
                     *self.rng = rng;
                 }
                 next_fault = now + self.rng.range(SECOND_US, 6 * SECOND_US);
             }
             if now >= next_change {
-                self.pursue_wish()?;
-                let pause_us = match self.wish.is_none() && (self.kind == Kind::Policies || self.is_whole()) {
+                self.pursue_change()?;
+                let pause_us = match self.pending_change.is_none() && (self.kind == Kind::Policies || self.is_whole()) {
                     true => self.next_change()?,
                     false => SECOND_US / 2,
                 };
@@ -207,10 +207,10 @@ impl Play<'_> {
 
     /// Begins the next change, unless it is left out. Returns the time until the next call.
     fn next_change(&mut self) -> Result<u64, Violation> {
-        let Some(rng) = self.draws.next(Fault::Change, self.rng) else { return Ok(SECOND_US) };
+        let Some(rng) = self.draws.next(FaultKind::Change, self.rng) else { return Ok(SECOND_US) };
         let pause_us = match self.kind {
             Kind::Policies => self.change_policy(),
-            Kind::Halves => self.take_half().map(|()| SECOND_US),
+            Kind::Halves => self.lose_one_disk().map(|()| SECOND_US),
             Kind::Members | Kind::Growth | Kind::Volumes => self.change(),
         };
         *self.rng = rng;
@@ -218,7 +218,7 @@ impl Play<'_> {
     }
 
     /// Causes a fault that destroys no disk.
-    fn strike(&mut self) {
+    fn inject_fault(&mut self) {
         let victim = self.members[self.rng.index(self.members.len())];
         let other = self.members[self.rng.index(self.members.len())];
         match self.rng.range(0, 100) {
@@ -268,10 +268,10 @@ impl Play<'_> {
             0..25 if !self.spares.is_empty() => {
                 let member = self.spares.remove(self.rng.index(self.spares.len()));
                 self.members.push(member);
-                self.wish = Some(Wish::Add { member, asked: None });
+                self.pending_change = Some(MembershipChange::Add { member, asked: None });
             }
             25..50 if self.members.len() > MEMBERS => {
-                self.wish = Some(Wish::Remove { member, asked: None });
+                self.pending_change = Some(MembershipChange::Remove { member, asked: None });
             }
             50..70 => self.take_disk(member),
             70..100 => {
@@ -287,23 +287,23 @@ impl Play<'_> {
             }
             _ => {}
         }
-        self.pursue_wish()?;
+        self.pursue_change()?;
         Ok(self.rng.range(SECOND_US, 3 * SECOND_US))
     }
 
     /// Continues the change `wish`. Requests it until there is an answer, and ends it once the metadata show the
     /// change.
-    fn pursue_wish(&mut self) -> Result<(), Violation> {
-        let Some(wish) = self.wish.clone() else { return Ok(()) };
-        let (Wish::Add { asked, .. } | Wish::Remove { asked, .. }) = &wish;
-        let is_open = asked.is_some_and(|request| self.world.answer(request).is_none());
-        let is_taken = asked.is_some_and(|request| self.world.answer(request).is_some_and(Result::is_ok));
+    fn pursue_change(&mut self) -> Result<(), Violation> {
+        let Some(wish) = self.pending_change.clone() else { return Ok(()) };
+        let (MembershipChange::Add { asked, .. } | MembershipChange::Remove { asked, .. }) = &wish;
+        let is_open = asked.is_some_and(|request| self.world.admin_response(request).is_none());
+        let is_taken = asked.is_some_and(|request| self.world.admin_response(request).is_some_and(Result::is_ok));
         match wish {
-            Wish::Add { member, .. } if is_taken && self.is_listed(member) => {
+            MembershipChange::Add { member, .. } if is_taken && self.is_listed(member) => {
                 self.world.gateways.push(member);
-                self.wish = None;
+                self.pending_change = None;
             }
-            Wish::Remove { member, .. } if is_taken && !self.is_listed(member) => {
+            MembershipChange::Remove { member, .. } if is_taken && !self.is_listed(member) => {
                 // Nobody needs the member any more, so its machine and disk are removed.
                 self.members.retain(|other| *other != member);
                 self.world.gateways.retain(|gateway| *gateway != member);
@@ -311,18 +311,18 @@ impl Play<'_> {
                 self.world.wipe_disk(member);
                 self.world.start(member)?;
                 self.spares.push(member);
-                self.wish = None;
+                self.pending_change = None;
             }
             _ if is_taken || is_open && self.rng.chance(90) => {}
-            Wish::Add { member, .. } => {
+            MembershipChange::Add { member, .. } => {
                 let members = self.members.iter().map(|member| self.world.expected(*member)).collect();
                 let asked = self.ask(AdminAction::PutMembers { members })?;
-                self.wish = Some(Wish::Add { member, asked });
+                self.pending_change = Some(MembershipChange::Add { member, asked });
             }
-            Wish::Remove { member, .. } => {
+            MembershipChange::Remove { member, .. } => {
                 let name = self.world.processes[member].name.clone();
                 let asked = self.ask(AdminAction::RemoveMember { name })?;
-                self.wish = Some(Wish::Remove { member, asked });
+                self.pending_change = Some(MembershipChange::Remove { member, asked });
             }
         }
         Ok(())
@@ -333,14 +333,14 @@ impl Play<'_> {
         if self.world.processes[member].running.is_none() {
             return Ok(None);
         }
-        self.world.ask(member, action).map(Some)
+        self.world.admin_request(member, action).map(Some)
     }
 
     /// The metadata that the leader of group 0 has applied.
     fn metadata(&self) -> Option<&MetaMachine> {
         let host = |member: &usize| self.world.processes[*member].running.as_ref()?.member.host();
-        let leading = self.members.iter().filter_map(host).find(|host| host.is_leading(GroupId::META));
-        leading?.machine(GroupId::META)?.meta()
+        let leading = self.members.iter().filter_map(host).find(|host| host.is_leading(RaftGroupId::META));
+        leading?.machine(RaftGroupId::META)?.meta()
     }
 
     fn is_listed(&self, member: usize) -> bool {
@@ -359,8 +359,9 @@ impl Play<'_> {
             return Some("damage may not have shown yet".into());
         }
         let Some(meta) = self.metadata() else { return Some("nobody leads group 0".into()) };
-        if let Some((_, gone)) = meta.members().find(|(_, info)| info.standing != Standing::Present) {
-            let left: Vec<GroupId> = meta.groups().filter(|(_, info)| !info.is_settled()).map(|(id, _)| id).collect();
+        if let Some((_, gone)) = meta.members().find(|(_, info)| info.lifecycle != MemberLifecycle::Present) {
+            let left: Vec<RaftGroupId> =
+                meta.groups().filter(|(_, info)| !info.is_settled()).map(|(id, _)| id).collect();
             return Some(format!("member {} is on its way out, {left:?} are not settled", gone.name));
         }
         if meta.members().count() != self.members.len() {
@@ -386,7 +387,7 @@ impl Play<'_> {
             return Some("it is not ready".into());
         };
         let own = running.member.identity().membership.as_ref().map(|own| own.member);
-        let wanted = |(group, info): (GroupId, &GroupInfo)| {
+        let wanted = |(group, info): (RaftGroupId, &RaftGroupMetadata)| {
             let replica = info.replicas().find(|replica| Some(replica.member) == own)?;
             Some((group, replica))
         };
@@ -411,8 +412,8 @@ impl Play<'_> {
         let mut next_look = self.world.now_us;
         loop {
             if self.world.now_us >= next_look {
-                self.pursue_wish()?;
-                if self.wish.is_none() && self.is_served() && self.is_whole() && self.nobody_waits() {
+                self.pursue_change()?;
+                if self.pending_change.is_none() && self.is_served() && self.is_whole() && self.nobody_waits() {
                     break;
                 }
                 next_look = self.world.now_us + SECOND_US / 4;
@@ -425,7 +426,7 @@ impl Play<'_> {
                 return Err(Violation(format!(
                     "not settled {} s after the last change: {missing:?}, {:?} is wanted, clients {busy:?} not done",
                     SETTLES_WITHIN_US / SECOND_US,
-                    self.wish
+                    self.pending_change
                 )));
             }
         }

@@ -1,28 +1,28 @@
 //! Makes a failing run smaller while it still fails: fewer strikes, fewer clients, less time. Strikes are removed in
 //! halves first, and one by one in the end (delta debugging, Zeller and Hildebrandt 2002).
 
-use crate::drawn::Drawn;
+use crate::dynamic_faults::DynamicProfile;
 use crate::mutants::Mutation;
-use crate::plan::{Cut, SECOND_US};
 use crate::run::{Failure, Run};
+use crate::run_plan::{PlanSubset, SECOND_US};
 
 /// Maximum number of runs.
 const TRIES: usize = 400;
 /// The time with faults is shortened by at least this much in each step.
 const SHORTEST_STEP_US: u64 = 100_000;
 /// The longest time with faults in a run that draws its faults.
-const LONGEST_DRAWN_US: u64 = 100 * SECOND_US;
+const LONGEST_DYNAMIC_US: u64 = 100 * SECOND_US;
 
 /// The smallest failing run that was found, and its failure; `None` if the run does not fail.
 #[must_use]
 pub fn minimize(run: &Run) -> Option<(Run, Failure)> {
     let plan = run.plan();
-    let all = Cut {
-        strikes: Some(run.cut.strikes.clone().unwrap_or_else(|| (0..plan.strikes.len()).collect())),
+    let all = PlanSubset {
+        faults: Some(run.cut.faults.clone().unwrap_or_else(|| (0..plan.faults.len()).collect())),
         clients: Some(run.cut.clients.clone().unwrap_or_else(|| (0..plan.clients.len()).collect())),
         faults_us: Some(plan.faults_us),
     };
-    let play = |cut: &Cut| Run { cut: cut.clone(), ..run.clone() }.play(None).err();
+    let play = |cut: &PlanSubset| Run { cut: cut.clone(), ..run.clone() }.play(None).err();
     let (cut, failure) = Search::of(&play, run.cut.clone(), all)?.play_on();
     println!("minimize: replay it with: {}", command(&run.profile.arguments(), run.seed, run.mutation, &cut));
     Some((Run { cut, ..run.clone() }, failure))
@@ -30,68 +30,74 @@ pub fn minimize(run: &Run) -> Option<(Run, Failure)> {
 
 /// As [`minimize`], for a run that draws its faults. It keeps all clients.
 #[must_use]
-pub fn minimize_drawn(drawn: Drawn, seed: u64, mutation: Option<Mutation>, cut: &Cut) -> Option<(Cut, Failure)> {
-    let play = |cut: &Cut| drawn.play(seed, mutation, cut, None).err();
-    let all = Cut { strikes: None, clients: Some(Vec::new()), faults_us: cut.faults_us.or(Some(LONGEST_DRAWN_US)) };
+pub fn minimize_dynamic(
+    drawn: DynamicProfile,
+    seed: u64,
+    mutation: Option<Mutation>,
+    cut: &PlanSubset,
+) -> Option<(PlanSubset, Failure)> {
+    let play = |cut: &PlanSubset| drawn.play(seed, mutation, cut, None).err();
+    let all =
+        PlanSubset { faults: None, clients: Some(Vec::new()), faults_us: cut.faults_us.or(Some(LONGEST_DYNAMIC_US)) };
     let (cut, failure) = Search::of(&play, cut.clone(), all)?.play_on();
     println!("minimize: replay it with: {}", command(&format!("--profile {}", drawn.name()), seed, mutation, &cut));
     Some((cut, failure))
 }
 
 /// The command that replays a run.
-fn command(profile: &str, seed: u64, mutation: Option<Mutation>, cut: &Cut) -> String {
+fn command(profile: &str, seed: u64, mutation: Option<Mutation>, cut: &PlanSubset) -> String {
     let list = |kept: &[usize]| kept.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
     let mut words = vec!["holdfast-sim".to_owned(), profile.to_owned(), format!("--seed {seed}")];
     words.extend(mutation.map(|mutation| format!("--mutation {}", mutation.name())));
-    words.extend(cut.strikes.as_ref().map(|kept| format!("--strikes {}", list(kept))));
+    words.extend(cut.faults.as_ref().map(|kept| format!("--strikes {}", list(kept))));
     words.extend(cut.clients.as_ref().map(|kept| format!("--clients {}", list(kept))));
     words.extend(cut.faults_us.map(|us| format!("--faults-ms {}", us / 1000)));
     words.join(" ")
 }
 
 struct Search<'a> {
-    play: &'a dyn Fn(&Cut) -> Option<Box<Failure>>,
-    best: Cut,
+    play: &'a dyn Fn(&PlanSubset) -> Option<Box<Failure>>,
+    best: PlanSubset,
     failure: Failure,
     /// Lists all parts of the whole run. If a list in `best` is `None`, that means all parts too.
-    all: Cut,
+    all: PlanSubset,
     tries: usize,
 }
 
 impl<'a> Search<'a> {
     /// Begins with the run that `best` describes; `None` if that run does not fail. `all` lists the parts of the whole
     /// run, except strikes that are drawn during the run. The failure names these.
-    fn of(play: &'a dyn Fn(&Cut) -> Option<Box<Failure>>, best: Cut, all: Cut) -> Option<Self> {
+    fn of(play: &'a dyn Fn(&PlanSubset) -> Option<Box<Failure>>, best: PlanSubset, all: PlanSubset) -> Option<Self> {
         let failure = *play(&best)?;
-        let strikes = all.strikes.or_else(|| Some(failure.drawn.clone()));
-        Some(Self { play, best, failure, all: Cut { strikes, ..all }, tries: 0 })
+        let strikes = all.faults.or_else(|| Some(failure.drawn.clone()));
+        Some(Self { play, best, failure, all: PlanSubset { faults: strikes, ..all }, tries: 0 })
     }
 
-    fn play_on(mut self) -> (Cut, Failure) {
-        self.tell("");
+    fn play_on(mut self) -> (PlanSubset, Failure) {
+        self.report("");
         loop {
             let before = self.best.clone();
             self.shorten();
-            self.drop_some(Self::strikes, |cut, kept| cut.strikes = Some(kept));
+            self.drop_some(Self::faults, |cut, kept| cut.faults = Some(kept));
             self.drop_some(Self::clients, |cut, kept| cut.clients = Some(kept));
             if self.best == before || self.tries >= TRIES {
                 break;
             }
         }
-        self.tell(" are left");
+        self.report(" are left");
         (self.best, self.failure)
     }
 
-    fn tell(&self, what: &str) {
+    fn report(&self, what: &str) {
         let clients = match self.clients().len() {
             0 => String::new(),
             clients => format!(", {clients} clients"),
         };
-        println!("minimize: {} strikes{clients}{what}: {}", self.strikes().len(), self.failure.what);
+        println!("minimize: {} strikes{clients}{what}: {}", self.faults().len(), self.failure.what);
     }
 
-    fn strikes(&self) -> Vec<usize> {
-        self.best.strikes.clone().or_else(|| self.all.strikes.clone()).unwrap_or_default()
+    fn faults(&self) -> Vec<usize> {
+        self.best.faults.clone().or_else(|| self.all.faults.clone()).unwrap_or_default()
     }
 
     fn clients(&self) -> Vec<usize> {
@@ -103,7 +109,7 @@ impl<'a> Search<'a> {
     }
 
     /// Accepts the smaller run if it fails, even with another failure.
-    fn try_cut(&mut self, cut: Cut) -> bool {
+    fn try_subset(&mut self, cut: PlanSubset) -> bool {
         self.tries += 1;
         let Some(failure) = (self.play)(&cut) else { return false };
         (self.best, self.failure) = (cut, *failure);
@@ -116,13 +122,13 @@ impl<'a> Search<'a> {
         let mut step = self.faults_us() / 2;
         while step >= SHORTEST_STEP_US && self.tries < TRIES {
             let end = self.faults_us().saturating_sub(step);
-            if !self.try_cut(Cut { faults_us: Some(end), ..self.best.clone() }) {
+            if !self.try_subset(PlanSubset { faults_us: Some(end), ..self.best.clone() }) {
                 step /= 2;
             }
         }
     }
 
-    fn drop_some(&mut self, places: fn(&Self) -> Vec<usize>, set: fn(&mut Cut, Vec<usize>)) {
+    fn drop_some(&mut self, places: fn(&Self) -> Vec<usize>, set: fn(&mut PlanSubset, Vec<usize>)) {
         let mut size = places(self).len().div_ceil(2);
         while size > 0 {
             let mut start = 0;
@@ -131,7 +137,7 @@ impl<'a> Search<'a> {
                 kept.drain(start..(start + size).min(kept.len()));
                 let mut cut = self.best.clone();
                 set(&mut cut, kept);
-                if !self.try_cut(cut) {
+                if !self.try_subset(cut) {
                     start += size;
                 }
             }

@@ -3,13 +3,13 @@
 //! older state. That cluster must deliver whatever it acknowledges.
 
 use crate::Violation;
+use crate::backup_restore::{bootstrap_disk, new_cluster};
 use crate::client::{Client, MQTT_QUEUES, Role};
 use crate::disk::SimDisk;
-use crate::diverged::{pass, until};
-use crate::plan::{Plan, Promises, SECOND_US};
-use crate::restored::{founder, new_cluster};
+use crate::diverged_replicas::{pass, until};
 use crate::rng::Rng;
 use crate::run::{judge, settle, wait_until_ready};
+use crate::run_plan::{Expectations, Plan, SECOND_US};
 use crate::streams::{SUCCESSORS_FROM_MS, backups, recovered};
 use crate::world::World;
 
@@ -18,7 +18,7 @@ const QUEUE: &str = MQTT_QUEUES[1];
 /// Replaces the world by the successor.
 pub(crate) fn play(world: &mut World, plan: &Plan, rng: &mut Rng) -> Result<(), Violation> {
     // A run that was made smaller may lack the subscriber.
-    if !world.board.borrow().subscribed.contains(QUEUE) {
+    if !world.shared_model.borrow().subscribed.contains(QUEUE) {
         return Ok(());
     }
     let producer = world.add_client_as(101, QUEUE, Role::Producer { total: u64::MAX, eagerness: 10, confirms: 100 });
@@ -26,7 +26,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan, rng: &mut Rng) -> Result<(), 
     publish_more(world)?;
     let disk = if rng.chance(50) {
         let backup = backups::take(world)?;
-        founder(&backup.manifest, &backup.copies, &new_cluster(rng), plan.segment_bytes)?.0
+        bootstrap_disk(&backup.manifest, &backup.copies, &new_cluster(rng), plan.segment_bytes)?.0
     } else {
         recovered(&world.processes[0].disk, rng)?
     };
@@ -39,7 +39,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan, rng: &mut Rng) -> Result<(), 
         }
     }
     let client = world.clients.remove(producer);
-    succeed(world, disk, client, plan, rng).map_err(|why| Violation(format!("the successor: {why}")))
+    start_successor(world, disk, client, plan, rng).map_err(|why| Violation(format!("the successor: {why}")))
 }
 
 fn publish_more(world: &mut World) -> Result<(), Violation> {
@@ -48,11 +48,17 @@ fn publish_more(world: &mut World) -> Result<(), Violation> {
     until(world, "more QoS 2 messages are acknowledged", |world| confirmed(world) >= enough)
 }
 
-fn succeed(world: &mut World, disk: SimDisk, mut client: Client, plan: &Plan, rng: &mut Rng) -> Result<(), Violation> {
+fn start_successor(
+    world: &mut World,
+    disk: SimDisk,
+    mut client: Client,
+    plan: &Plan,
+    rng: &mut Rng,
+) -> Result<(), Violation> {
     // Its groups begin with one replica.
-    let plan = Plan { promises: Promises { replicas_stay: false, ..plan.promises }, ..plan.clone() };
+    let plan = Plan { promises: Expectations { replicas_stay: false, ..plan.promises }, ..plan.clone() };
     let mut next = World::at(SUCCESSORS_FROM_MS, rng, &plan, world.mutation, vec![disk])?;
-    (next.board, next.watched, next.trace.live) = (world.board.clone(), world.watched, world.trace.live);
+    (next.shared_model, next.watched, next.trace.live) = (world.shared_model.clone(), world.watched, world.trace.live);
     // It may have any earlier message, and owes none.
     let ledger = next.ledgers.entry(QUEUE.into()).or_default();
     world.ledgers[QUEUE].sent_ids().into_iter().for_each(|id| ledger.sent(id));

@@ -9,9 +9,9 @@ use holdfast_journal::{Batch, Op, Recovered, RecoveredGroup};
 use holdfast_replica::HostConfig;
 
 use crate::disk::SimDisk;
-use crate::drawn::Drawn;
+use crate::dynamic_faults::DynamicProfile;
 use crate::membership::Kind;
-use crate::plan::Profile;
+use crate::run_plan::Profile;
 
 /// The reason that a replica gives for its quarantine after a planted panic.
 pub const PLANTED_PANIC: &str = "planted";
@@ -338,16 +338,16 @@ impl Mutation {
     /// late report is wrong only about an entry that was truncated and written again while the disk had stalled, and a
     /// second vote matters only if two replicas campaign in one term.
     #[must_use]
-    pub fn drawn(self) -> Option<Drawn> {
+    pub fn dynamic_profile(self) -> Option<DynamicProfile> {
         match self {
-            Self::HeldSegmentReused => Some(Drawn::Backups),
-            Self::LateReportAccepted | Self::VoteReused => Some(Drawn::Replicas),
-            Self::PartialReplicaVotes => Some(Drawn::Members(Kind::Policies)),
-            Self::FenceIgnored => Some(Drawn::Members(Kind::Halves)),
-            Self::ReplicaSizeIgnored | Self::FullFollowerIgnored => Some(Drawn::Members(Kind::Volumes)),
-            Self::SecondProcessBelieved | Self::OldDiskBelieved => Some(Drawn::Copies),
-            Self::AckOvertakesQuota => Some(Drawn::Quotas),
-            Self::HistoriesNotCompared => Some(Drawn::Diverged),
+            Self::HeldSegmentReused => Some(DynamicProfile::Backups),
+            Self::LateReportAccepted | Self::VoteReused => Some(DynamicProfile::Replicas),
+            Self::PartialReplicaVotes => Some(DynamicProfile::Members(Kind::Policies)),
+            Self::FenceIgnored => Some(DynamicProfile::Members(Kind::Halves)),
+            Self::ReplicaSizeIgnored | Self::FullFollowerIgnored => Some(DynamicProfile::Members(Kind::Volumes)),
+            Self::SecondProcessBelieved | Self::OldDiskBelieved => Some(DynamicProfile::Copies),
+            Self::AckOvertakesQuota => Some(DynamicProfile::Quotas),
+            Self::HistoriesNotCompared => Some(DynamicProfile::Diverged),
             _ => None,
         }
     }
@@ -358,7 +358,7 @@ impl Mutation {
         self == Self::CodePanics
     }
 
-    /// Returns the profile of planned runs that looks for this bug, if [`Mutation::drawn`] returns none.
+    /// Returns the profile of planned runs that looks for this bug, if [`Mutation::dynamic_profile`] returns none.
     #[must_use]
     pub fn profile(self) -> Profile {
         match self {
@@ -481,7 +481,7 @@ pub fn plant(mutation: Option<Mutation>) {
     #[cfg(not(feature = "mutants"))]
     assert!(mutation.is_none_or(|it| Mutation::ALL.contains(&it)), "{mutation:?} needs the feature `mutants`");
     crate::assertions::begin_run();
-    crate::panics::begin_run(mutation.is_some());
+    crate::expected_panics::begin_run(mutation.is_some());
 }
 
 /// Plants a bug in a member's disk, before its process starts.
@@ -508,7 +508,7 @@ pub fn at_archive(mutation: Option<Mutation>, settings: ArchiveSettings) -> Arch
 pub fn at_limits(mutation: Option<Mutation>, limits: HostConfig) -> HostConfig {
     match mutation {
         Some(Mutation::NoTurnsTaken) => HostConfig { window: 1 << 20, ..limits },
-        Some(Mutation::HeartbeatsNotRationed) => HostConfig { crowd: 1 << 20, ..limits },
+        Some(Mutation::HeartbeatsNotRationed) => HostConfig { overload_threshold: 1 << 20, ..limits },
         _ => limits,
     }
 }

@@ -64,7 +64,7 @@ impl Link {
 
 /// A direction in which nothing passes, continuously or periodically.
 #[derive(Clone, Copy, Debug)]
-struct Cut {
+struct Partition {
     from: usize,
     to: usize,
     since_us: u64,
@@ -97,7 +97,7 @@ pub struct Lag {
 #[derive(Clone, Debug, Default)]
 pub struct Conditions {
     pub lag: Option<Lag>,
-    cuts: Vec<Cut>,
+    cuts: Vec<Partition>,
     slowness: Slowness,
     /// A member behind a line with little bandwidth: the member, bytes per second, and the end of this state.
     thin: Option<(usize, u64, u64)>,
@@ -105,13 +105,13 @@ pub struct Conditions {
 
 impl Conditions {
     pub fn cut(&mut self, from: usize, to: usize, now_us: u64, until_us: u64) {
-        self.cuts.push(Cut { from, to, since_us: now_us, until_us, period_us: 0 });
+        self.cuts.push(Partition { from, to, since_us: now_us, until_us, period_us: 0 });
     }
 
     /// Cuts both directions in every other period, beginning now.
     pub fn flap(&mut self, one: usize, other: usize, period_us: u64, now_us: u64, until_us: u64) {
         for (from, to) in [(one, other), (other, one)] {
-            self.cuts.push(Cut { from, to, since_us: now_us, until_us, period_us });
+            self.cuts.push(Partition { from, to, since_us: now_us, until_us, period_us });
         }
     }
 
@@ -119,7 +119,7 @@ impl Conditions {
         self.slowness = slowness;
     }
 
-    pub fn make_thin(&mut self, member: usize, bytes_per_s: u64, until_us: u64) {
+    pub fn limit_bandwidth(&mut self, member: usize, bytes_per_s: u64, until_us: u64) {
         self.thin = Some((member, bytes_per_s, until_us));
     }
 
@@ -129,7 +129,7 @@ impl Conditions {
 
     #[must_use]
     pub fn passes(&self, from: usize, to: usize, now_us: u64) -> bool {
-        let is_down = |cut: &Cut| {
+        let is_down = |cut: &Partition| {
             let in_down_phase = cut.period_us == 0 || ((now_us - cut.since_us) / cut.period_us).is_multiple_of(2);
             cut.from == from && cut.to == to && now_us < cut.until_us && in_down_phase
         };

@@ -8,21 +8,21 @@ use holdfast_queue::meta::{Limits, Quotas};
 
 use crate::Violation;
 use crate::client::Role;
-use crate::diverged::{is_whole, pass, until};
-use crate::exact::{JOBS, Program};
+use crate::diverged_replicas::{is_whole, pass, until};
+use crate::model_clients::{JOBS, Program};
 use crate::mutants::Mutation;
-use crate::plan::{Profile, SECOND_US};
 use crate::rng::Rng;
-use crate::run::{Failure, Summary, Watch, compare, found, in_world, judge, settle};
+use crate::run::{Failure, Summary, Watch, bootstrap, compare, in_world, judge, settle};
+use crate::run_plan::{Profile, SECOND_US};
 use crate::world::{MEMBERS, World};
 
 const WORKERS: u32 = 3;
 
 pub(crate) fn run_seed(seed: u64, mutation: Option<Mutation>, live: Option<Watch>) -> Result<Summary, Box<Failure>> {
     let mut plan = Profile::Small.plan(seed);
-    (plan.min_in_sync, plan.promises.replicas_stay, plan.rolls_from) = (0, false, None);
+    (plan.min_in_sync, plan.promises.replicas_stay, plan.upgrades_from) = (0, false, None);
     in_world(seed, mutation, &mut Rng::new(seed), &plan, live, |world, rng| {
-        found(world)?;
+        bootstrap(world)?;
         for id in 1..=WORKERS {
             world.add_client_as(id, "exact", Role::Exact(Program::Working));
         }
@@ -55,8 +55,8 @@ fn draw(rng: &mut Rng) -> Quotas {
 }
 
 fn set(world: &mut World, quotas: Quotas) -> Result<(), Violation> {
-    world.note(format!("the virtual host gets {quotas:?}"));
+    world.record(format!("the virtual host gets {quotas:?}"));
     let action = ManagementAction::SetVhostLimits { vhost: "/".into(), limits: Limits { quotas, ..Limits::default() } };
-    let request = world.ask(0, AdminAction::Manage(action))?;
-    until(world, "the quotas are set", |world| world.answer(request).is_some_and(Result::is_ok))
+    let request = world.admin_request(0, AdminAction::Manage(action))?;
+    until(world, "the quotas are set", |world| world.admin_response(request).is_some_and(Result::is_ok))
 }

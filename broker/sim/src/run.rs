@@ -4,14 +4,14 @@ use holdfast_queue::MachineVersion;
 
 use crate::Violation;
 use crate::archive;
+use crate::broker_process::Process;
 use crate::client::{DELIVERY_LIMIT, POISONED};
-use crate::invariants::{apart, converged, differences, space_is_bounded};
+use crate::fault_injection;
+use crate::invariants::{converged, describe_unconverged, differences, space_is_bounded};
 use crate::ledger::Verdict;
 use crate::mutants::Mutation;
-use crate::nemesis;
-use crate::plan::{Cut, MOVES_WITHIN_US, Plan, Profile, SECOND_US};
-use crate::process::Process;
 use crate::rng::Rng;
+use crate::run_plan::{MOVES_WITHIN_US, Plan, PlanSubset, Profile, SECOND_US};
 use crate::world::{MEMBERS, Repairs, World};
 
 /// Time limit for founding a cluster, and for recovering after the faults.
@@ -52,7 +52,7 @@ pub struct Failure {
     pub seed: u64,
     pub what: String,
     pub trace: Vec<String>,
-    /// The numbers of all faults in a run that draws them as it goes on, for [`Cut::strikes`]. Empty if the run had a
+    /// The numbers of all faults in a run that draws them as it goes on, for [`PlanSubset::faults`]. Empty if the run had a
     /// plan.
     pub drawn: Vec<usize>,
 }
@@ -69,20 +69,20 @@ pub struct Run {
     pub profile: Profile,
     pub seed: u64,
     /// The parts of the plan that are kept.
-    pub cut: Cut,
+    pub cut: PlanSubset,
     pub mutation: Option<Mutation>,
 }
 
 impl Run {
     #[must_use]
     pub fn new(profile: Profile, seed: u64) -> Self {
-        Self { profile, seed, cut: Cut::default(), mutation: None }
+        Self { profile, seed, cut: PlanSubset::default(), mutation: None }
     }
 
     #[must_use]
     pub fn plan(&self) -> Plan {
         let mut plan = self.profile.plan(self.seed);
-        plan.cut(&self.cut);
+        plan.restrict_to(&self.cut);
         if self.mutation.is_some_and(Mutation::is_panic) {
             // Panics continue after the other faults. The replica then waits for its checkpoint, and an idle simulated
             // disk does only one background task a second.
@@ -104,10 +104,10 @@ impl Run {
             Profile::Kafka | Profile::Transactions => crate::kafka::play(world, &plan, self.seed, rng),
             Profile::Streams => crate::streams::play(world, &plan, self.seed, rng),
             Profile::Overload => crate::overload::play(world, &plan, self.seed, rng),
-            Profile::Slow => crate::slow::play(world, &plan, self.seed, rng),
+            Profile::Slow => crate::slow_members::play(world, &plan, self.seed, rng),
             Profile::Amqp1 => {
                 play(world, &plan)?;
-                crate::jms::receive_one_by_one(world)?;
+                crate::jms_consumer::receive_one_by_one(world)?;
                 judge(world, &plan)
             }
             Profile::Dialects => {
@@ -131,7 +131,7 @@ pub(crate) fn in_world(
     crate::mutants::plant(mutation);
     let fail = |what: String, world: Option<&World>| {
         let trace = world.map(|world| world.trace.lines().map(str::to_owned).collect()).unwrap_or_default();
-        Box::new(Failure { seed, what: crate::panics::with_places(what), trace, drawn: Vec::new() })
+        Box::new(Failure { seed, what: crate::expected_panics::with_locations(what), trace, drawn: Vec::new() })
     };
     let mut world = World::new(rng, plan, mutation).map_err(|Violation(what)| fail(what, None))?;
     world.trace.live = live.is_some();
@@ -148,31 +148,31 @@ pub(crate) fn add_clients(world: &mut World, plan: &Plan) {
 }
 
 fn play(world: &mut World, plan: &Plan) -> Result<Summary, Violation> {
-    found(world)?;
+    bootstrap(world)?;
     add_clients(world, plan);
     let start_us = world.now_us;
     let terms_before = world.highest_terms();
-    for timed in &plan.strikes {
+    for timed in &plan.faults {
         while world.step(start_us + timed.at_us)? {}
-        nemesis::strike(world, &timed.strike)?;
-        world.struck();
+        fault_injection::inject(world, &timed.fault)?;
+        world.fault_injected();
     }
     while world.step(start_us + plan.faults_us)? {}
     if let Some(most) = plan.promises.term_climb {
         terms_climbed(world, &terms_before, most)?;
     }
     if archive::has_successor(world) {
-        return archive::succeed(world, plan);
+        return archive::take_over(world, plan);
     }
     recover(world, plan)?;
-    let served_until = world.now_us.max(plan.least_us.saturating_sub(TAIL_US));
+    let served_until = world.now_us.max(plan.min_us.saturating_sub(TAIL_US));
     while world.step(served_until)? {}
     settle(world)?;
     // Goes on for a while, to notice messages that are delivered twice.
-    let end = (world.now_us + plan.quiet_us).max(plan.least_us);
+    let end = (world.now_us + plan.quiet_us).max(plan.min_us);
     while world.step(end)? {}
     compare(world)?;
-    if plan.has_small_limits && plan.has_exact_clients() {
+    if plan.has_small_limits && plan.has_model_clients() {
         free_space(world)?;
     }
     let summary = judge(world, plan)?;
@@ -198,7 +198,7 @@ pub fn compare(world: &mut World) -> Result<(), Violation> {
     let end = world.now_us + CONVERGES_WITHIN_US;
     while !converged(&world.processes) {
         if !world.step(end)? {
-            let apart = apart(&world.processes);
+            let apart = describe_unconverged(&world.processes);
             return Err(Violation(format!("replicas do not converge although nothing is published any more: {apart}")));
         }
     }
@@ -207,10 +207,10 @@ pub fn compare(world: &mut World) -> Result<(), Violation> {
 
 /// # Errors
 /// When the cluster does not come up in time.
-pub fn found(world: &mut World) -> Result<(), Violation> {
+pub fn bootstrap(world: &mut World) -> Result<(), Violation> {
     world.bootstrap(0)?;
     let end = world.now_us + SETTLES_WITHIN_US;
-    while !(world.founded() && all_ready(world)) {
+    while !(world.is_bootstrapped() && all_ready(world)) {
         if !world.step(end)? {
             return Err(Violation("the cluster was not founded in time".to_owned()));
         }
@@ -254,13 +254,13 @@ pub(crate) fn terms_climbed(
     Ok(())
 }
 
-/// Clients may stop publishing this long before [`Plan::least_us`], because most runs need this time to settle all
+/// Clients may stop publishing this long before [`Plan::min_us`], because most runs need this time to settle all
 /// messages.
 const TAIL_US: u64 = 5 * SECOND_US;
 
 /// Ends the faults. Once all members run again, every client must make progress within the promised time.
 pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), Violation> {
-    nemesis::heal(world);
+    fault_injection::heal(world);
     world.resume_all()?;
     let end = world.now_us + SETTLES_WITHIN_US;
     let runs = |process: &Process| process.running.is_some() && !process.is_ending;
@@ -276,9 +276,9 @@ pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), Violation> {
     let arrived_us = world.frames_arrive_by_us();
     while world.step(arrived_us)? {}
     let healed_us = world.now_us;
-    world.note("the faults have stopped".to_owned());
-    let damage = world.look_at_everything()?;
-    let life = |world: &World| world.rotten().map(|member| world.processes[member].life);
+    world.record("the faults have stopped".to_owned());
+    let damage = world.full_scrub()?;
+    let life = |world: &World| world.corrupted_member().map(|member| world.processes[member].life);
     let told = life(world);
     while world.step(healed_us + plan.promises.serves_within_us)? {}
     // An earlier disk fault can still end the process. The next one knows nothing of the damage until its scrub.
@@ -325,7 +325,7 @@ pub(crate) fn settle(world: &mut World) -> Result<(), Violation> {
     let mut next_look = world.now_us;
     while !is_settled(world) {
         if world.now_us >= next_look {
-            world.look_at_everything()?;
+            world.full_scrub()?;
             next_look += LOOKS_AGAIN_US;
         }
         if !world.step(end)? {
@@ -344,7 +344,7 @@ fn is_settled(world: &World) -> bool {
         && world.ledgers.values().all(crate::ledger::Ledger::all_confirmed_were_settled)
         && all_ready(world)
         && converged(&world.processes)
-        && world.is_whole_again()
+        && world.is_fully_recovered()
 }
 
 fn what_is_missing(world: &World) -> String {
@@ -356,12 +356,12 @@ fn what_is_missing(world: &World) -> String {
         world.ledgers.iter().map(|(queue, ledger)| format!("{queue}: {:?}", ledger.some_lost())).collect();
     let apart = match converged(&world.processes) {
         true => String::new(),
-        false => format!(", replicas have not converged: {}", apart(&world.processes)),
+        false => format!(", replicas have not converged: {}", describe_unconverged(&world.processes)),
     };
     format!(
         "members not ready {unready:?}, clients not done {busy:?}, confirmed and not settled {}{apart}",
         lost.join(", ")
-    ) + if world.is_whole_again() { "" } else { ", a replica with damage is neither repaired nor replaced" }
+    ) + if world.is_fully_recovered() { "" } else { ", a replica with damage is neither repaired nor replaced" }
 }
 
 pub(crate) fn judge(world: &World, plan: &Plan) -> Result<Summary, Violation> {
@@ -384,14 +384,14 @@ pub(crate) fn judge(world: &World, plan: &Plan) -> Result<Summary, Violation> {
         summary.consumed += verdict.consumed;
         summary.unknown += verdict.unknown;
     }
-    let most = world.ledgers.get(POISONED).map_or(0, crate::ledger::Ledger::most_returns);
+    let most = world.ledgers.get(POISONED).map_or(0, crate::ledger::Ledger::max_returns);
     if most > DELIVERY_LIMIT {
         return Err(Violation(format!(
             "a message came again {most} times after a consumer had returned it, and its queue's delivery limit is {DELIVERY_LIMIT}"
         )));
     }
-    if world.now_us < plan.least_us {
-        return Err(Violation(format!("the run took {} virtual us instead of {}", world.now_us, plan.least_us)));
+    if world.now_us < plan.min_us {
+        return Err(Violation(format!("the run took {} virtual us instead of {}", world.now_us, plan.min_us)));
     }
     let version = |process: &Process| process.running.as_ref()?.member.health().machine_version.map(MachineVersion);
     if world.processes.iter().any(|process| version(process).is_some_and(|version| version < MachineVersion::NEWEST)) {

@@ -14,7 +14,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    pub fn note(&mut self, now_us: u64, line: String) {
+    pub fn record(&mut self, now_us: u64, line: String) {
         let cluster = self.cluster.map(|name| format!("{name}  ")).unwrap_or_default();
         let line = format!("{:>10.3} s  {cluster}{line}", now_us as f64 / 1e6);
         if self.live {

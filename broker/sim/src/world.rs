@@ -1,16 +1,16 @@
 //! The world of one run: three machines, a network, clients, and an agenda of events in virtual time.
 
-mod abroad;
-mod archive;
-mod checks;
-mod clients;
-mod cpu;
-mod disks;
-mod holds;
-mod links;
+mod archive_jobs;
+mod backup_holds;
+mod bit_rot;
+mod client_connections;
+mod cpu_model;
+mod cross_cluster;
+mod disk_faults;
+mod invariant_checks;
 mod operator;
-mod pauses;
-mod rot;
+mod peer_connections;
+mod process_pauses;
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
@@ -19,27 +19,27 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use holdfast_engine::admin::{AdminAction, AdminRequest, LinkReport};
-use holdfast_engine::{AdminRequestId, Encoded, Input, Output, Reading};
+use holdfast_engine::{AdminRequestId, Encoded, Input, Output, PayloadReadJob};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::BootId;
 use holdfast_queue::time::Instant;
 
 use crate::Violation;
-use crate::archive::Archived;
+use crate::archive::ArchiveEnvironment;
+use crate::broker_process::{Process, small_limits};
 use crate::client::Client;
 use crate::disk::SimDisk;
-use crate::exact::board::Board;
 use crate::invariants::Invariants;
 use crate::ledger::Ledger;
+use crate::model_clients::shared_model::SharedModel;
 use crate::mutants::Mutation;
 use crate::network::{Conditions, Link};
-use crate::plan::Plan;
-use crate::process::{Process, small_limits};
 use crate::rng::Rng;
+use crate::run_plan::Plan;
 
-pub use abroad::{FIRST_GUEST, Leaving};
-pub use cpu::{Core, Speed, Starvation};
-pub use rot::{Repairs, RotIn};
+pub use bit_rot::{Repairs, RotTarget};
+pub use cpu_model::{Core, Speed, Starvation};
+pub use cross_cluster::{FIRST_INBOUND_CONNECTION, Outbound};
 
 pub const MEMBERS: usize = 3;
 /// What a right wall clock shows at the virtual time 0.
@@ -52,7 +52,7 @@ const LINK_BREAKS_AFTER_US: u64 = 3_000_000;
 const RESET_WITHIN_US: u64 = 1_500_000;
 
 /// How often in a row a member may ask for its next tick at once.
-const MOST_RESTLESS_TICKS: u32 = 1_000;
+const MAX_RESTLESS_TICKS: u32 = 1_000;
 
 /// How long it takes to encode the state of a queue or of the metadata; the values are used in turn.
 const ENCODING_US: [u64; 5] = [500, 40_000, 3_000, 900_000, 12_000];
@@ -77,7 +77,7 @@ pub enum Event {
     /// The state of a queue was encoded.
     Encoded { member: usize, life: u64, encoded: Box<Encoded> },
     /// Messages that were paged out were read.
-    Read { member: usize, life: u64, reading: Reading },
+    Read { member: usize, life: u64, reading: PayloadReadJob },
     /// Work for Kafka clients is done.
     Kafka { member: usize, life: u64, job: holdfast_engine::KafkaJob },
     /// A member dials.
@@ -101,13 +101,13 @@ pub enum Event {
     /// A full disk has space again.
     DiskFreed { member: usize },
     /// The files of a hold were read.
-    HoldRead { member: usize, life: u64, described: Box<holds::Described> },
+    HoldRead { member: usize, life: u64, described: Box<backup_holds::Described> },
     /// A process that took too much memory takes less.
     MemoryFreed { member: usize },
     /// Something arrives from another cluster.
     Arrival { member: usize, life: u64, input: Box<Input> },
     /// A step of the archive.
-    Archive(archive::ArchiveEvent),
+    Archive(archive_jobs::ArchiveEvent),
     /// A member scrubs its sealed segments. `again` is the number of later scrubs.
     Scrub { member: usize, life: u64, again: u8 },
 }
@@ -145,9 +145,9 @@ pub struct World {
     client_read: BTreeMap<u64, u64>,
     pub ledgers: BTreeMap<String, Ledger>,
     /// What clients know of routes.
-    pub board: Rc<RefCell<Board>>,
+    pub shared_model: Rc<RefCell<SharedModel>>,
     pub invariants: Invariants,
-    pub archive: Option<Box<Archived>>,
+    pub archive: Option<Box<ArchiveEnvironment>>,
     /// The difference of each member's wall clock from virtual time, in milliseconds.
     pub wall_offset_ms: Vec<i64>,
     /// Number of copies that clients may rely on after a confirm; 0 for a majority, as Raft guarantees.
@@ -167,17 +167,17 @@ pub struct World {
     network_rng: Rng,
     disk_rng: Rng,
     /// Members whose disks fail: their processes may end, and may fail to start.
-    troubled: BTreeSet<usize>,
+    failing: BTreeSet<usize>,
     /// The member whose disk was damaged or replaced last. Another disk is damaged only after the cluster has recovered
     /// from that, because replication needs two intact disks out of three.
     pub damaged: Option<usize>,
-    rot: rot::Rot,
+    rot: bit_rot::Rot,
     /// How often in a row the member with the damaged disk has failed to start. After `new_disk_after` failures, if
     /// that is set, the member gets an empty disk.
     refusals: u32,
     new_disk_after: Option<u32>,
     /// The planned interruption of the next Raft snapshot.
-    transfer_cut: Option<disks::TransferCut>,
+    transfer_cut: Option<disk_faults::TransferCut>,
     /// Number of interrupted Raft snapshots.
     pub transfers_cut: u64,
     /// Whether no policy moves replicas in this run.
@@ -188,17 +188,17 @@ pub struct World {
     majority_lost_us: Option<u64>,
     /// Whether no process has run at some time since `majority_lost_us`, so that no leader is left.
     were_all_down: bool,
-    /// Clients that wait for a first confirm after a strike, as the faults in `nemesis.rs` are called: the time of the
+    /// Clients that wait for a first confirm after a strike, as the faults in `fault_injection.rs` are called: the time of the
     /// strike, the client, and its connection. Only clients whose connection the strike did not affect are listed, and
     /// only messages that were published after the strike count.
-    unanswered_strikes: Vec<(u64, usize, u32)>,
+    unanswered_faults: Vec<(u64, usize, u32)>,
     /// The times from a strike to such a first confirm.
     pub service_gaps_us: Vec<u64>,
     admin_answers: BTreeMap<u64, Result<(), Violation>>,
     /// The last answer to a request for the reports of shovels and federation.
     pub link_reports: Vec<LinkReport>,
     /// What has left each member for another cluster, and was not fetched yet.
-    pub leaving: Vec<(usize, Leaving)>,
+    pub leaving: Vec<(usize, Outbound)>,
     pub steps: u64,
 }
 
@@ -249,12 +249,12 @@ impl World {
             last_client_arrival: BTreeMap::new(),
             client_read: BTreeMap::new(),
             ledgers: BTreeMap::new(),
-            board: Rc::default(),
+            shared_model: Rc::default(),
             invariants: Invariants::default(),
             archive: None,
             wall_offset_ms: vec![0; MEMBERS],
             min_in_sync: plan.min_in_sync,
-            copies_sought: plan.copies_sought(),
+            copies_sought: plan.required_copies(),
             mutation,
             longest_encoding_us: u64::MAX,
             watched: None,
@@ -264,9 +264,9 @@ impl World {
             client_rng: rng.split(4),
             network_rng: rng.split(2),
             disk_rng: rng.split(3),
-            troubled: BTreeSet::new(),
+            failing: BTreeSet::new(),
             damaged: None,
-            rot: rot::Rot::new(plan.has_rot()),
+            rot: bit_rot::Rot::new(plan.has_rot()),
             refusals: 0,
             new_disk_after: plan.promises.new_disk_after,
             transfer_cut: None,
@@ -275,7 +275,7 @@ impl World {
             touched: vec![false; MEMBERS],
             majority_lost_us: None,
             were_all_down: false,
-            unanswered_strikes: Vec::new(),
+            unanswered_faults: Vec::new(),
             service_gaps_us: Vec::new(),
             admin_answers: BTreeMap::new(),
             link_reports: Vec::new(),
@@ -293,7 +293,7 @@ impl World {
                 world.processes[member].limits = small_limits();
             }
             world.processes[member].segment_bytes = plan.segment_bytes;
-            world.processes[member].supports = plan.rolls_from.unwrap_or(MachineVersion::NEWEST);
+            world.processes[member].supports = plan.upgrades_from.unwrap_or(MachineVersion::NEWEST);
             world.start(member)?;
             world.processes[member].supports = MachineVersion::NEWEST;
         }
@@ -337,24 +337,24 @@ impl World {
                 self.refusals = 0;
                 self.invariants.copies.written(member, &found);
             }
-            Err(why) if self.troubled.contains(&member) || self.damaged == Some(member) => {
-                self.trace.note(now, format!("m{member} does not start: {why}"));
+            Err(why) if self.failing.contains(&member) || self.damaged == Some(member) => {
+                self.trace.record(now, format!("m{member} does not start: {why}"));
                 self.refuses_its_disk(member);
                 self.schedule(now + 1_000_000, Event::Restart { member });
                 return Ok(());
             }
             Err(why) => return Err(why),
         }
-        self.trace.note(now, format!("m{member} starts"));
+        self.trace.record(now, format!("m{member} starts"));
         self.archive.iter_mut().for_each(|archived| archived.audit.member_starts());
-        self.look_at_holds(member, true);
-        self.schedule(now + disks::IDLE_US, Event::IdleJournal { member, life: self.processes[member].life });
+        self.expire_holds(member, true);
+        self.schedule(now + disk_faults::IDLE_US, Event::IdleJournal { member, life: self.processes[member].life });
         self.touched[member] = true;
         if self.running() * 2 > MEMBERS
             && let Some(lost_us) = self.majority_lost_us.take()
             && std::mem::take(&mut self.were_all_down)
         {
-            self.board.borrow_mut().had_no_leader(lost_us, now);
+            self.shared_model.borrow_mut().had_no_leader(lost_us, now);
         }
         if self.rot.member == Some(member) {
             self.invariants.forget(member);
@@ -369,8 +369,8 @@ impl World {
         self.processes.iter().filter(|process| process.running.is_some()).count()
     }
 
-    pub fn note(&mut self, line: String) {
-        self.trace.note(self.now_us, line);
+    pub fn record(&mut self, line: String) {
+        self.trace.record(self.now_us, line);
     }
 
     /// Ends a process immediately. With `power_loss`, unsynced data is lost.
@@ -379,14 +379,14 @@ impl World {
         let Some(running) = self.processes[member].running.take() else { return };
         self.rot.repairs.add(&running.member.metrics());
         if !self.processes[member].disk.is_limited() {
-            self.troubled.remove(&member);
+            self.failing.remove(&member);
         }
         if self.running() * 2 <= MEMBERS {
             self.majority_lost_us.get_or_insert(self.now_us);
         }
         self.were_all_down |= self.running() == 0;
-        self.trace.note(self.now_us, format!("m{member} crashes{}", if power_loss { ", its power too" } else { "" }));
-        self.half_done_write(member, running);
+        self.trace.record(self.now_us, format!("m{member} crashes{}", if power_loss { ", its power too" } else { "" }));
+        self.partial_write(member, running);
         let process = &mut self.processes[member];
         process.life += 1;
         process.is_ending = false;
@@ -410,7 +410,7 @@ impl World {
             }
         }
         self.end_clients_of(member);
-        self.leaving.push((member, Leaving::Ended { power_loss }));
+        self.leaving.push((member, Outbound::Ended { power_loss }));
     }
 
     /// Asks a process to end in an orderly way (SIGTERM). It has 8 s for that, and starts again `down_us` later.
@@ -418,7 +418,7 @@ impl World {
     /// # Errors
     /// An output of the member cannot be carried out.
     pub fn shut_down(&mut self, member: usize, down_us: u64) -> Result<(), Violation> {
-        self.note(format!("m{member} is asked to end"));
+        self.record(format!("m{member} is asked to end"));
         self.processes[member].is_ending = self.processes[member].running.is_some();
         self.schedule(self.now_us + 8_000_000 + down_us, Event::Restart { member });
         self.give(member, Input::Shutdown)
@@ -497,7 +497,7 @@ impl World {
             Event::HoldRead { member, life, described } => self.hold_read(member, life, &described),
             Event::Arrival { member, life, input } => self.arrive(member, life, *input),
             Event::Archive(event) => self.archive_event(event),
-            Event::MemoryFreed { member } => self.see_memory(member, 0),
+            Event::MemoryFreed { member } => self.report_memory(member, 0),
             Event::Scrub { member, life, again } => {
                 self.scrub(member, life, again);
                 Ok(())
@@ -549,7 +549,7 @@ impl World {
         running.member.tick(Instant(now), wall);
         running.member.flush(Instant(now));
         running.restless_ticks = if running.member.next_deadline().0 > now { 0 } else { running.restless_ticks + 1 };
-        if self.must_rest && running.restless_ticks > MOST_RESTLESS_TICKS {
+        if self.must_rest && running.restless_ticks > MAX_RESTLESS_TICKS {
             return Err(Violation(format!("m{member} keeps a core busy: its deadline stays in the past")));
         }
         self.end_round(member)
@@ -589,11 +589,11 @@ impl World {
                 self.processes[member].running.iter_mut().for_each(|running| running.core.set_paused(conn, paused));
             }
             Output::ClientSend { conn, .. } | Output::ClientClose { conn } | Output::ClientPause { conn, .. }
-                if conn.0 >= FIRST_GUEST =>
+                if conn.0 >= FIRST_INBOUND_CONNECTION =>
             {
-                self.leaving.push((member, Leaving::Output(Box::new(output))));
+                self.leaving.push((member, Outbound::Output(Box::new(output))));
             }
-            Output::Remote(_) => self.leaving.push((member, Leaving::Output(Box::new(output)))),
+            Output::Remote(_) => self.leaving.push((member, Outbound::Output(Box::new(output)))),
             Output::ClientSend { conn, bytes } => self.send_to_client(member, conn, Some(bytes)),
             Output::ClientClose { conn } => self.send_to_client(member, conn, None),
             Output::ClientPause { .. } | Output::ClientPositions { .. } | Output::ClientReset { .. } => {}
@@ -666,11 +666,11 @@ impl World {
                 if let Some(running) = &mut self.processes[member].running {
                     running.has_warned_of_stream |= line.contains(crate::invariants::STREAM_WARNING);
                 }
-                self.trace.note(self.now_us, line);
+                self.trace.record(self.now_us, line);
             }
             Output::Exit { clean: true, .. } => self.crash(member, false),
-            Output::Exit { reason, .. } if self.troubled.contains(&member) || self.damaged == Some(member) => {
-                self.note(format!("m{member} ends: {reason}"));
+            Output::Exit { reason, .. } if self.failing.contains(&member) || self.damaged == Some(member) => {
+                self.record(format!("m{member} ends: {reason}"));
                 self.crash(member, false);
                 self.schedule(self.now_us + 500_000, Event::Restart { member });
             }

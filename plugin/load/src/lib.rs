@@ -3,4 +3,4 @@
 
 pub mod ledger;
 pub mod load;
-pub mod relay;
+pub mod tcp_proxy;

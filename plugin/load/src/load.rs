@@ -24,7 +24,7 @@ pub type Endpoints = Arc<dyn Fn() -> BoxFuture<'static, Vec<String>> + Send + Sy
 /// Time limit for an attempt to connect, and for the reply to a synchronous method.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for closing a connection that has failed.
-const GOODBYE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most unconfirmed publishes of a producer.
 const WINDOW: usize = 1000;
 /// After this many acknowledgements, a consumer requests a synchronous reply, which proves them durable.
@@ -35,13 +35,13 @@ const IDLE_SYNC: Duration = Duration::from_millis(200);
 /// The members to which the producers of a load are connected, by URI. Producers can also be told to reconnect or to
 /// stop.
 #[derive(Default)]
-pub struct Whereabouts {
+pub struct ProducerConnections {
     connected: Mutex<BTreeMap<u32, String>>,
     homeward: AtomicU64,
     ending: AtomicBool,
 }
 
-impl Whereabouts {
+impl ProducerConnections {
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<u32, String>> {
         self.connected.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -56,12 +56,12 @@ impl Whereabouts {
     }
 
     /// Makes every producer return to its preferred member, after its unconfirmed messages are confirmed.
-    pub fn send_home(&self) {
+    pub fn return_to_preferred(&self) {
         self.homeward.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Makes every producer stop sending new messages. It ends once its unconfirmed messages are confirmed.
-    pub fn send_no_more(&self) {
+    pub fn stop_sending(&self) {
         self.ending.store(true, Ordering::Relaxed);
     }
 }
@@ -139,7 +139,7 @@ pub struct Producer {
     /// Counts the publishes of all producers of a run.
     pub published: Arc<AtomicU64>,
     /// Records to which member each producer of a run is connected.
-    pub whereabouts: Arc<Whereabouts>,
+    pub connections: Arc<ProducerConnections>,
 }
 
 /// Why a producer ended its connection without an error.
@@ -208,17 +208,17 @@ impl Producer {
         progress: &mut Progress,
         start: Instant,
     ) -> Result<Ended> {
-        let mut calls_heard = self.whereabouts.homeward.load(Ordering::Relaxed);
+        let mut calls_heard = self.connections.homeward.load(Ordering::Relaxed);
         let mut moving = false;
         let (connection, uri) = connect_somewhere(endpoints, self.member).await?;
-        self.whereabouts.lock().insert(self.id, uri.clone());
+        self.connections.lock().insert(self.id, uri.clone());
         let channel = within("channel.open", connection.create_channel()).await?;
         within("confirm.select", channel.confirm_select(ConfirmSelectOptions::default())).await?;
         let mut pending = FuturesUnordered::new();
         // Unconfirmed messages stay in `resend`, so that dropping this future loses none.
         let mut to_send: VecDeque<u64> = progress.resend.iter().copied().collect();
         loop {
-            let calls = self.whereabouts.homeward.load(Ordering::Relaxed);
+            let calls = self.connections.homeward.load(Ordering::Relaxed);
             if calls != calls_heard {
                 calls_heard = calls;
                 moving = endpoints().await.get(self.member).is_some_and(|home| *home != uri);
@@ -226,7 +226,7 @@ impl Producer {
             let number = match to_send.front() {
                 None if moving => None,
                 Some(number) => Some(*number),
-                None if progress.next <= self.total && !self.whereabouts.ending.load(Ordering::Relaxed) => {
+                None if progress.next <= self.total && !self.connections.ending.load(Ordering::Relaxed) => {
                     Some(progress.next)
                 }
                 None => None,
@@ -355,7 +355,7 @@ impl Consumer {
         if ended.is_err() {
             // A call of this connection may have been abandoned. Without a close, the connection would continue to
             // consume.
-            let _ = tokio::time::timeout(GOODBYE, connection.close(200, "given up".into())).await;
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, connection.close(200, "given up".into())).await;
         }
         ended
     }
@@ -412,11 +412,11 @@ impl Consumer {
 
 /// Waits until every confirmed message was received. Gives up after `limit`, or if no missing message arrives for
 /// `patience`. A slow machine thus has time while there is progress.
-pub async fn wait_until_drained(ledger: &Ledger, patience: Duration, limit: Duration) {
+pub async fn wait_until_drained(ledger: &Ledger, timeout: Duration, limit: Duration) {
     let end = Instant::now() + limit;
     let mut missing = ledger.unsettled_count();
     let mut progress = Instant::now();
-    while missing > 0 && progress.elapsed() < patience && Instant::now() < end {
+    while missing > 0 && progress.elapsed() < timeout && Instant::now() < end {
         tokio::time::sleep(Duration::from_millis(50)).await;
         let left = ledger.unsettled_count();
         if left < missing {

@@ -6,20 +6,19 @@ use holdfast::api::v1alpha1::{
     BackupMethod, BackupPhase, ConditionType, HoldUntil, MessageQueueBackup, MessageQueueBackupSchedule,
     MessageQueueBackupTemplate, MessageQueueCluster, VerificationResult,
 };
-use holdfast::controllers::messagequeuebackup::classes::Classes;
+use holdfast::controllers::messagequeuebackup::snapshot_classes::Classes;
 use jiff::Timestamp;
 use kube::{ResourceExt, api::ListParams};
 use serde_json::json;
 
 use super::{
-    Manner, deadline_seconds,
-    follow::Stage,
+    ChangeOptions, condition_text, deadline_seconds,
+    manifest_writer::{Manifest, Writer, pruned, timestamped_name},
     promote::is_standby,
-    said,
-    write::{Manifest, Writer, dated, pruned},
+    wait::Stage,
 };
 use crate::{
-    connection::{Connection, object_name},
+    kube_client::{Connection, object_name},
     output::{Exit, Output, note, warn},
 };
 
@@ -50,7 +49,7 @@ pub struct Arguments {
     #[arg(long, value_name = "TIME", value_parser = deadline_seconds)]
     deadline: Option<u64>,
     #[command(flatten)]
-    manner: Manner,
+    manner: ChangeOptions,
 }
 
 #[derive(ValueEnum, Clone, Copy)]
@@ -69,11 +68,11 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     // A user who may not read the volumes can still ask for a backup.
     if backup.spec.template.method == BackupMethod::VolumeSnapshot
         && let Ok(classes) = Classes::read(&connection.client, &cluster.names()).await
-        && let Some(doubt) = classes.doubt(&backup)
+        && let Some(doubt) = classes.likely_failure(&backup)
     {
         warn(&format!("this backup will probably fail: {doubt}"));
     }
-    writer.see_through(writer.create(&manifest).await?, stage).await
+    writer.wait_and_report(writer.create(&manifest).await?, stage).await
 }
 
 pub(super) fn manifest(
@@ -120,7 +119,7 @@ pub(super) fn manifest(
     if arguments.verify {
         spec["verification"] = json!({});
     }
-    let own_name = arguments.name.clone().unwrap_or_else(|| dated(&name, now));
+    let own_name = arguments.name.clone().unwrap_or_else(|| timestamped_name(&name, now));
     Ok(Manifest::of::<MessageQueueBackup>(&cluster.namespace_or_default(), &own_name, spec))
 }
 
@@ -128,7 +127,7 @@ pub(super) fn stage(backup: &MessageQueueBackup) -> Stage {
     let Some(status) = backup.status.as_ref().filter(|status| status.observed_generation.is_some()) else {
         return Stage::Unseen;
     };
-    let (name, said) = (backup.name_any(), said(&status.conditions, ConditionType::Ready));
+    let (name, said) = (backup.name_any(), condition_text(&status.conditions, ConditionType::Ready));
     let words = said.split_once(": ").map_or("", |(_, message)| message);
     let verification = status.verification.clone().unwrap_or_default();
     let found = verification.message.unwrap_or_default();

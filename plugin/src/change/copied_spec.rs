@@ -1,6 +1,6 @@
 //! What a new cluster takes from the spec of its original.
 
-use holdfast::pods::platform;
+use holdfast::pods::mesh_and_identity;
 use serde_json::Value;
 
 /// With these, both clusters would write to one store or ask for one address, or the copy would send its clients to the
@@ -33,8 +33,9 @@ pub fn detach(spec: &mut Value) -> Vec<String> {
     let mut left_out: Vec<String> = taken.map(str::to_owned).collect();
     for metadata in ["inheritedMetadata", "pod.metadata"] {
         // A Service of the user may select the original's pods by any label.
-        left_out
-            .extend(take_entries(spec, &format!("{metadata}.labels"), |key, value| !platform::is_shared(key, value)));
+        left_out.extend(take_entries(spec, &format!("{metadata}.labels"), |key, value| {
+            !mesh_and_identity::is_shared(key, value)
+        }));
         left_out
             .extend(take_entries(spec, &format!("{metadata}.annotations"), |key, _| key.starts_with("external-dns.")));
     }
@@ -65,7 +66,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::change::write::pruned;
+    use crate::change::manifest_writer::pruned;
 
     /// The fields that do no harm in a copy that runs beside its original, one path a line.
     const COPIED: &str = include_str!("tests/copied-fields.txt");

@@ -7,14 +7,14 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::{
-    Manner,
-    follow::Stage,
-    peer::Peer,
-    promote::{cluster_stage, takes_changes},
-    write::Writer,
+    ChangeOptions,
+    manifest_writer::Writer,
+    peer_cluster::Peer,
+    promote::{cluster_stage, ensure_accepts_changes},
+    wait::Stage,
 };
 use crate::{
-    connection::{Connection, object_name},
+    kube_client::{Connection, object_name},
     output::{Exit, Output, confirm, note, warn},
 };
 
@@ -32,7 +32,7 @@ pub struct Arguments {
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
-    manner: Manner,
+    manner: ChangeOptions,
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
@@ -56,7 +56,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         }
         writer.set(&cluster, fields).await?
     };
-    writer.see_through(written, |cluster| stage(&record, cluster)).await
+    writer.wait_and_report(written, |cluster| stage(&record, cluster)).await
 }
 
 fn is_demoted(record: &str, cluster: &MessageQueueCluster) -> bool {
@@ -78,7 +78,7 @@ pub(super) fn fields(
     accept_loss: bool,
 ) -> Result<Value> {
     let (name, peer, record) = (cluster.name_any(), successor.name_any(), fencing_record(successor)?);
-    takes_changes(cluster)?;
+    ensure_accepts_changes(cluster)?;
     let own = cluster.own_archive().with_context(|| format!("'{name}' has no spec.archive, so it has no successor"))?;
     let is_own = |it: &StandbySpec| it.store.url.trim_end_matches('/') == own.store.url.trim_end_matches('/');
     ensure!(successor.spec.standby.as_ref().is_none_or(is_own), "'{peer}' was not the standby of '{name}'");

@@ -7,14 +7,13 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::{
-    Manner,
-    follow::Stage,
-    promote::{cluster_stage, is_standby, takes_changes},
-    said,
-    write::Writer,
+    ChangeOptions, condition_text,
+    manifest_writer::Writer,
+    promote::{cluster_stage, ensure_accepts_changes, is_standby},
+    wait::Stage,
 };
 use crate::{
-    connection::{Connection, object_name},
+    kube_client::{Connection, object_name},
     output::{Exit, Output, confirm},
 };
 
@@ -30,7 +29,7 @@ pub struct Arguments {
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
-    manner: Manner,
+    manner: ChangeOptions,
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
@@ -42,7 +41,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         let place = format!("namespace '{}' of {}", connection.namespace, connection.server);
         confirm(&format!("Close all clients of '{}' in the {place}?", cluster.name_any()), "--yes").await?;
     }
-    writer.see_through(writer.set(&cluster, fields).await?, |cluster| stage(wanted, cluster)).await
+    writer.wait_and_report(writer.set(&cluster, fields).await?, |cluster| stage(wanted, cluster)).await
 }
 
 pub(super) fn fields(wanted: bool, cluster: &MessageQueueCluster) -> Result<Value> {
@@ -50,7 +49,7 @@ pub(super) fn fields(wanted: bool, cluster: &MessageQueueCluster) -> Result<Valu
     ensure!(!is_standby(cluster), "'{name}' is a standby: hand over at its primary, and promote this one");
     let archive = cluster.spec.archive.as_ref();
     let archive = archive.with_context(|| format!("'{name}' has no spec.archive, so no standby can follow it"))?;
-    takes_changes(cluster)?;
+    ensure_accepts_changes(cluster)?;
     if wanted {
         if let Some(why) = cluster.outdated_manifest() {
             bail!(why);
@@ -62,7 +61,11 @@ pub(super) fn fields(wanted: bool, cluster: &MessageQueueCluster) -> Result<Valu
             "the archive of '{name}' has not begun; `kubectl holdfast status {name} -n {namespace}` says why"
         );
     } else {
-        ensure!(!status.is(ConditionType::Superseded), "{}", said(&status.conditions, ConditionType::Superseded));
+        ensure!(
+            !status.is(ConditionType::Superseded),
+            "{}",
+            condition_text(&status.conditions, ConditionType::Superseded)
+        );
     }
     Ok(json!({ "archive": { "handOver": wanted } }))
 }
@@ -71,7 +74,7 @@ pub(super) fn stage(wanted: bool, cluster: &MessageQueueCluster) -> Stage {
     let (name, status) = (cluster.name_any(), cluster.status_or_default());
     let hand_over = status.archive.as_ref().and_then(|archive| archive.hand_over.as_ref());
     let is_handed_over = hand_over.is_some_and(|it| it.stage == "HandedOver");
-    let superseded = || said(&status.conditions, ConditionType::Superseded);
+    let superseded = || condition_text(&status.conditions, ConditionType::Superseded);
     if cluster.spec.archive.as_ref().is_some_and(|archive| archive.hand_over) != wanted {
         return Stage::Ended(
             Exit::Bad,

@@ -8,14 +8,13 @@ use holdfast::api::v1alpha1::{ConditionType, MessageQueueCluster, Reason, START_
 use kube::ResourceExt;
 
 use super::{
-    Manner,
-    follow::{Outcome, Stage},
-    promote::takes_changes,
-    said,
-    write::Writer,
+    ChangeOptions, condition_text,
+    manifest_writer::Writer,
+    promote::ensure_accepts_changes,
+    wait::{Outcome, Stage},
 };
 use crate::{
-    connection::{Connection, object_name},
+    kube_client::{Connection, object_name},
     output::{Exit, Output},
 };
 
@@ -25,18 +24,18 @@ pub struct Arguments {
     #[arg(value_parser = object_name)]
     cluster: Option<String>,
     #[command(flatten)]
-    manner: Manner,
+    manner: ChangeOptions,
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
     let writer = Writer { connection, output, manner: arguments.manner };
     let cluster = observed(connection, arguments.cluster.as_deref()).await?;
-    takes_changes(&cluster)?;
+    ensure_accepts_changes(&cluster)?;
     let Some(ticket) = cluster.maintenance_ticket() else {
         let message = format!("Nothing of '{}' waits for a maintenance window.", cluster.name_any());
         return writer.report(Outcome { exit: Exit::Done, message, object: cluster });
     };
-    writer.see_through(writer.annotate(&cluster, START_MAINTENANCE_ANNOTATION, &ticket).await?, stage).await
+    writer.wait_and_report(writer.annotate(&cluster, START_MAINTENANCE_ANNOTATION, &ticket).await?, stage).await
 }
 
 fn is_observed(cluster: &MessageQueueCluster) -> bool {
@@ -62,12 +61,12 @@ pub(super) fn stage(cluster: &MessageQueueCluster) -> Stage {
     if !is_observed(cluster) || (waits && cluster.is_maintenance_started()) {
         Stage::Unseen
     } else if status.is(ConditionType::Stalled) {
-        Stage::Stuck(Exit::Bad, said(&status.conditions, ConditionType::Stalled))
+        Stage::Stuck(Exit::Bad, condition_text(&status.conditions, ConditionType::Stalled))
     } else if waits {
         Stage::Ended(Exit::Unfinished, "newer work waits for a window: run the command again to start it too".into())
     } else if pending.is_none() && status.is(ConditionType::Ready) {
         Stage::Ended(Exit::Done, format!("The maintenance of '{}' is done.", cluster.name_any()))
     } else {
-        Stage::Going(said(&status.conditions, ConditionType::Progressing))
+        Stage::Going(condition_text(&status.conditions, ConditionType::Progressing))
     }
 }

@@ -1,25 +1,25 @@
 //! The commands that write a resource or a field, as Git would, and follow what the operator makes of it.
 //!
-//! Each command's file says what is written, and which [`follow::Stage`] a status means. `write` and `follow` do the
+//! Each command's file says what is written, and which [`wait::Stage`] a status means. `manifest_writer` and `wait` do the
 //! rest, and `git_ops` finds who else writes a field.
 
 pub mod backup;
-mod bucket;
+mod bucket_options;
 mod copied_spec;
 pub mod demote;
-mod follow;
 mod git_ops;
 pub mod hand_over;
 pub mod maintain;
-mod peer;
+mod manifest_writer;
+mod peer_cluster;
 pub mod promote;
 pub mod recover;
-pub mod request;
+pub mod restart_replace;
 pub mod restore;
 pub mod switchover;
 #[cfg(test)]
 mod tests;
-mod write;
+mod wait;
 
 use std::time::Duration;
 
@@ -27,12 +27,12 @@ use clap::{ArgAction, Args, ValueEnum};
 use holdfast::api::v1alpha1::ConditionType;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::flags::{InvalidDuration, duration};
+use crate::kubectl_flags::{InvalidDuration, duration};
 
 /// The options that all of these commands have.
 #[derive(Args, Clone, Copy)]
 #[command(next_display_order = 100)]
-pub struct Manner {
+pub struct ChangeOptions {
     /// Write nothing, and print the change for Git. With =server, the API server checks it
     #[arg(long, value_enum, value_name = "WHERE", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "client")]
@@ -53,7 +53,7 @@ enum DryRun {
 }
 
 /// The operator's own words for a condition: `Reason: message`.
-fn said(conditions: &[Condition], type_: ConditionType) -> String {
+fn condition_text(conditions: &[Condition], type_: ConditionType) -> String {
     let found = conditions.iter().find(|condition| condition.type_ == type_.to_string());
     found.map(|condition| format!("{}: {}", condition.reason, condition.message)).unwrap_or_default()
 }

@@ -6,9 +6,9 @@ use holdfast::api::v1alpha1::{ConditionType, MessageQueueCluster, Promote, Reaso
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::{Manner, follow::Stage, said, write::Writer};
+use super::{ChangeOptions, condition_text, manifest_writer::Writer, wait::Stage};
 use crate::{
-    connection::{Connection, object_name},
+    kube_client::{Connection, object_name},
     output::{Exit, Output, confirm, note},
     promotion_check,
 };
@@ -38,11 +38,11 @@ pub struct Arguments {
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
-    manner: Manner,
+    manner: ChangeOptions,
 }
 
 impl Arguments {
-    pub(super) fn how(&self) -> Promote {
+    pub(super) fn mode(&self) -> Promote {
         match (self.switchover, self.failover) {
             (true, _) => Promote::Switchover,
             (_, true) => Promote::Failover,
@@ -52,7 +52,7 @@ impl Arguments {
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
-    let (writer, how) = (Writer { connection, output, manner: arguments.manner }, arguments.how());
+    let (writer, how) = (Writer { connection, output, manner: arguments.manner }, arguments.mode());
     let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
     let name = cluster.name_any();
     if arguments.check {
@@ -75,7 +75,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
             writer.set(&cluster, fields).await?
         }
     };
-    writer.see_through(written, |cluster| stage(how, cluster)).await
+    writer.wait_and_report(written, |cluster| stage(how, cluster)).await
 }
 
 pub fn is_standby(cluster: &MessageQueueCluster) -> bool {
@@ -87,7 +87,7 @@ fn is_promoted(cluster: &MessageQueueCluster) -> bool {
 }
 
 /// Fails if the operator would leave a change of the spec alone.
-pub(super) fn takes_changes(cluster: &MessageQueueCluster) -> Result<()> {
+pub(super) fn ensure_accepts_changes(cluster: &MessageQueueCluster) -> Result<()> {
     ensure!(!cluster.spec.paused, "'{}' is paused: set spec.paused to false first", cluster.name_any());
     ensure!(!cluster.spec.hibernate, "'{}' is hibernated: set spec.hibernate to false first", cluster.name_any());
     Ok(())
@@ -95,7 +95,7 @@ pub(super) fn takes_changes(cluster: &MessageQueueCluster) -> Result<()> {
 
 /// What has to be set. None if it is set already, or the standby is promoted.
 pub(super) fn fields(arguments: &Arguments, cluster: &MessageQueueCluster) -> Result<Option<Value>> {
-    fields_for(arguments.how(), arguments.allow_partial, cluster)
+    fields_for(arguments.mode(), arguments.allow_partial, cluster)
 }
 
 pub(super) fn fields_for(how: Promote, allow_partial: bool, cluster: &MessageQueueCluster) -> Result<Option<Value>> {
@@ -105,7 +105,7 @@ pub(super) fn fields_for(how: Promote, allow_partial: bool, cluster: &MessageQue
     let (name, status) = (cluster.name_any(), cluster.status_or_default());
     let standby =
         cluster.spec.standby.as_ref().with_context(|| format!("'{name}' is not a standby: it has no spec.standby"))?;
-    takes_changes(cluster)?;
+    ensure_accepts_changes(cluster)?;
     if let Some(why) = cluster.outdated_manifest() {
         bail!(why);
     }
@@ -159,7 +159,7 @@ pub(super) fn stage(how: Promote, cluster: &MessageQueueCluster) -> Stage {
         }
     }
     if status.is(ConditionType::Superseded) {
-        return Stage::Ended(Exit::Bad, said(&status.conditions, ConditionType::Superseded));
+        return Stage::Ended(Exit::Bad, condition_text(&status.conditions, ConditionType::Superseded));
     }
     let Some(standby) = status.standby.as_ref().filter(|_| is_promoted(cluster) && status.is(ConditionType::Available))
     else {
@@ -172,7 +172,7 @@ pub(super) fn stage(how: Promote, cluster: &MessageQueueCluster) -> Stage {
         ));
     }
     if !status.is(ConditionType::Ready) {
-        lines.push(format!("It is not Ready yet: {}", said(&status.conditions, ConditionType::Ready)));
+        lines.push(format!("It is not Ready yet: {}", condition_text(&status.conditions, ConditionType::Ready)));
     }
     Stage::Ended(Exit::Done, lines.join("\n"))
 }
@@ -187,8 +187,8 @@ pub(super) fn cluster_stage(cluster: &MessageQueueCluster, final_reasons: &[Reas
         Some(stalled) => {
             let is_final = final_reasons.iter().any(|reason| reason.to_string() == stalled.reason);
             let exit = if is_final { Exit::Bad } else { Exit::Unfinished };
-            Stage::Stuck(exit, said(&status.conditions, ConditionType::Stalled))
+            Stage::Stuck(exit, condition_text(&status.conditions, ConditionType::Stalled))
         }
-        None => Stage::Going(said(&status.conditions, ConditionType::Ready)),
+        None => Stage::Going(condition_text(&status.conditions, ConditionType::Ready)),
     }
 }

@@ -8,7 +8,7 @@ use holdfast::{
     api::v1alpha1::{
         ConditionType, MessageQueueCluster, MessageQueueRecovery, Reason, RecoveryForecast, RecoveryPhase,
     },
-    formats::counted::counted,
+    formats::pluralize::counted,
 };
 use jiff::Timestamp;
 use kube::{
@@ -18,13 +18,12 @@ use kube::{
 use serde_json::json;
 
 use super::{
-    Manner,
-    follow::{Outcome, Stage},
-    said,
-    write::{Manifest, Writer, dated},
+    ChangeOptions, condition_text,
+    manifest_writer::{Manifest, Writer, timestamped_name},
+    wait::{Outcome, Stage},
 };
 use crate::{
-    connection::{Connection, object_name},
+    kube_client::{Connection, object_name},
     output::{Exit, Output, confirm, note, printable, warn},
 };
 
@@ -40,13 +39,13 @@ pub struct Arguments {
     #[arg(long, value_name = "HASH")]
     approve: Option<String>,
     #[command(flatten)]
-    manner: Manner,
+    manner: ChangeOptions,
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
     let writer = Writer { connection, output, manner: arguments.manner };
     let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
-    if let Some(warning) = needless(&cluster).filter(|_| writer.is_dry()) {
+    if let Some(warning) = has_quorum_warning(&cluster).filter(|_| writer.is_dry()) {
         warn(&warning);
     }
     let cluster = cluster.name_any();
@@ -55,7 +54,8 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     let recovery = match open {
         Some(recovery) => recovery,
         None => {
-            let (name, spec) = (dated(&cluster, Timestamp::now()), json!({ "cluster": { "name": cluster } }));
+            let (name, spec) =
+                (timestamped_name(&cluster, Timestamp::now()), json!({ "cluster": { "name": cluster } }));
             let manifest = Manifest::of::<MessageQueueRecovery>(&connection.namespace, &name, spec);
             let Some(created) = writer.create(&manifest).await? else { return Ok(Exit::Done) };
             created
@@ -94,11 +94,11 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         true => Some(recovery.clone()),
         false => writer.set(recovery, json!({ "approve": hash })).await?,
     };
-    writer.see_through(written, |recovery| recovering(hash, recovery)).await
+    writer.wait_and_report(written, |recovery| recovering(hash, recovery)).await
 }
 
 /// A dry run does not reach the operator, which would say this.
-pub(super) fn needless(cluster: &MessageQueueCluster) -> Option<String> {
+pub(super) fn has_quorum_warning(cluster: &MessageQueueCluster) -> Option<String> {
     let name = cluster.name_any();
     let warning = format!("'{name}' has quorum, so there is nothing to recover; this manifest would stay Pending");
     let status = cluster.status_or_default();
@@ -147,7 +147,7 @@ pub(super) fn planning(recovery: &MessageQueueRecovery) -> Stage {
     let Some(status) = recovery.status.as_ref().filter(|status| status.observed_generation.is_some()) else {
         return Stage::Unseen;
     };
-    let said = said(&status.conditions, ConditionType::Ready);
+    let said = condition_text(&status.conditions, ConditionType::Ready);
     match status.phase {
         RecoveryPhase::Pending if has_nothing_to_recover(recovery) => Stage::Stuck(Exit::Error, said),
         RecoveryPhase::Pending => Stage::Going(said),
@@ -159,7 +159,7 @@ pub(super) fn planning(recovery: &MessageQueueRecovery) -> Stage {
 /// The stage after the plan with this hash was approved.
 pub(super) fn recovering(hash: &str, recovery: &MessageQueueRecovery) -> Stage {
     let status = recovery.status_or_default();
-    let (cluster, said) = (&recovery.spec.cluster.name, said(&status.conditions, ConditionType::Ready));
+    let (cluster, said) = (&recovery.spec.cluster.name, condition_text(&status.conditions, ConditionType::Ready));
     let bad = |message: &str| Stage::Ended(Exit::Bad, message.into());
     match status.phase {
         RecoveryPhase::Completed => {

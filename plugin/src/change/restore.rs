@@ -11,16 +11,15 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::{
-    Manner,
-    bucket::Bucket,
-    copied_spec, deadline_seconds,
-    follow::Stage,
+    ChangeOptions,
+    bucket_options::BucketOptions,
+    condition_text, copied_spec, deadline_seconds,
+    manifest_writer::{Manifest, Writer, pruned, timestamped_name},
     promote::{cluster_stage, is_standby},
-    said,
-    write::{Manifest, Writer, dated, pruned},
+    wait::Stage,
 };
 use crate::{
-    connection::{Connection, object_name},
+    kube_client::{Connection, object_name},
     output::{Exit, Output, note, warn},
 };
 
@@ -99,9 +98,9 @@ pub struct Arguments {
     #[arg(long, value_name = "TIME", value_parser = deadline_seconds)]
     deadline: Option<u64>,
     #[command(flatten)]
-    bucket: Bucket,
+    bucket: BucketOptions,
     #[command(flatten)]
-    manner: Manner,
+    manner: ChangeOptions,
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
@@ -120,19 +119,19 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
         warn_of_class(&arguments, backup.as_ref(), &cluster);
         let manifest = in_place(&arguments, &cluster, Timestamp::now())?;
-        return writer.see_through(writer.create(&manifest).await?, stage).await;
+        return writer.wait_and_report(writer.create(&manifest).await?, stage).await;
     };
     let of_backup =
         |backup: &&MessageQueueBackup| arguments.cluster.as_ref().is_none_or(|it| *it == backup.spec.cluster.name);
     let like_it = |original: MessageQueueCluster| {
         warn_of_class(&arguments, backup.as_ref(), &original);
-        like(&arguments, &original)
+        spec_like_original(&arguments, &original)
     };
     let spec = match backup.as_ref().filter(of_backup) {
         // The original may be gone, which is why a new cluster is needed.
         Some(backup) => match connection.find(&backup.spec.cluster.name).await? {
             Some(original) => like_it(original)?,
-            None => as_backed_up(&arguments, backup)?,
+            None => spec_from_backup(&arguments, backup)?,
         },
         // The only cluster of the namespace may have nothing to do with that archive.
         None if arguments.bucket.archive.is_some() => match &arguments.cluster {
@@ -142,7 +141,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         None => like_it(connection.cluster(arguments.cluster.as_deref()).await?)?,
     };
     let manifest = Manifest::of::<MessageQueueCluster>(&connection.namespace, new_name, sized(&arguments, spec));
-    writer.see_through(writer.create(&manifest).await?, new_cluster_stage).await
+    writer.wait_and_report(writer.create(&manifest).await?, new_cluster_stage).await
 }
 
 impl Arguments {
@@ -221,13 +220,13 @@ pub(super) fn in_place(arguments: &Arguments, cluster: &MessageQueueCluster, now
         _ => spec["queue"] = json!({ "vhost": vhost, "name": queue, "newVhost": new_vhost, "newName": new_name }),
     }
     // A script may restore several queues in one second.
-    let own_name = format!("{}-{:03}", dated("restore", now), now.subsec_millisecond());
+    let own_name = format!("{}-{:03}", timestamped_name("restore", now), now.subsec_millisecond());
     let own_name = arguments.name.as_ref().unwrap_or(&own_name);
     Ok(Manifest::of::<MessageQueueRestore>(&cluster.namespace_or_default(), own_name, pruned(spec, &Value::Null)))
 }
 
 /// The spec of a new cluster that is like the original.
-pub(super) fn like(arguments: &Arguments, original: &MessageQueueCluster) -> Result<Value> {
+pub(super) fn spec_like_original(arguments: &Arguments, original: &MessageQueueCluster) -> Result<Value> {
     let mut source = arguments.source();
     if arguments.backup.is_none() && arguments.bucket.archive.is_none() {
         let followed = original.spec.standby.as_ref().filter(|_| is_standby(original));
@@ -251,7 +250,7 @@ pub(super) fn like(arguments: &Arguments, original: &MessageQueueCluster) -> Res
 }
 
 /// The spec of a new cluster, from what a backup has noted of the original.
-pub(super) fn as_backed_up(arguments: &Arguments, backup: &MessageQueueBackup) -> Result<Value> {
+pub(super) fn spec_from_backup(arguments: &Arguments, backup: &MessageQueueBackup) -> Result<Value> {
     let noted = backup.status.as_ref().and_then(|status| status.cluster.as_ref());
     let noted = noted.with_context(|| format!("the backup '{}' has never begun", backup.name_any()))?;
     note(&format!("'{}' is gone, so the spec has only what the backup has noted of it.", backup.spec.cluster.name));
@@ -292,7 +291,7 @@ pub(super) fn stage(restore: &MessageQueueRestore) -> Stage {
     let Some(status) = restore.status.as_ref().filter(|status| status.observed_generation.is_some()) else {
         return Stage::Unseen;
     };
-    let mut said = said(&status.conditions, ConditionType::Ready);
+    let mut said = condition_text(&status.conditions, ConditionType::Ready);
     if let Some(list) = &status.lost_messages {
         said.extend(list.queues.iter().map(loss_line));
         let more = list.queue_count - list.queues.len() as i64;

@@ -5,9 +5,11 @@ use clap::Args;
 use holdfast::api::v1alpha1::{ConditionType, MessageQueueCluster, Promote, Reason};
 use kube::ResourceExt;
 
-use super::{Manner, follow::Stage, hand_over, peer::Peer, promote, said, write::Writer};
+use super::{
+    ChangeOptions, condition_text, hand_over, manifest_writer::Writer, peer_cluster::Peer, promote, wait::Stage,
+};
 use crate::{
-    connection::{Connection, object_name},
+    kube_client::{Connection, object_name},
     output::{Exit, Output, confirm, note, print, warn},
     promotion_check,
 };
@@ -23,7 +25,7 @@ pub struct Arguments {
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
-    manner: Manner,
+    manner: ChangeOptions,
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
@@ -35,7 +37,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     let serves = |cluster: &MessageQueueCluster| promote::stage(Promote::Switchover, cluster);
     if !promote::is_standby(&standby) {
         note(&format!("'{}' is already promoted.", standby.name_any()));
-        return there.see_through(Some(standby).filter(|_| !here.is_dry()), serves).await;
+        return there.wait_and_report(Some(standby).filter(|_| !here.is_dry()), serves).await;
     }
     let promotion = promote::fields_for(Promote::Switchover, false, &standby)?;
     let hand_over = hand_over::fields(true, &primary)?;
@@ -71,7 +73,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
             return here.report(handed_over);
         }
     }
-    there.see_through(Some(standby), serves).await
+    there.wait_and_report(Some(standby), serves).await
 }
 
 /// A hand-over that no standby takes up is an outage.
@@ -82,7 +84,7 @@ pub(super) fn check_pair(primary: &MessageQueueCluster, standby: &MessageQueueCl
     ensure!(follows, "'{to}' does not follow the archive of '{from}': name the primary, with its standby as the peer");
     let has_begun = primary.spec.archive.as_ref().is_some_and(|archive| archive.hand_over);
     if promote::is_standby(standby) && !has_begun {
-        let why = |type_| format!("'{to}' is not ready to take over: {}", said(&status.conditions, type_));
+        let why = |type_| format!("'{to}' is not ready to take over: {}", condition_text(&status.conditions, type_));
         ensure!(status.is(ConditionType::Following), why(ConditionType::Following));
         let own_archive = status.condition(ConditionType::ArchiveHealthy);
         ensure!(own_archive.is_none_or(|it| it.status != "False"), why(ConditionType::ArchiveHealthy));

@@ -11,9 +11,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{
-    backup,
-    follow::{Stage, ending},
-    git_ops, hand_over, maintain, promote, recover, restore,
+    backup, git_ops, hand_over, maintain, promote, recover, restore,
+    wait::{Stage, ending},
 };
 use crate::{Command, Program, output::Exit};
 
@@ -254,14 +253,14 @@ fn a_new_cluster_is_like_the_original_but_shares_neither_archive_nor_address() {
     let listeners = json!({ "service": { "type": "LoadBalancer" }, "advertisedAddress": "mq.example" });
     let spec = json!({ "members": 5, "archive": store(), "hibernate": true, "listeners": listeners, "shovels": { "allow": ["a"], "resumeAfterRestore": true } });
     let original = object("orders", spec, json!({ "image": "broker:1" }));
-    let spec = restore::like(&arguments!(Restore, "restore --point 7 --new-cluster again"), &original);
+    let spec = restore::spec_like_original(&arguments!(Restore, "restore --point 7 --new-cluster again"), &original);
     let recovery = json!({ "archive": { "store": store()["store"], "point": 7 } });
     let expected = json!({ "members": 5, "image": "broker:1", "listeners": {}, "shovels": { "allow": ["a"] }, "bootstrap": { "recovery": recovery } });
     assert_eq!(spec.expect("a spec"), expected);
 
     let noted = json!({ "cluster": { "clusterID": "id", "members": 3, "storageSize": "5Gi", "image": "broker:1" } });
     let backup: MessageQueueBackup = object("b", json!({ "cluster": { "name": "orders" } }), noted);
-    let spec = restore::as_backed_up(&arguments!(Restore, "restore --backup b --new-cluster again"), &backup);
+    let spec = restore::spec_from_backup(&arguments!(Restore, "restore --backup b --new-cluster again"), &backup);
     let bootstrap = json!({ "recovery": { "backup": { "name": "b" } } });
     let expected = json!({ "members": 3, "image": "broker:1", "storage": { "size": "5Gi" }, "bootstrap": bootstrap });
     assert_eq!(spec.expect("a spec"), expected);
@@ -351,7 +350,7 @@ fn recovery(name: &str, phase: &str, hash: Option<&str>, reason: &str) -> Messag
 
 #[test]
 fn a_dry_recovery_of_a_healthy_cluster_warns() {
-    let warning = |condition| recover::needless(&object("orders", json!({}), seen(json!({}), &[condition])));
+    let warning = |condition| recover::has_quorum_warning(&object("orders", json!({}), seen(json!({}), &[condition])));
     assert!(warning("Available=True Quorum").is_some_and(|text| text.contains("nothing to recover")));
     assert_eq!(warning("Available=False QuorumLost"), None);
 }

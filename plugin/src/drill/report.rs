@@ -3,12 +3,12 @@
 use holdfast_load::ledger::Ledger;
 use serde::Serialize;
 
-use super::removal::Method;
-use super::usage::Usage;
+use super::pod_removal::Method;
+use super::resource_usage::Usage;
 use crate::output::table;
 
 /// More violations than this tell nothing new.
-const MOST_VIOLATIONS: usize = 10;
+const MAX_VIOLATIONS: usize = 10;
 
 #[derive(Serialize, Default)]
 #[serde(rename_all = "camelCase")]
@@ -87,7 +87,7 @@ impl Plan {
 impl Messages {
     pub fn counted(sent: u64, ledger: &Ledger) -> Self {
         let mut verdict = ledger.verdict();
-        verdict.violations.truncate(MOST_VIOLATIONS);
+        verdict.violations.truncate(MAX_VIOLATIONS);
         Self {
             sent,
             confirmed: verdict.confirmed,

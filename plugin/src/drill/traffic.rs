@@ -10,21 +10,21 @@ use holdfast::api::v1alpha1::MessageQueueCluster;
 use holdfast_admin::{Queue, percent_encoded};
 use holdfast_load::ledger::Ledger;
 use holdfast_load::load::{
-    Consumer, Endpoints, Producer, Whereabouts, connect, fixed_endpoints, wait_until_drained, within,
+    Consumer, Endpoints, Producer, ProducerConnections, connect, fixed_endpoints, wait_until_drained, within,
 };
-use holdfast_load::relay::{Encryption, Relay};
+use holdfast_load::tcp_proxy::{Encryption, TcpProxy};
 use k8s_openapi::api::core::v1::Secret;
 use lapin::options::QueueDeclareOptions;
 use lapin::types::{AMQPValue, FieldTable};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::members::pods_of;
-use super::pinned;
+use super::certificate_pinning;
+use super::member_health::pods_of;
 use super::report::{Messages, Plan};
 use super::wait::Wait;
-use crate::connection::{Connection, entry};
-use crate::forward::LastingForward;
+use crate::kube_client::{Connection, entry};
+use crate::port_forward::ReconnectingForward;
 
 const AMQP_PORT: u16 = 5672;
 const AMQPS_PORT: u16 = 5671;
@@ -48,8 +48,8 @@ pub struct Listeners {
 struct Listener {
     pod: String,
     uri: String,
-    forward: LastingForward,
-    _relay: Option<Relay>,
+    forward: ReconnectingForward,
+    _relay: Option<TcpProxy>,
 }
 
 impl Listeners {
@@ -59,9 +59,9 @@ impl Listeners {
         let tls = &encryption(connection, cluster).await?;
         let reach = |pod: String| async move {
             let port = if tls.is_some() { AMQPS_PORT } else { AMQP_PORT };
-            let forward = LastingForward::open(connection, &pod, port).await?;
-            let relay = tls.clone().map(|tls| Relay::start(forward.address, Some(tls))).transpose()?;
-            let address = relay.as_ref().map_or(forward.address, Relay::address);
+            let forward = ReconnectingForward::open(connection, &pod, port).await?;
+            let relay = tls.clone().map(|tls| TcpProxy::start(forward.address, Some(tls))).transpose()?;
+            let address = relay.as_ref().map_or(forward.address, TcpProxy::address);
             // A forward may stay open although its pod has gone. Then only heartbeats end its connections.
             let uri = format!("amqp://{login}@{address}/{}?heartbeat=5", percent_encoded(vhost));
             anyhow::Ok(Listener { pod, uri, forward, _relay: relay })
@@ -97,7 +97,7 @@ async fn encryption(connection: &Connection, cluster: &MessageQueueCluster) -> R
     }
     let name = listeners.client_tls.as_ref().map_or_else(|| cluster.names().tls_secret(), |it| it.secret_name.clone());
     let secret: Secret = connection.get(&name).await?;
-    let config = pinned::config(&String::from_utf8_lossy(entry(&secret, "tls.crt")?));
+    let config = certificate_pinning::config(&String::from_utf8_lossy(entry(&secret, "tls.crt")?));
     Ok(Some((config.with_context(|| format!("cannot use the Secret '{name}'"))?, "localhost".try_into()?)))
 }
 
@@ -106,7 +106,7 @@ async fn encryption(connection: &Connection, cluster: &MessageQueueCluster) -> R
 pub struct Traffic {
     ledger: Arc<Ledger>,
     published: Arc<AtomicU64>,
-    whereabouts: Arc<Whereabouts>,
+    connections: Arc<ProducerConnections>,
     stop: Arc<AtomicBool>,
     producer_ids: Vec<u32>,
     producers: JoinSet<Result<()>>,
@@ -126,7 +126,7 @@ impl Traffic {
                 rate: (plan.rate / listeners.all.len() as u64).max(1),
                 body_bytes: BODY_BYTES,
                 published: self.published.clone(),
-                whereabouts: self.whereabouts.clone(),
+                connections: self.connections.clone(),
             };
             self.producers.spawn(producer.run(endpoints.clone(), self.ledger.clone(), Instant::now() + FOR_EVER));
             self.producer_ids.push(id);
@@ -137,9 +137,9 @@ impl Traffic {
     }
 
     /// Sends each producer back to its member, and waits until all get confirms and the consumers keep up.
-    pub async fn flows(&self, patience: Duration) -> Result<()> {
-        self.whereabouts.send_home();
-        let mut wait = Wait::new(Instant::now(), patience);
+    pub async fn wait_until_flowing(&self, timeout: Duration) -> Result<()> {
+        self.connections.return_to_preferred();
+        let mut wait = Wait::new(Instant::now(), timeout);
         loop {
             let since = Instant::now();
             sleep(STEADY).await;
@@ -160,7 +160,7 @@ impl Traffic {
 
     /// Stops sending, waits for what was confirmed, and counts.
     pub async fn finish(&mut self) -> Messages {
-        self.whereabouts.send_no_more();
+        self.connections.stop_sending();
         let _ = timeout(SILENCE, async { while self.producers.join_next().await.is_some() {} }).await;
         self.producers.shutdown().await;
         wait_until_drained(&self.ledger, SILENCE, SILENCE * 10).await;

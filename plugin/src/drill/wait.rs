@@ -6,8 +6,8 @@ use tokio::time::sleep;
 
 use crate::output::note;
 
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-const SAY_EVERY: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const PRINT_INTERVAL: Duration = Duration::from_secs(15);
 
 pub struct Wait {
     began: Instant,
@@ -29,11 +29,11 @@ impl Wait {
         if self.left().is_zero() {
             return false;
         }
-        if self.said.elapsed() >= SAY_EVERY {
+        if self.said.elapsed() >= PRINT_INTERVAL {
             self.said = Instant::now();
             note(&format!("Waiting: {why}"));
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
         true
     }
 }

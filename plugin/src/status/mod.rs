@@ -1,14 +1,14 @@
-//! `status`: one screen about a cluster. This file gathers the facts; `report` judges them, `risk` finds the queues at
-//! risk, and `screen` writes the text.
+//! `status`: one screen about a cluster. This file gathers the facts; `report` judges them, `queues_at_risk` finds the queues at
+//! risk, and `text_output` writes the text.
 //!
 //! The members are asked directly, so the screen is true also while the operator is away.
 
 mod canary;
+mod queues_at_risk;
 mod report;
-mod risk;
-mod screen;
 #[cfg(test)]
 mod tests;
+mod text_output;
 mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,17 +20,17 @@ use holdfast::api::v1alpha1::{
     MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueCluster, MessageQueueRecovery, MessageQueueRestore,
     Names,
 };
-use holdfast_admin::{Group, Health, Queue, calls};
+use holdfast_admin::{Health, Queue, RaftGroupInfo, calls};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, api::ListParams};
 
-pub use self::screen::span;
+pub use self::text_output::span;
 use crate::{
-    brokers::{ALL, Broker, Brokers},
-    connection::{Connection, Kind, Refusal, object_name},
-    links::{self, Link},
-    operator::Operator,
+    admin_client::{ALL, Broker, Brokers},
+    kube_client::{Connection, Kind, Refusal, object_name},
+    link_status::{self, Link},
+    operator_liveness::Operator,
     output::{Exit, Output, warn},
 };
 
@@ -46,7 +46,7 @@ struct Facts {
     pods: Vec<Pod>,
     operator: Operator,
     /// Or why the user may not ask the members.
-    answers: Result<Answers, String>,
+    answers: Result<Responses, String>,
     backups: Vec<MessageQueueBackup>,
     schedules: Vec<MessageQueueBackupSchedule>,
     restores: Vec<MessageQueueRestore>,
@@ -56,9 +56,9 @@ struct Facts {
 }
 
 #[derive(Default)]
-struct Answers {
+struct Responses {
     /// For each pod that runs: its answer, or why there is none.
-    members: BTreeMap<String, Result<Answer, String>>,
+    members: BTreeMap<String, Result<MemberResponse, String>>,
     /// All queues, if a member is silent. They include those that only silent members have.
     queues: Vec<Queue>,
     /// Members without an answer whose pod is Ready. The cause may be on the way there, such as a slow API server.
@@ -66,17 +66,17 @@ struct Answers {
     links_down: Option<Vec<Link>>,
 }
 
-impl Answers {
-    fn of(members: BTreeMap<String, Result<Answer, String>>, pods: &[Pod]) -> Self {
+impl Responses {
+    fn of(members: BTreeMap<String, Result<MemberResponse, String>>, pods: &[Pod]) -> Self {
         let ready = pods.iter().filter(|pod| is_ready(pod)).map(ResourceExt::name_any);
         let unreached = ready.filter(|pod| members.get(pod).is_some_and(Result::is_err)).collect();
         Self { members, unreached, ..Self::default() }
     }
 }
 
-struct Answer {
+struct MemberResponse {
     health: Health,
-    groups: Vec<Group>,
+    groups: Vec<RaftGroupInfo>,
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
@@ -95,7 +95,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     );
     let report =
         report::of(&Facts { cluster, pods, operator, answers, backups, schedules, restores, recoveries, topology });
-    output.print(&report, &screen::of(&report, Timestamp::now()))?;
+    output.print(&report, &text_output::of(&report, Timestamp::now()))?;
     Ok(if report.well { Exit::Done } else { Exit::Bad })
 }
 
@@ -112,7 +112,7 @@ async fn related<K: Kind>(connection: &Connection, is_own: impl Fn(&K) -> bool) 
     all.unwrap_or_default().into_iter().filter(is_own).collect()
 }
 
-async fn ask(connection: &Connection, names: &Names, pods: &[Pod]) -> Result<Answers, String> {
+async fn ask(connection: &Connection, names: &Names, pods: &[Pod]) -> Result<Responses, String> {
     let running: Vec<String> = pods.iter().filter(|pod| is_running(pod)).map(ResourceExt::name_any).collect();
     let brokers = match Brokers::of(connection, names).await {
         Ok(brokers) => brokers,
@@ -121,7 +121,7 @@ async fn ask(connection: &Connection, names: &Names, pods: &[Pod]) -> Result<Ans
         }
         Err(error) => {
             let members = running.into_iter().map(|pod| (pod, Err(format!("{error:#}")))).collect();
-            return Ok(Answers::of(members, pods));
+            return Ok(Responses::of(members, pods));
         }
     };
     let asked = join_all(running.iter().map(|pod| ask_member(&brokers, pod))).await;
@@ -129,27 +129,27 @@ async fn ask(connection: &Connection, names: &Names, pods: &[Pod]) -> Result<Ans
     if asked.iter().filter_map(|it| it.as_ref().err()).any(is_forbidden) {
         return Err("you may not forward ports".into());
     }
-    let answered: Vec<&(Broker, Answer)> = asked.iter().flatten().collect();
+    let answered: Vec<&(Broker, MemberResponse)> = asked.iter().flatten().collect();
     let mut queues = Vec::new();
     if let Some((broker, _)) = answered.iter().find(|(_, answer)| answer.health.members.len() > answered.len()) {
         queues = broker.ask(calls::GetQueues { limit: ALL }).await.map(|reply| reply.queues).unwrap_or_default();
     }
     let mut links_down = None;
     if let Some((broker, _)) = answered.iter().find(|(_, answer)| answer.health.quorum) {
-        links_down = links::down(broker).await.inspect_err(|error| warn(&format!("{error:#}"))).ok();
+        links_down = link_status::down(broker).await.inspect_err(|error| warn(&format!("{error:#}"))).ok();
     }
     let answers = asked.into_iter().map(|it| it.map(|(_, answer)| answer).map_err(|error| format!("{error:#}")));
-    Ok(Answers { queues, links_down, ..Answers::of(running.into_iter().zip(answers).collect(), pods) })
+    Ok(Responses { queues, links_down, ..Responses::of(running.into_iter().zip(answers).collect(), pods) })
 }
 
-async fn ask_member(brokers: &Brokers, pod: &str) -> Result<(Broker, Answer)> {
-    let broker = brokers.reach(pod).await?;
+async fn ask_member(brokers: &Brokers, pod: &str) -> Result<(Broker, MemberResponse)> {
+    let broker = brokers.connect(pod).await?;
     let health = broker.ask(calls::GetHealth {}).await?;
     let groups = match health.cluster_id {
         Some(_) => broker.ask(calls::GetGroups { limit: ALL }).await?.groups,
         None => Vec::new(),
     };
-    Ok((broker, Answer { health, groups }))
+    Ok((broker, MemberResponse { health, groups }))
 }
 
 pub fn is_running(pod: &Pod) -> bool {

@@ -11,11 +11,11 @@ use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::Conditi
 use kube::ResourceExt;
 use serde::Serialize;
 
-use super::{Facts, is_ready, risk, risk::QueueAtRisk};
+use super::{Facts, is_ready, queues_at_risk, queues_at_risk::QueueAtRisk};
 use crate::{
     change::promote::is_standby,
-    links::Link,
-    operator::{ABSENT, Operator},
+    link_status::Link,
+    operator_liveness::{ABSENT, Operator},
 };
 
 const STANDING_BY: &str = "standing by";
@@ -88,7 +88,7 @@ pub(super) fn of(facts: &Facts) -> Report {
     let status = facts.cluster.status_or_default();
     let members = members(facts, &status);
     let answers = facts.answers.as_ref().ok().filter(|answers| answers.members.values().any(Result::is_ok));
-    let (queues, queues_at_risk) = answers.map(risk::queues).unzip();
+    let (queues, queues_at_risk) = answers.map(queues_at_risk::queues).unzip();
     let queues_at_risk = queues_at_risk.unwrap_or_default();
     // Several conditions and decisions often say the same.
     let mut said = BTreeSet::new();
@@ -176,9 +176,9 @@ fn take_from(health: &Health, member: &mut MemberStatus) {
 fn healthy_move<'a>(status: &'a MessageQueueClusterStatus, members: &[Member]) -> Option<&'a LeavingStatus> {
     let (leaving, ready) = (status.leaving.as_ref()?, status.condition(ConditionType::Ready)?);
     let is_planned = [Reason::Scaling, Reason::JoiningMembers].iter().any(|it| ready.reason == it.to_string());
-    let has_trouble = status.is(ConditionType::Degraded) || status.is(ConditionType::Stalled);
+    let has_problem = status.is(ConditionType::Degraded) || status.is(ConditionType::Stalled);
     let all_work = members.iter().all(|it| it.status.ready || may_be_down(leaving, &it.status.name));
-    (is_planned && !has_trouble && all_work).then_some(leaving)
+    (is_planned && !has_problem && all_work).then_some(leaving)
 }
 
 /// The successor has to start, and the member that leaves is stopped once it has only the metadata.
@@ -269,9 +269,9 @@ fn waits_for(facts: &Facts, status: &MessageQueueClusterStatus) -> Vec<Finding> 
         }
     }
     let restores = facts.restores.iter().map(|it| (it.name_any(), it.status_or_default()));
-    restores.filter(|(_, it)| !it.phase.is_over()).for_each(|(name, it)| add("mqrs", name, &it.conditions));
+    restores.filter(|(_, it)| !it.phase.is_finished()).for_each(|(name, it)| add("mqrs", name, &it.conditions));
     let backups = facts.backups.iter().map(|it| (it.name_any(), it.status_or_default()));
-    backups.filter(|(_, it)| !it.phase.is_over()).for_each(|(name, it)| add("mqb", name, &it.conditions));
+    backups.filter(|(_, it)| !it.phase.is_finished()).for_each(|(name, it)| add("mqb", name, &it.conditions));
     // The mistake of one application does not make the cluster unwell.
     found.extend(facts.topology.iter().cloned());
     found

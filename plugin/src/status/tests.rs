@@ -1,6 +1,6 @@
 //! The screen and the verdict for a cluster of three members, as it is and as it fails.
 
-use holdfast_admin::{Alarm, GroupCounts, Replica};
+use holdfast_admin::{Alarm, RaftGroupCounts, Replica};
 use serde_json::{Value, json};
 
 use super::*;
@@ -12,8 +12,8 @@ fn condition(type_: &str, status: &str, reason: &str, message: &str) -> Value {
 }
 
 /// As its leader, the first member, sees it.
-fn group(id: u64, queue: Option<&str>) -> Group {
-    Group {
+fn group(id: u64, queue: Option<&str>) -> RaftGroupInfo {
+    RaftGroupInfo {
         id,
         queues: queue.into_iter().map(str::to_owned).collect(),
         voters_expected: 3,
@@ -21,7 +21,7 @@ fn group(id: u64, queue: Option<&str>) -> Group {
         leading: true,
         in_sync_replicas: Some(3),
         replicas: PODS.map(|name| Replica { name: name.into(), voter: true, ..Replica::default() }).into(),
-        ..Group::default()
+        ..RaftGroupInfo::default()
     }
 }
 
@@ -46,8 +46,8 @@ fn well() -> Facts {
     };
     let answer = |name: &str| {
         let leading = name == PODS[0];
-        let groups = [group(0, None), group(1, Some("//bills"))].map(|group| Group { leading, ..group });
-        let counts = GroupCounts { total: 2, leading: if leading { 2 } else { 0 }, ..GroupCounts::default() };
+        let groups = [group(0, None), group(1, Some("//bills"))].map(|group| RaftGroupInfo { leading, ..group });
+        let counts = RaftGroupCounts { total: 2, leading: if leading { 2 } else { 0 }, ..RaftGroupCounts::default() };
         let health = Health {
             version: "1.0".into(),
             groups: counts,
@@ -55,7 +55,7 @@ fn well() -> Facts {
             disk_bytes_free: 3,
             ..Health::default()
         };
-        (name.to_owned(), Ok(Answer { health, groups: groups.into() }))
+        (name.to_owned(), Ok(MemberResponse { health, groups: groups.into() }))
     };
     let backup = |name, status| json!({ "metadata": { "name": name }, "spec": { "cluster": { "name": "orders" } }, "status": status });
     let backups = json!([
@@ -67,7 +67,7 @@ fn well() -> Facts {
         cluster: serde_json::from_value(cluster).expect("a cluster"),
         pods: serde_json::from_value(PODS.map(pod).to_vec().into()).expect("pods"),
         operator: Operator::Running,
-        answers: Ok(Answers { members: PODS.map(answer).into(), ..Answers::default() }),
+        answers: Ok(Responses { members: PODS.map(answer).into(), ..Responses::default() }),
         backups: serde_json::from_value(backups).expect("backups"),
         schedules: Vec::new(),
         restores: Vec::new(),
@@ -77,14 +77,14 @@ fn well() -> Facts {
 }
 
 fn shown(facts: &Facts) -> String {
-    screen::of(&report::of(facts), "2026-12-24T10:00:00Z".parse().expect("a time"))
+    text_output::of(&report::of(facts), "2026-12-24T10:00:00Z".parse().expect("a time"))
 }
 
-fn answers(facts: &mut Facts) -> &mut Answers {
+fn answers(facts: &mut Facts) -> &mut Responses {
     facts.answers.as_mut().expect("answers")
 }
 
-fn leader(facts: &mut Facts) -> &mut Answer {
+fn leader(facts: &mut Facts) -> &mut MemberResponse {
     answers(facts).members.values_mut().flatten().next().expect("an answer")
 }
 
@@ -145,7 +145,7 @@ c      orders-2-0   ready   0       2          -      25%    1.0       node";
 }
 
 #[test]
-fn each_trouble_is_named_and_decides_the_verdict() {
+fn each_problem_is_named_and_decides_the_verdict() {
     type Row = (fn(&mut Facts), bool, &'static str);
     let table: [Row; 18] = [
         (|it| it.operator = Operator::Absent, false, "OperatorAbsent: no operator runs"),
@@ -225,7 +225,7 @@ fn what_several_conditions_say_is_said_once() {
 #[test]
 fn many_queues_with_any_names_still_fit_on_the_screen() {
     let mut facts = well();
-    let behind = |id| Group { in_sync_replicas: Some(2), ..group(id, Some(&format!("//\x1b[2J\n{id}"))) };
+    let behind = |id| RaftGroupInfo { in_sync_replicas: Some(2), ..group(id, Some(&format!("//\x1b[2J\n{id}"))) };
     leader(&mut facts).groups.extend((2..1002).map(behind));
     let text = shown(&facts);
     assert!(text.lines().count() <= 24 && !text.contains('\x1b') && text.contains("and 995 more"), "{text}");
@@ -270,7 +270,7 @@ fn ready_members_behind_a_slow_api_server_are_not_called_down() {
         let mut facts = well();
         silence(&mut facts, members);
         let asked = std::mem::take(&mut answers(&mut facts).members);
-        facts.answers = Ok(Answers::of(asked, &facts.pods));
+        facts.answers = Ok(Responses::of(asked, &facts.pods));
         let text = shown(&facts);
         assert!(text.contains("orders-0-0   could not be asked") && !report::of(&facts).well, "{text}");
         assert!(["not ready", "STOPPED", "NOT served"].iter().all(|alarm| !text.contains(alarm)), "{text}");
@@ -286,7 +286,7 @@ fn links_that_are_down_are_named() {
         { "vhost": "shop", "name": "east", "kind": "exchange", "resource": "events", "state": "blocked" },
     ]);
     let mut facts = well();
-    answers(&mut facts).links_down = links::down_among(all).ok();
+    answers(&mut facts).links_down = link_status::down_among(all).ok();
     let expected = "Links that are down:
   shovel 'out' in '/': down: no access
   upstream 'east' of exchange 'events' in 'shop': blocked";

@@ -14,7 +14,7 @@ use kube::{
 };
 
 use super::report::Finding;
-use crate::connection::Connection;
+use crate::kube_client::Connection;
 
 /// Kinds that are not installed, or that the user may not list, are left out.
 pub async fn unready(connection: &Connection, cluster: &Names) -> Vec<Finding> {

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::redact;
-use crate::{links::Link, output::printable};
+use crate::{link_status::Link, output::printable};
 
 /// The summary repeats this file.
 pub const LINKS_DOWN: &str = "health/links-down.json";

@@ -6,16 +6,16 @@ use holdfast::api::v1alpha1::Names;
 use serde_json::{Value, json};
 
 use super::bundle::{Content, Found, LINKS_DOWN};
-use super::objects::place;
-use crate::brokers::{ALL, Brokers, METRICS_PORT, metrics};
-use crate::connection::Connection;
-use crate::forward::Forward;
-use crate::links;
+use super::objects::namespaced_name;
+use crate::admin_client::{ALL, Brokers, METRICS_PORT, metrics};
+use crate::kube_client::Connection;
+use crate::link_status;
+use crate::port_forward::Forward;
 
 /// The names of those pods that are members.
 pub fn members(names: &Names, pods: &[Value]) -> Vec<String> {
     let is_member = |pod: &String| Names::number(pod).parse().is_ok_and(|number| names.pod(number) == *pod);
-    pods.iter().map(|pod| place(&pod["metadata"]).1).filter(is_member).collect()
+    pods.iter().map(|pod| namespaced_name(&pod["metadata"]).1).filter(is_member).collect()
 }
 
 pub async fn read(connection: &Connection, names: &Names, members: &[String]) -> Vec<Found> {
@@ -40,7 +40,7 @@ pub async fn read(connection: &Connection, names: &Names, members: &[String]) ->
 }
 
 async fn answers(brokers: &Brokers, pod: &str) -> Vec<Found> {
-    let broker = match brokers.reach(pod).await {
+    let broker = match brokers.connect(pod).await {
         Ok(broker) => broker,
         Err(error) => return vec![(format!("health/{pod}"), Err(error))],
     };
@@ -55,7 +55,7 @@ async fn answers(brokers: &Brokers, pod: &str) -> Vec<Found> {
     }
     if health["metadataLeader"] == pod {
         routes.push(("rebalance", "rebalance".to_owned()));
-        found.push((LINKS_DOWN.to_owned(), links::down(&broker).await.map(|links| Content::Value(json!(links)))));
+        found.push((LINKS_DOWN.to_owned(), link_status::down(&broker).await.map(|links| Content::Value(json!(links)))));
     }
     found.push((format!("health/{pod}/health.json"), Ok(Content::Value(health))));
     for (name, route) in routes {

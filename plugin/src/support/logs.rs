@@ -9,16 +9,16 @@ use kube::api::LogParams;
 use serde_json::Value;
 
 use super::bundle::{Content, Found};
-use super::objects::{items, place};
+use super::objects::{items, namespaced_name};
 use super::redact::is_holdfast;
-use crate::connection::{Connection, in_words};
+use crate::kube_client::{Connection, describe_error};
 
 /// How many logs are read at the same time.
 const AT_ONCE: usize = 8;
 
 /// How much of each log is read.
 #[derive(Clone, Copy)]
-pub struct Part {
+pub struct LogLimits {
     pub lines: i64,
     pub since: Option<Duration>,
 }
@@ -32,7 +32,7 @@ struct Log {
     previous: bool,
 }
 
-pub async fn read(connection: &Connection, pods: &[Value], part: Part) -> Vec<Found> {
+pub async fn read(connection: &Connection, pods: &[Value], part: LogLimits) -> Vec<Found> {
     let read = |log: Log| async move {
         let which = LogParams {
             container: Some(log.container.clone()),
@@ -43,13 +43,13 @@ pub async fn read(connection: &Connection, pods: &[Value], part: Part) -> Vec<Fo
         };
         let text = Api::<Pod>::namespaced(connection.client.clone(), &log.namespace).logs(&log.pod, &which).await;
         let run = if log.previous { ".previous" } else { "" };
-        (format!("logs/{}/{}{run}.log", log.pod, log.container), text.map(Content::Text).map_err(in_words))
+        (format!("logs/{}/{}{run}.log", log.pod, log.container), text.map(Content::Text).map_err(describe_error))
     };
     stream::iter(pods.iter().flat_map(logs_of)).map(read).buffered(AT_ONCE).collect().await
 }
 
 fn logs_of(pod: &Value) -> Vec<Log> {
-    let (namespace, name) = place(&pod["metadata"]);
+    let (namespace, name) = namespaced_name(&pod["metadata"]);
     let containers = items(&pod["spec"]["initContainers"]).chain(items(&pod["spec"]["containers"]));
     let mut logs = Vec::new();
     for container in containers.filter(|it| is_holdfast(&it["command"])).filter_map(|it| it["name"].as_str()) {

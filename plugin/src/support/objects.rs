@@ -12,7 +12,7 @@ use http::Request;
 use serde_json::{Value, json};
 
 use super::bundle::{Bundle, Content};
-use crate::connection::{Connection, in_words};
+use crate::kube_client::{Connection, describe_error};
 
 const OWN_GROUP: &str = "/apis/holdfast.dev/v1alpha1";
 const CORE: &str = "/api/v1";
@@ -96,7 +96,7 @@ impl Collector<'_> {
     /// Puts the objects into the bundle, or the reason why there are none, and returns them.
     fn keep(&mut self, name: &str, found: Result<Vec<Value>>) -> Vec<Value> {
         let objects = found.as_ref().cloned().unwrap_or_default();
-        self.seen.extend(objects.iter().map(|object| place(&object["metadata"])));
+        self.seen.extend(objects.iter().map(|object| namespaced_name(&object["metadata"])));
         if found.is_err() || !objects.is_empty() {
             self.bundle.add(format!("objects/{name}.json"), found.map(|items| Content::Value(items.into())));
         }
@@ -126,9 +126,8 @@ impl Collector<'_> {
         let mut events = Vec::new();
         for namespace in self.seen.iter().map(|(namespace, _)| namespace).collect::<BTreeSet<_>>() {
             match list(self.connection, CORE, Some(namespace), "events", "").await {
-                Ok(all) => {
-                    events.extend(all.into_iter().filter(|it| self.seen.contains(&place(&it["involvedObject"]))))
-                }
+                Ok(all) => events
+                    .extend(all.into_iter().filter(|it| self.seen.contains(&namespaced_name(&it["involvedObject"])))),
                 Err(error) => self.bundle.leave_out(format!("the Events of the namespace {namespace}"), &error),
             }
         }
@@ -164,7 +163,7 @@ async fn get(connection: &Connection, path: &str) -> Result<Option<Value>> {
     match connection.client.request(Request::get(path).body(Vec::new())?).await {
         Ok(found) => Ok(Some(found)),
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
-        Err(error) => Err(in_words(error)),
+        Err(error) => Err(describe_error(error)),
     }
 }
 
@@ -185,14 +184,14 @@ pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// The namespace and the name in metadata, or in a reference.
-pub fn place(of: &Value) -> (String, String) {
+pub fn namespaced_name(of: &Value) -> (String, String) {
     let text = |key: &str| of[key].as_str().unwrap_or_default().to_owned();
     (text("namespace"), text("name"))
 }
 
 fn refers_to(object: &Value, names: &Names) -> bool {
-    let (namespace, name) = place(&object["spec"]["cluster"]);
-    let namespace = if namespace.is_empty() { place(&object["metadata"]).0 } else { namespace };
+    let (namespace, name) = namespaced_name(&object["spec"]["cluster"]);
+    let namespace = if namespace.is_empty() { namespaced_name(&object["metadata"]).0 } else { namespace };
     name == names.cluster && namespace == names.namespace
 }
 

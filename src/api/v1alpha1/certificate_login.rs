@@ -44,7 +44,7 @@ pub enum CertificateLoginMode {
 
 impl CertificateLoginSpec {
     /// The Secret that the pods mount.
-    pub fn authorities(&self) -> Option<&str> {
+    pub fn ca_secret(&self) -> Option<&str> {
         self.secret_name.as_deref().filter(|_| self.mode != CertificateLoginMode::Off)
     }
 }

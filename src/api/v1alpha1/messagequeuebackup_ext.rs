@@ -41,7 +41,7 @@ pub const UNFINISHED_FINALIZER: &str = "holdfast.dev/unfinished-backup";
 
 /// What is left of a complete backup, with the names of its deleted snapshots.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Remains {
+pub enum BackupIntegrity {
     /// Every queue, perhaps with fewer copies.
     All,
     /// Not every queue; single queues and virtual hosts can still be restored.
@@ -51,7 +51,7 @@ pub enum Remains {
     Released(String),
 }
 
-impl Remains {
+impl BackupIntegrity {
     pub fn is_nothing(&self) -> bool {
         matches!(self, Self::Nothing(_) | Self::Released(_))
     }
@@ -74,18 +74,18 @@ impl Remains {
 
 impl MessageQueueBackup {
     /// What is left of the backup without the snapshots in `gone`.
-    pub fn remains(&self, gone: &BTreeSet<String>) -> Remains {
+    pub fn integrity(&self, gone: &BTreeSet<String>) -> BackupIntegrity {
         let status = self.status_or_default();
         let (gone, left): (Vec<_>, Vec<_>) = status.snapshots.into_iter().partition(|one| gone.contains(&one.name));
         let gone: Vec<String> = gone.into_iter().map(|snapshot| snapshot.name).collect();
         let is_left = |member: &String| left.iter().any(|snapshot| snapshot.member == *member);
         let holders = status.barrier.unwrap_or_default().holders;
         match gone.is_empty() {
-            true => Remains::All,
-            false if left.is_empty() => Remains::Nothing(gone),
+            true => BackupIntegrity::All,
+            false if left.is_empty() => BackupIntegrity::Nothing(gone),
             // Without `holders`, any deleted snapshot may have held data that no other snapshot holds.
-            false if !holders.is_empty() && holders.iter().all(|set| set.iter().any(is_left)) => Remains::All,
-            false => Remains::Part(gone),
+            false if !holders.is_empty() && holders.iter().all(|set| set.iter().any(is_left)) => BackupIntegrity::All,
+            false => BackupIntegrity::Part(gone),
         }
     }
 
@@ -135,13 +135,13 @@ impl MessageQueueBackup {
     }
 
     /// When the backup's next attempt begins. None if no attempt is planned, or if the time has passed.
-    pub fn pauses_until(&self, now: Timestamp) -> Option<Timestamp> {
+    pub fn next_attempt_at(&self, now: Timestamp) -> Option<Timestamp> {
         let at = self.status.as_ref()?.retry_at.as_ref()?.parse().ok()?;
         (at > now).then_some(at)
     }
 
     /// When work on the backup began. If that is unknown: when the object was created, or else `now`.
-    pub fn begun(&self, now: Timestamp) -> Timestamp {
+    pub fn started_at(&self, now: Timestamp) -> Timestamp {
         let started = self.status.as_ref().and_then(|status| status.started_at.as_ref()?.parse().ok());
         started.or(self.metadata.creation_timestamp.as_ref().map(|time| time.0)).unwrap_or(now)
     }
@@ -194,7 +194,7 @@ impl fmt::Display for LeftOut {
 
 impl BackupPhase {
     /// Has the backup ended, whether it completed or failed?
-    pub fn is_over(self) -> bool {
+    pub fn is_finished(self) -> bool {
         matches!(self, Self::Completed | Self::Failed)
     }
 }
@@ -202,7 +202,7 @@ impl BackupPhase {
 /// Annotations that keep Argo CD from deleting an object that has no owner or must outlive its owner. Because of the
 /// label `app.kubernetes.io/instance`, Argo CD may consider the object its own. It deletes such objects if they are not
 /// in Git and have no owner. See <https://argo-cd.readthedocs.io/en/stable/user-guide/sync-options/>.
-pub fn keepsake_annotations() -> BTreeMap<String, String> {
+pub fn no_prune_annotations() -> BTreeMap<String, String> {
     let pairs = [
         ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
         ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
@@ -213,7 +213,7 @@ pub fn keepsake_annotations() -> BTreeMap<String, String> {
 /// Annotations of a schedule's backups. With label tracking, Argo CD would stay `Degraded` for as long as a failed one
 /// is kept. The schedule's own health reports the latest backup.
 pub fn scheduled_annotations() -> BTreeMap<String, String> {
-    let mut annotations = keepsake_annotations();
+    let mut annotations = no_prune_annotations();
     annotations.insert("argocd.argoproj.io/ignore-healthcheck".into(), "true".into());
     annotations
 }

@@ -4,7 +4,7 @@ use super::{ConditionType, MessageQueueBackupSchedule, Reason};
 
 impl MessageQueueBackupSchedule {
     /// The reasons of the condition Ready with which no backups are due.
-    pub const RESTING: [Reason; 6] = [
+    pub const IDLE_REASONS: [Reason; 6] = [
         Reason::Hibernated,
         Reason::Suspended,
         Reason::Standby,
@@ -15,10 +15,10 @@ impl MessageQueueBackupSchedule {
 
     /// Did the last pass create nothing because the schedule is suspended, or the cluster is hibernated or refuses
     /// clients by intent?
-    pub fn rests(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         let mut conditions = self.status.iter().flat_map(|status| &status.conditions);
         let ready = conditions.find(|condition| condition.type_ == ConditionType::Ready.to_string());
-        let resting = Self::RESTING.map(|reason| reason.to_string());
+        let resting = Self::IDLE_REASONS.map(|reason| reason.to_string());
         ready.is_some_and(|ready| resting.contains(&ready.reason))
     }
 }

@@ -41,7 +41,7 @@ pub const OPTIONAL_ANNOTATION: &str = "holdfast.dev/optional";
 /// On a volume claim: the cluster's id. It is written before any broker gets the id.
 pub const CLUSTER_ID_ANNOTATION: &str = "holdfast.dev/cluster-id";
 /// On a volume claim: the founder's name and disk, `name/uuid`.
-pub const FOUNDER_ANNOTATION: &str = "holdfast.dev/founder";
+pub const BOOTSTRAP_MEMBER_ANNOTATION: &str = "holdfast.dev/founder";
 /// On a volume claim: the UUID of the data directory that joined the cluster. If the disk is blank although the claim
 /// has this annotation, data was lost.
 pub const MEMBER_UUID_ANNOTATION: &str = "holdfast.dev/member-uuid";
@@ -57,7 +57,7 @@ pub const LEFT_ANNOTATION: &str = "holdfast.dev/left";
 pub const LEFT_AND_DELETED: &str = "deleted";
 /// On a member's StatefulSet, after a forced recovery: the cluster's id and the lowest epoch that the member's disk may
 /// have, `id/epoch`.
-pub const LEAST_EPOCH_ANNOTATION: &str = "holdfast.dev/least-epoch";
+pub const MIN_EPOCH_ANNOTATION: &str = "holdfast.dev/least-epoch";
 /// The broker's container in a pod.
 pub const BROKER_CONTAINER: &str = "broker";
 
@@ -144,11 +144,11 @@ impl ListenersSpec {
 }
 
 /// Brokers give a queue at most this many replicas.
-pub const MOST_REPLICAS: i32 = 7;
+pub const MAX_REPLICAS: i32 = 7;
 
 /// The greatest replication factor that this many members allow. Factors are odd.
-pub fn greatest_factor(members: usize) -> i32 {
-    let members = i32::try_from(members).unwrap_or(i32::MAX).clamp(1, MOST_REPLICAS);
+pub fn max_factor(members: usize) -> i32 {
+    let members = i32::try_from(members).unwrap_or(i32::MAX).clamp(1, MAX_REPLICAS);
     members - (members + 1) % 2
 }
 
@@ -177,7 +177,7 @@ impl HealthSpec {
     }
 
     /// A broker that has not answered for this long is removed from the client Service.
-    pub fn patience(&self) -> Duration {
+    pub fn unresponsive_timeout(&self) -> Duration {
         self.interval() * self.failure_threshold.max(1) as u32
     }
 
@@ -211,7 +211,7 @@ impl MessageQueueClusterStatus {
     }
 
     /// Has any member joined? `cluster_id` does not answer this, since it is set before the first member joins.
-    pub fn was_founded(&self) -> bool {
+    pub fn was_bootstrapped(&self) -> bool {
         self.members.iter().any(|member| member.uuid.is_some())
     }
 
@@ -299,7 +299,7 @@ impl Names {
         format!("{}-connection", self.cluster)
     }
     /// The certificate authority; never mounted into a pod.
-    pub fn authority_secret(&self) -> String {
+    pub fn ca_secret(&self) -> String {
         format!("{}-ca", self.cluster)
     }
     /// The brokers' certificate.

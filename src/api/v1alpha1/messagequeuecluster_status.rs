@@ -25,7 +25,7 @@ pub struct MessageQueueClusterStatus {
 
     /// The one member that was asked to bootstrap the cluster. It is asked again only while it has the same disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub founder: Option<Founder>,
+    pub founder: Option<BootstrapMember>,
 
     /// The backup that the cluster began with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -205,7 +205,7 @@ pub struct RebalanceFailure {
 /// The member that was asked to bootstrap the cluster.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-pub struct Founder {
+pub struct BootstrapMember {
     /// The name of the member.
     pub member: String,
     /// UUID of its data directory at that time.

@@ -27,7 +27,7 @@ impl MessageQueueRestore {
     }
 
     /// When work on the restore began. If that is unknown: when the object was created, or else `now`.
-    pub fn begun(&self, now: Timestamp) -> Timestamp {
+    pub fn started_at(&self, now: Timestamp) -> Timestamp {
         let started = self.status.as_ref().and_then(|status| status.started_at.as_ref()?.parse().ok());
         started.or(self.metadata.creation_timestamp.as_ref().map(|time| time.0)).unwrap_or(now)
     }
@@ -86,7 +86,7 @@ impl fmt::Display for MessageQueueRestoreSpec {
 
 impl RestorePhase {
     /// Has the restore ended, whether it completed or failed?
-    pub fn is_over(self) -> bool {
+    pub fn is_finished(self) -> bool {
         matches!(self, Self::Completed | Self::Failed)
     }
 }

@@ -51,16 +51,16 @@ macro_rules! kind {
 }
 
 mod access;
-mod links;
+mod cel_rules;
 mod policies;
 mod routing;
-mod rules;
+mod shovel_federation;
 mod topic;
 
 pub use access::*;
-pub use links::*;
 pub use policies::*;
 pub use routing::*;
+pub use shovel_federation::*;
 pub use topic::*;
 
 /// Arguments, or the definition of a policy.
@@ -82,7 +82,7 @@ pub(super) fn definitions() -> [CustomResourceDefinition; 13] {
         SuperStream::crd(),
         Topic::crd(),
     ]
-    .map(rules::references_fixed_once_recorded)
+    .map(cel_rules::references_immutable_once_recorded)
 }
 
 /// The cluster of a broker object, and its deletion policy.
@@ -90,7 +90,7 @@ pub(super) fn definitions() -> [CustomResourceDefinition; 13] {
 #[serde(rename_all = "camelCase")]
 pub struct Ownership {
     /// The MessageQueueCluster. It cannot change once `status.clusterUid` is set.
-    #[schemars(transform = rules::named)]
+    #[schemars(transform = cel_rules::named)]
     pub cluster: TopologyCluster,
     /// With `retain`, deleting this object changes nothing in the cluster.
     #[serde(default)]
@@ -111,7 +111,7 @@ pub struct TopologyCluster {
     pub namespace: Option<String>,
     /// Rejected: the operator manages only its own clusters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = rules::of_foreign_broker)]
+    #[schemars(transform = cel_rules::of_foreign_broker)]
     pub connection_secret: Option<NameReference>,
 }
 

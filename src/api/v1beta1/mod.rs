@@ -7,18 +7,21 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
 
-mod authentication;
-mod cluster;
-mod formats;
-mod rule;
-mod topology;
+mod authentication_rules;
+mod cel_rule;
+mod cluster_rules;
+mod format_rules;
+mod topology_rules;
 
-use rule::Rule;
+use cel_rule::Rule;
 
 pub const API_VERSION: &str = "holdfast.dev/v1beta1";
 
 fn rules() -> Vec<Rule> {
-    [formats::rules(), cluster::rules(), authentication::rules(), topology::rules()].into_iter().flatten().collect()
+    [format_rules::rules(), cluster_rules::rules(), authentication_rules::rules(), topology_rules::rules()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Adds this version to a CRD of `v1alpha1`, and moves the descriptions of the fields here. With two copies of them, a

@@ -2,16 +2,16 @@
 
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Volume};
 
-use super::{CONTAINER, Errand, data, empty_claim, ephemeral_volume, job_with};
+use super::{BrokerJob, CONTAINER, data, empty_claim, ephemeral_volume, job_with};
 use crate::{
     cluster_view::validate::ValidatedCluster,
     pods::{
-        archive_store::MountedArchive,
+        archive_mounts::MountedArchive,
+        mesh_and_identity,
         parts::{PodParts, volume_mount},
-        platform,
         pod_template::{DATA_PATH, merge::merge},
     },
-    resources::object::Object,
+    resources::rendered_object::Object,
 };
 
 const SCRATCH_VOLUME: &str = "scratch";
@@ -34,7 +34,7 @@ pub fn args(source: &MountedArchive) -> Vec<String> {
     own.into_iter().chain(source.options()).collect()
 }
 
-pub fn job(cluster: &ValidatedCluster, errand: Errand<'_>, source: &MountedArchive, scratch: Scratch<'_>) -> Object {
+pub fn job(cluster: &ValidatedCluster, errand: BrokerJob<'_>, source: &MountedArchive, scratch: Scratch<'_>) -> Object {
     let mut parts = PodParts::default();
     parts.volumes.push(volume(cluster, scratch));
     parts.mounts.push(volume_mount(SCRATCH_VOLUME, DATA_PATH));
@@ -44,7 +44,8 @@ pub fn job(cluster: &ValidatedCluster, errand: Errand<'_>, source: &MountedArchi
         let pod = &mut job.body["spec"]["template"]["spec"];
         let keys = NAME_LOOKUP.iter().chain(IDENTITY.iter().filter(|_| source.is_ambient()));
         merge(pod, &keys.filter_map(|key| Some((*key, overrides["spec"].get(key)?.clone()))).collect());
-        if let Some(identity) = platform::manual_identity(overrides, CONTAINER).filter(|_| source.is_ambient()) {
+        if let Some(identity) = mesh_and_identity::manual_identity(overrides, CONTAINER).filter(|_| source.is_ambient())
+        {
             merge(pod, &identity);
         }
     }

@@ -5,14 +5,14 @@ use kube::Api;
 
 use super::{
     ObservedCluster,
-    references::{self, Kind},
+    missing_references::{self, Kind},
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Reason},
     broker_admin::{ArchiveStatus, HandOverStage, SourceProgress},
     cluster_view::archives::{own_archive, source_archive},
-    pods::archive_store::{Access, MountedArchive, NeededSecret},
-    reconciler::{Context, Doing, Error, blocker::Blocker},
+    pods::archive_mounts::{Access, MountedArchive, NeededSecret},
+    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
 };
 
 impl ObservedCluster {
@@ -56,10 +56,10 @@ pub(super) async fn problems(
     if mqc.spec.hibernate {
         return Ok(problems);
     }
-    let is_read = !observed.is_founded(&mqc.status_or_default()) || mqc.pending_demotion().is_some();
+    let is_read = !observed.is_bootstrapped(&mqc.status_or_default()) || mqc.pending_demotion().is_some();
     let source = source_archive(mqc, observed).filter(|_| is_read);
     for (field, archive) in own_archive(mqc).into_iter().chain(source) {
-        if !references::secrets_come_with_pods(&mqc.spec) {
+        if !missing_references::secrets_come_with_pods(&mqc.spec) {
             for secret in archive.secrets() {
                 problems.secrets.extend(secret_problem(ctx, mqc, field, &archive, secret).await?);
             }
@@ -77,7 +77,7 @@ async fn secret_problem(
     NeededSecret { field, name, keys, .. }: NeededSecret<'_>,
 ) -> Result<Option<Blocker>, Error> {
     let namespace = mqc.namespace_or_default();
-    let lack = match references::read_keys(ctx, &namespace, Kind::Secret, name).await? {
+    let lack = match missing_references::read_keys(ctx, &namespace, Kind::Secret, name).await? {
         None => "does not exist".to_owned(),
         Some(present) => match keys.iter().find(|key| !present.contains(**key)) {
             // A name as long as an encoded key may be one.
@@ -107,7 +107,7 @@ async fn claim_problem(
     let Some(name) = &archive.store.claim_name else { return Ok(None) };
     let namespace = mqc.namespace_or_default();
     let api = Api::<PersistentVolumeClaim>::namespaced(ctx.client.clone(), &namespace);
-    let claim = match references::is_name(name) {
+    let claim = match missing_references::is_name(name) {
         true => api.get_opt(name).await.doing(|| format!("cannot read PersistentVolumeClaim {name}"))?,
         false => None,
     };

@@ -6,10 +6,10 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
-use super::references::{Kind, read_keys, secrets_come_with_pods};
+use super::missing_references::{Kind, read_keys, secrets_come_with_pods};
 use crate::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueClusterSpec, Reason},
-    api_error::in_words,
+    api_error::describe_error,
     cluster_view::authentication::{Authentication, SecretKey},
     reconciler::{Context, Error, blocker::Blocker, elapsed},
 };
@@ -105,7 +105,7 @@ async fn read_field(ctx: &Context, path: &'static str, field: &str) -> Result<Va
         Err(kube::Error::Api(status)) if status.code == 404 => {
             ("not found. The API server's --service-account-issuer must be an HTTPS URL".into(), true)
         }
-        Err(error) => (in_words(&error), false),
+        Err(error) => (describe_error(&error), false),
     };
     let message = format!("authentication.serviceAccounts: the operator cannot read {path} of the API server: {why}");
     Err(KeysUnreadable { message, is_refused })

@@ -6,7 +6,7 @@ use kube::{Api, Resource, ResourceExt};
 use crate::{
     api::v1alpha1::{DefaultUserSpec, MessageQueueCluster},
     broker_admin::Credentials,
-    reconciler::{Context, Doing, Error},
+    reconciler::{Context, Error, ErrorContext},
     resources::ownership::controller_of,
     secrets::secret_text::{LONGEST_NAME, LONGEST_PASSWORD, NotOneLine, one_line},
 };

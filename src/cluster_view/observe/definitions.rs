@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use crate::{
     api::v1alpha1::{DefinitionsSpec, MessageQueueCluster},
     formats::digest::hex_digest,
-    reconciler::{Context, Doing, Error},
+    reconciler::{Context, Error, ErrorContext},
 };
 
 #[derive(Clone, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use crate::{
     reconciler::{Context, Error, blocker::Blocker},
     resources::{
         jobs::observe::{LoaderFacts, loaders},
-        snapshots::{self, Copies, Source},
+        volume_snapshots::{self, BackupSnapshots, Source},
     },
 };
 
@@ -43,7 +43,7 @@ pub(super) async fn observe(
     let recovery = mqc.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.recovery.as_ref());
     let status = mqc.status_or_default();
     // Without a founder, no data was received.
-    let is_over = observed.is_founded(&status) || (recovery.is_none() && status.founder.is_none());
+    let is_over = observed.is_bootstrapped(&status) || (recovery.is_none() && status.founder.is_none());
     if is_over || mqc.spec.hibernate {
         return Ok(None);
     }
@@ -57,14 +57,14 @@ pub(super) async fn observe(
     };
     let own = object_labels(&mqc.name_any(), COMPONENT);
     let loaders = loaders(ctx, &mqc.namespace_or_default(), &own, now).await?.jobs;
-    let founder = status.founder.as_ref().and_then(|founder| {
+    let bootstrap_member = status.founder.as_ref().and_then(|bootstrap_member| {
         let endpoint = observed
             .members
             .values()
-            .find_map(|m| m.endpoint.as_ref().filter(|endpoint| endpoint.member == founder.member));
+            .find_map(|m| m.endpoint.as_ref().filter(|endpoint| endpoint.member == bootstrap_member.member));
         endpoint.cloned()
     });
-    let progress = match founder {
+    let progress = match bootstrap_member {
         Some(endpoint) => Some(ctx.brokers.restore_progress(&endpoint).await),
         None => None,
     };
@@ -79,7 +79,7 @@ async fn archive(
     from: &RecoverySource,
 ) -> Result<Option<ArchiveRecovery>, Error> {
     let Some(backup) = &from.backup else { return Ok(from.archive.clone()) };
-    let backup = snapshots::archived(ctx, &mqc.namespace_or_default(), &backup.name).await?;
+    let backup = volume_snapshots::archived(ctx, &mqc.namespace_or_default(), &backup.name).await?;
     Ok(backup.map(|backup| ArchiveRecovery {
         store: backup.store,
         encryption: backup.encryption,
@@ -104,7 +104,7 @@ async fn source(
 ) -> Result<Result<Source, Blocker>, Error> {
     let namespace = &mqc.namespace_or_default();
     let blocked = |message: String| Ok(Err(Blocker { reason: Reason::RestoreBlocked, message }));
-    let copies = match Copies::read(ctx, namespace, recovery).await? {
+    let copies = match BackupSnapshots::read(ctx, namespace, recovery).await? {
         Ok(copies) => copies,
         Err(blocker) => return blocked(blocker.message),
     };
@@ -112,9 +112,9 @@ async fn source(
     let is_ambiguous = recovery.backup.is_none() && copies.are_mixed;
     // A verification reads all snapshots, so it waits for unfinished ones.
     let is_early = mqc.labels().contains_key(VERIFICATION_LABEL) && !copies.unfinished.is_empty();
-    match copies.lack() {
+    match copies.why_incomplete() {
         Some(lack) => blocked(lack),
-        None if is_ambiguous || is_early => blocked(copies.trouble()),
+        None if is_ambiguous || is_early => blocked(copies.problem()),
         None => Ok(Ok(Source { left_out: copies.unusable.into_values().collect(), ..copies.source })),
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::{
-    super::{drained_zones, members, placement},
+    super::{drained_zones, members, zone_placement},
     MemberFacts, ObservedCluster, nodes,
 };
 use crate::{
@@ -22,7 +22,7 @@ pub(super) struct ZoneFacts {
 
 /// Sets [`MemberFacts::waits_in_vain`]. Only a pod with the StatefulSet's present placement counts. Without a storage
 /// class, no other zone would help.
-pub(super) fn note_waits(mqc: &MessageQueueCluster, observed: &mut ObservedCluster, now: Timestamp) {
+pub(super) fn record_waits(mqc: &MessageQueueCluster, observed: &mut ObservedCluster, now: Timestamp) {
     if observed.storage_class_problem.is_some() {
         return;
     }
@@ -49,7 +49,7 @@ pub(super) async fn observe(
         return None;
     }
     let spec = &mqc.spec.placement;
-    let chooses = members.iter().any(|number| placement::needs_a_zone(spec, &mqc.names(), *number, observed));
+    let chooses = members.iter().any(|number| zone_placement::needs_a_zone(spec, &mqc.names(), *number, observed));
     let nodes = nodes::all(ctx).await?;
     let (mut with_nodes, mut in_service) = (BTreeSet::new(), BTreeSet::new());
     for node in nodes.iter() {

@@ -183,9 +183,9 @@ fn leftover_volumes_of_the_same_cluster_become_members() {
     let mut blank = left(5, "c1");
     blank.members.values_mut().for_each(|m| m.volume.as_mut().expect("a volume").cluster_id = None);
     assert_eq!(check(serde_json::json!({}), &blank).blockers, vec![]);
-    let mut founded = mqc(serde_json::json!({}));
-    founded.status = serde_json::from_value(serde_json::json!({"clusterID": "c2"})).expect("a status");
-    assert_eq!(validate(&founded, &left(5, "c1"), &settings()).blockers, vec![]);
+    let mut bootstrapped = mqc(serde_json::json!({}));
+    bootstrapped.status = serde_json::from_value(serde_json::json!({"clusterID": "c2"})).expect("a status");
+    assert_eq!(validate(&bootstrapped, &left(5, "c1"), &settings()).blockers, vec![]);
 }
 
 #[test]
@@ -217,25 +217,26 @@ fn queues_get_as_many_replicas_as_the_members_allow() {
 
 #[test]
 fn fewer_members_than_replicas_are_refused() {
-    let mut founded = mqc(serde_json::json!({"members": 2}));
-    founded.status = serde_json::from_value(serde_json::json!({"clusterID": "c", "replication": {"factor": 3}})).ok();
-    let found = validate(&founded, &existing(5, "10Gi"), &settings());
+    let mut bootstrapped = mqc(serde_json::json!({"members": 2}));
+    bootstrapped.status =
+        serde_json::from_value(serde_json::json!({"clusterID": "c", "replication": {"factor": 3}})).ok();
+    let found = validate(&bootstrapped, &existing(5, "10Gi"), &settings());
     assert_eq!(found.blockers.iter().map(|b| b.reason).collect::<Vec<_>>(), [Reason::MembersNotRemovable]);
     assert!(found.blockers[0].message.contains("set members to 3 or more"), "{}", found.blockers[0].message);
     assert_eq!(found.cluster.map(|c| (c.members.len(), c.surplus)), Some((5, 0)), "nobody leaves");
-    founded.spec.members = 3;
-    let found = validate(&founded, &existing(5, "10Gi"), &settings());
+    bootstrapped.spec.members = 3;
+    let found = validate(&bootstrapped, &existing(5, "10Gi"), &settings());
     assert_eq!((found.blockers, found.cluster.map(|c| c.surplus)), (vec![], Some(2)));
     let replication = serde_json::json!({"clusterID": "c", "replication": {"factor": 5}});
-    founded.status = serde_json::from_value(replication).expect("a status");
+    bootstrapped.status = serde_json::from_value(replication).expect("a status");
     for (members, fewer) in [
         (1, "if one replica is enough, replication.factor to 1"),
         (2, "if one replica is enough, replication.factor to 1"),
         (3, "if 3 replicas are enough, replication.factor to 3"),
         (4, "if 3 replicas are enough, replication.factor to 3"),
     ] {
-        founded.spec.members = members;
-        let said = validate(&founded, &existing(5, "10Gi"), &settings()).blockers.remove(0).message;
+        bootstrapped.spec.members = members;
+        let said = validate(&bootstrapped, &existing(5, "10Gi"), &settings()).blockers.remove(0).message;
         assert!(said.contains("set members to 5 or more") && said.contains(fewer), "{said}");
     }
 }
@@ -266,24 +267,24 @@ fn a_new_members_volume_is_as_large_as_the_autoscaled_ones() {
     for member in observed.members.values_mut() {
         member.stateful_set.as_mut().expect("a set").claim_size = Some("10Gi".into());
     }
-    let mut founded = mqc(serde_json::json!({"members": 4, "storage": {"size": "10Gi"}}));
-    founded.status = serde_json::from_value(serde_json::json!({"clusterID": "c"})).expect("a status");
-    let found = validate(&founded, &observed, &settings());
+    let mut bootstrapped = mqc(serde_json::json!({"members": 4, "storage": {"size": "10Gi"}}));
+    bootstrapped.status = serde_json::from_value(serde_json::json!({"clusterID": "c"})).expect("a status");
+    let found = validate(&bootstrapped, &observed, &settings());
     assert_eq!((found.blockers, found.cluster.expect("valid").storage_size.0), (vec![], "20Gi".into()));
 }
 
 #[test]
-fn a_founded_cluster_keeps_its_image_after_an_operator_upgrade() {
+fn a_bootstrapped_cluster_keeps_its_image_after_an_operator_upgrade() {
     let tagged = check(serde_json::json!({"version": "1.2"}), &ObservedCluster::default()).cluster.expect("valid");
     assert_eq!(tagged.template.image, "registry:5000/holdfast/broker:1.2");
-    let mut founded = mqc(serde_json::json!({}));
+    let mut bootstrapped = mqc(serde_json::json!({}));
     for (status, expected) in [
         (serde_json::json!({"clusterID": "c", "image": "old:1"}), "old:1"),
         (serde_json::json!({"clusterID": "c", "image": "bad:2", "readyImage": "old:1"}), "old:1"),
         (serde_json::json!({"image": "bad:2"}), "registry:5000/holdfast/broker:dev"),
     ] {
-        founded.status = serde_json::from_value(status).expect("a status");
-        let kept = validate(&founded, &ObservedCluster::default(), &settings()).cluster.expect("valid");
+        bootstrapped.status = serde_json::from_value(status).expect("a status");
+        let kept = validate(&bootstrapped, &ObservedCluster::default(), &settings()).cluster.expect("valid");
         assert_eq!(kept.template.image, expected);
     }
 }

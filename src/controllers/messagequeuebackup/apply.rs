@@ -10,7 +10,7 @@ use kube::{
 };
 
 use super::{
-    archived, build,
+    archive_method, build,
     observe::{BackedUpFacts, BrokerFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep, HOLD},
 };
@@ -20,10 +20,10 @@ use crate::{
         UNFINISHED_FINALIZER,
     },
     broker_admin::{AdminError, ArchiveBackup, Barrier, BarrierRequest},
-    reconciler::{Context, Doing, Error, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
     resources::{
         finalizer,
-        snapshots::{cover, volume_snapshots},
+        volume_snapshots::{member_selection, volume_snapshots},
     },
 };
 
@@ -68,7 +68,7 @@ pub async fn apply(
         BackupStep::Begin { .. } if observed.writer.is_some() => {
             finalizer::set(ctx, backup, UNFINISHED_FINALIZER, true).await.map(|()| Found::Nothing)
         }
-        BackupStep::Keep => archived::keep(ctx, backup, observed.writer.as_ref(), now).await,
+        BackupStep::Keep => archive_method::request_backup(ctx, backup, observed.writer.as_ref(), now).await,
         BackupStep::Wait(_) | BackupStep::Begin { .. } | BackupStep::Await(_) => Ok(Found::Nothing),
         BackupStep::Complete => hand_over(ctx, backup, observed).await,
         BackupStep::TakeBarrier { hold } => take_barrier(ctx, backup, observed, *hold).await,
@@ -137,8 +137,12 @@ async fn take_barrier(
         SnapshotMembers::All => cut.members.clone(),
         SnapshotMembers::Covering => {
             let zone = |(name, broker): (&String, &BrokerFacts)| Some((name.clone(), broker.zone.clone()?));
-            let holders = cover::avoiding(&cut.holders, &status.failed_members);
-            cover::cover(&holders, &cluster.brokers.iter().filter_map(zone).collect(), cover::COPIES)
+            let holders = member_selection::avoiding(&cut.holders, &status.failed_members);
+            member_selection::cover(
+                &holders,
+                &cluster.brokers.iter().filter_map(zone).collect(),
+                member_selection::COPIES,
+            )
         }
     };
     if members.is_empty() {
@@ -149,7 +153,7 @@ async fn take_barrier(
 }
 
 pub async fn is_there(ctx: &Context, backup: &MessageQueueBackup) -> Result<bool, Error> {
-    let present = ctx.fresh(backup).await?;
+    let present = ctx.refetch(backup).await?;
     Ok(present.is_some_and(|present| present.uid() == backup.uid() && present.metadata.deletion_timestamp.is_none()))
 }
 

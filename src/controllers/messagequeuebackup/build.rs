@@ -8,7 +8,7 @@ use super::observe::BackedUpFacts;
 use crate::api::v1alpha1::{
     BACKUP_LABEL, BACKUP_UID_LABEL, BARRIER_ANNOTATION, CLUSTER_ANNOTATION, HOLDERS_ANNOTATION, LEFT_OUT_ANNOTATION,
     MANIFEST_ANNOTATION, MEMBER_LABEL, MessageQueueBackup, MessageQueueCluster, Names, SCHEDULE_LABEL, SnapshotOwner,
-    SnapshotStatus, keepsake_annotations, object_labels,
+    SnapshotStatus, no_prune_annotations, object_labels,
 };
 
 /// The VolumeSnapshot of one member. Its labels and annotations are enough for a restore without the
@@ -41,7 +41,7 @@ pub fn volume_snapshot(backup: &MessageQueueBackup, snapshot: &SnapshotStatus, c
         },
         "spec": { "source": { "persistentVolumeClaimName": Names::claim(&snapshot.member) } },
     });
-    for (key, value) in keepsake_annotations() {
+    for (key, value) in no_prune_annotations() {
         body["metadata"]["annotations"][key] = json!(value);
     }
     // An incomplete set of snapshots is useless. The snapshots therefore belong to the backup at first, and are deleted

@@ -9,47 +9,47 @@ use kube::runtime::controller::Action;
 use crate::{
     api::v1alpha1::{BackupPhase, MessageQueueBackup},
     reconciler::{Context, Error},
-    resources::outcome,
+    resources::outcome_annotation,
 };
 
 mod apply;
-mod archived;
+mod archive_cleanup;
+mod archive_method;
 pub mod build;
-pub mod classes;
-pub mod copy;
+pub mod existence_check;
 pub mod observe;
-pub mod orphans;
+pub mod orphaned_holds;
 pub mod plan;
-pub mod remains;
+pub mod recreated_object;
+pub mod snapshot_classes;
 mod status;
-mod unfinished;
 pub mod verification;
 mod watch;
 
 /// One pass over one backup. Each step is in the status before it is taken, so that another operator process can
 /// continue or clean up.
 pub async fn reconcile(backup: Arc<MessageQueueBackup>, ctx: Arc<Context>) -> Result<Action, Error> {
-    let Some(backup) = ctx.fresh(&*backup).await? else { return Ok(Action::await_change()) };
+    let Some(backup) = ctx.refetch(&*backup).await? else { return Ok(Action::await_change()) };
     let next = advance(backup.clone(), ctx.clone()).await;
-    outcome::record(&ctx, &backup).await.and(next)
+    outcome_annotation::record(&ctx, &backup).await.and(next)
 }
 
 async fn advance(backup: MessageQueueBackup, ctx: Arc<Context>) -> Result<Action, Error> {
     let now = (ctx.clock)();
-    if let Some(next) = unfinished::let_go(&ctx, &backup, now).await? {
+    if let Some(next) = archive_cleanup::finalize(&ctx, &backup, now).await? {
         return Ok(next);
     }
     if backup.metadata.deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }
-    if let Some(next) = copy::settle(&ctx, &backup, now).await? {
+    if let Some(next) = recreated_object::restore_status(&ctx, &backup, now).await? {
         return Ok(next);
     }
     let phase = backup.status_or_default().phase;
-    if phase.is_over() {
-        let next = verification::go_on(&ctx, &backup, now).await?;
+    if phase.is_finished() {
+        let next = verification::advance(&ctx, &backup, now).await?;
         let is_settled = phase == BackupPhase::Completed && next == Action::await_change();
-        return if is_settled { remains::look(&ctx, &backup, now).await } else { Ok(next) };
+        return if is_settled { existence_check::check(&ctx, &backup, now).await } else { Ok(next) };
     }
     let Some(observed) = observe::observe(&ctx, &backup, now).await? else { return Ok(Action::await_change()) };
     let plan = plan::plan(&backup, &observed, now);

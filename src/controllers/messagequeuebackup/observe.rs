@@ -8,18 +8,18 @@ use kube::{
     api::{DynamicObject, ListParams},
 };
 
-use super::classes::Classes;
+use super::snapshot_classes::Classes;
 use crate::{
     api::v1alpha1::{
         BACKUP_UID_LABEL, BackupMethod, BackupPhase, MessageQueueBackup, MessageQueueCluster, Names, SnapshotStatus,
     },
-    backup_recovery::archive_writer::{ArchiveWriter, stands_aside},
+    backup_recovery::archive_leader::{ArchiveWriter, not_primary},
     broker_admin::{Endpoint, Health},
     cluster_view::observe::brokers_of,
-    reconciler::{Context, Doing, Error, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
     resources::{
-        outcome::is_copied_backup,
-        snapshots::{snapshot_kind, volume_snapshots},
+        outcome_annotation::is_copied_backup,
+        volume_snapshots::{snapshot_kind, volume_snapshots},
     },
 };
 
@@ -75,7 +75,7 @@ pub struct SnapshotFacts {
 }
 
 impl ObservedBackup {
-    pub fn note_snapshots(&self, snapshots: &mut [SnapshotStatus], now: Timestamp) {
+    pub fn record_snapshots(&self, snapshots: &mut [SnapshotStatus], now: Timestamp) {
         for snapshot in snapshots {
             let Some(facts) = self.snapshots.get(&snapshot.name) else { continue };
             snapshot.creation_time = facts.creation_time.clone();
@@ -114,7 +114,7 @@ pub async fn observe(
         .get_opt(&backup.spec.cluster.name)
         .await
         .doing(|| format!("cannot read cluster {} {}", backup.spec.cluster.name, what()))?;
-    if cluster.as_ref().is_some_and(|cluster| !ctx.looks_after(cluster)) {
+    if cluster.as_ref().is_some_and(|cluster| !ctx.manages(cluster)) {
         return Ok(None);
     }
     let backups = Api::<MessageQueueBackup>::namespaced(ctx.client.clone(), &namespace);
@@ -163,11 +163,11 @@ async fn cluster_facts(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp)
     Ok(BackedUpFacts {
         paused: mqc.spec.paused,
         hibernated: mqc.spec.hibernate,
-        stands_aside: stands_aside(mqc),
+        stands_aside: not_primary(mqc),
         cluster_id: status.cluster_id,
         uid: mqc.uid().unwrap_or_default(),
         members: status.member_count,
-        storage_size: crate::cluster_view::auto_grow::grown_size(ctx, mqc).await?,
+        storage_size: crate::cluster_view::volume_auto_grow::grown_size(ctx, mqc).await?,
         storage_class: mqc.spec.storage.storage_class_name.clone(),
         // The image for the verification. A failed roll may have put an image into `status.image` that cannot start.
         image: status.ready_image.or(status.image),
@@ -188,9 +188,9 @@ fn goes_first(backup: &MessageQueueBackup, others: &[MessageQueueBackup], now: T
     };
     let first = others
         .iter()
-        .filter(|other| other.spec.cluster == backup.spec.cluster && !phase(other).is_over())
+        .filter(|other| other.spec.cluster == backup.spec.cluster && !phase(other).is_finished())
         .filter(|other| other.spec.template.method == backup.spec.template.method && !is_copied_backup(other))
-        .filter(|other| other.metadata.deletion_timestamp.is_none() && other.pauses_until(now).is_none())
+        .filter(|other| other.metadata.deletion_timestamp.is_none() && other.next_attempt_at(now).is_none())
         .min_by_key(|other| rank(other))?;
     (first.name_any() != backup.name_any()).then(|| first.name_any())
 }

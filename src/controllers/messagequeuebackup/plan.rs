@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use jiff::Timestamp;
 
 use super::{
-    archived,
+    archive_method,
     observe::{BackedUpFacts, ObservedBackup, SnapshotFacts},
 };
 use crate::{
@@ -20,19 +20,19 @@ const HOLDING: Duration = Duration::from_millis(200);
 pub(super) const SOON: Duration = Duration::from_secs(2);
 /// How long a backup waits for a missing object, such as its cluster, before it fails. One Git commit may create both,
 /// the backup first.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 /// A hold expires after this time unless a pass renews it.
 pub const HOLD: Duration = Duration::from_secs(60);
 /// Brokers count holds in whole seconds, and refuse 0.
 const SHORTEST_HOLD: Duration = Duration::from_secs(1);
 /// The pause after the first failed attempt, in which a problem of brokers or storage can end.
-const FIRST_PAUSE: Duration = Duration::from_secs(60);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(60);
 /// Each pause is longer than the previous one by this factor. A lost member may then be back before the third attempt.
 const GROWTH: u32 = 10;
 /// An attempt fails if the storage has reported errors for this long without taking the snapshot. A single error is no
 /// reason to give up: by default, the csi-snapshotter reports one every 60 s while a slow snapshot is being taken. The
 /// default of `errorTimeoutSeconds` is not longer because held files take disk space.
-const CUT_PATIENCE: Duration = Duration::from_secs(300);
+const CUT_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupPlan {
@@ -74,10 +74,10 @@ pub enum BackupStep {
 
 pub fn plan(backup: &MessageQueueBackup, observed: &ObservedBackup, now: Timestamp) -> BackupPlan {
     let mut status = backup.status_or_default();
-    observed.note_snapshots(&mut status.snapshots, now);
-    let left = left(backup, now);
+    observed.record_snapshots(&mut status.snapshots, now);
+    let left = time_left(backup, now);
     if let (BackupPhase::Archiving, Some(writer)) = (status.phase, &observed.writer) {
-        return BackupPlan { step: archived::step(backup, writer, now), next: SOON };
+        return BackupPlan { step: archive_method::step(backup, writer, now), next: SOON };
     }
     let (step, next) = match status.phase {
         BackupPhase::Pending => pending(backup, &status, observed, now),
@@ -98,8 +98,8 @@ pub fn plan(backup: &MessageQueueBackup, observed: &ObservedBackup, now: Timesta
 }
 
 /// The time until the deadline.
-pub fn left(backup: &MessageQueueBackup, now: Timestamp) -> Duration {
-    backup.spec.template.deadline().saturating_sub(elapsed(backup.begun(now), now))
+pub fn time_left(backup: &MessageQueueBackup, now: Timestamp) -> Duration {
+    backup.spec.template.deadline().saturating_sub(elapsed(backup.started_at(now), now))
 }
 
 /// The step after a failed attempt. `spec.retries` and the deadline limit the number of attempts.
@@ -111,11 +111,11 @@ pub fn abandon(backup: &MessageQueueBackup, why: Blocker, now: Timestamp) -> Bac
 fn next_try(backup: &MessageQueueBackup, now: Timestamp) -> Option<Timestamp> {
     let failed = u32::try_from(backup.status_or_default().attempt.max(1)).ok()?;
     let tries = u32::try_from(backup.spec.template.retries + 1).ok()?.checked_sub(failed)?;
-    let left = left(backup, now);
+    let left = time_left(backup, now);
     if tries == 0 || left.is_zero() {
         return None;
     }
-    let pause = FIRST_PAUSE.saturating_mul(GROWTH.saturating_pow(failed - 1));
+    let pause = INITIAL_BACKOFF.saturating_mul(GROWTH.saturating_pow(failed - 1));
     now.checked_add(pause.min(left / (tries + 1))).ok()
 }
 
@@ -125,20 +125,20 @@ fn pending(
     observed: &ObservedBackup,
     now: Timestamp,
 ) -> (BackupStep, Duration) {
-    if let Some(at) = backup.pauses_until(now) {
+    if let Some(at) = backup.next_attempt_at(now) {
         let why = status.failures.first().map(String::as_str).unwrap_or_default();
         let message = format!("the next try begins at {at}; {why}");
-        // The next pass comes after [`FIRST_PAUSE`] at the latest, since somebody may change the clock.
+        // The next pass comes after [`INITIAL_BACKOFF`] at the latest, since somebody may change the clock.
         return (
             BackupStep::Wait(Blocker { reason: Reason::BackupRetried, message }),
-            elapsed(now, at).min(FIRST_PAUSE),
+            elapsed(now, at).min(INITIAL_BACKOFF),
         );
     }
     let asked_for = backup.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
     let waited = elapsed(asked_for, now);
     match (missing(backup, observed), &observed.cluster) {
         (Some(why), _) if waited >= backup.spec.template.deadline() => (BackupStep::Abandon { why, again: None }, SOON),
-        (Some(why), _) if is_ours_to_give_up(why.reason) && waited >= PATIENCE => {
+        (Some(why), _) if is_ours_to_give_up(why.reason) && waited >= TIMEOUT => {
             (BackupStep::Abandon { why, again: None }, SOON)
         }
         (None, Some(cluster)) => {
@@ -149,7 +149,7 @@ fn pending(
     }
 }
 
-/// Does the backup fail if this problem lasts longer than [`PATIENCE`]? Other problems, such as a missing quorum, may
+/// Does the backup fail if this problem lasts longer than [`TIMEOUT`]? Other problems, such as a missing quorum, may
 /// last until the deadline.
 fn is_ours_to_give_up(reason: Reason) -> bool {
     matches!(
@@ -178,7 +178,7 @@ fn missing(backup: &MessageQueueBackup, observed: &ObservedBackup) -> Option<Blo
         Some(writer) => writer.leader.as_ref().err().cloned(),
         None => {
             let mixed = observed.classes.mixed().filter(|_| cluster.storage_class.is_some());
-            mixed.or_else(|| observed.classes.lack(backup))
+            mixed.or_else(|| observed.classes.why_unsupported(backup))
         }
     };
     if lack.is_some() {
@@ -235,12 +235,12 @@ fn cutting(
         return (abandon(backup, Blocker { reason: Reason::SnapshotFailed, message }, now), SOON);
     }
     let seconds = backup.spec.template.volume_snapshot.error_timeout_seconds;
-    let patience = seconds.map_or(CUT_PATIENCE, |seconds| Duration::from_secs(seconds.max(1) as u64));
-    if let Some(failed) = status.snapshots.iter().find(|snapshot| cannot_be_cut(snapshot, patience, now)) {
+    let timeout = seconds.map_or(CUT_TIMEOUT, |seconds| Duration::from_secs(seconds.max(1) as u64));
+    if let Some(failed) = status.snapshots.iter().find(|snapshot| cannot_be_cut(snapshot, timeout, now)) {
         let message = format!(
             "{}; given up after {} s of errors (volumeSnapshot.errorTimeoutSeconds)",
             state_of(failed),
-            patience.as_secs()
+            timeout.as_secs()
         );
         return (abandon(backup, Blocker { reason: Reason::SnapshotFailed, message }, now), SOON);
     }
@@ -257,10 +257,10 @@ fn cutting(
 
 /// Has the storage reported errors for `patience` without taking the snapshot? Once the snapshot is taken, errors
 /// do not count: the csi-snapshotter clears them only when the snapshot is ready to use.
-fn cannot_be_cut(snapshot: &SnapshotStatus, patience: Duration, now: Timestamp) -> bool {
+fn cannot_be_cut(snapshot: &SnapshotStatus, timeout: Duration, now: Timestamp) -> bool {
     let is_cut = snapshot.creation_time.is_some() || snapshot.ready_to_use;
     let since = snapshot.error_since.as_ref().and_then(|at| at.parse().ok());
-    !is_cut && since.is_some_and(|since| elapsed(since, now) >= patience)
+    !is_cut && since.is_some_and(|since| elapsed(since, now) >= timeout)
 }
 
 /// Explains a failed attempt: a member was silent for longer than its hold lasts. Names the members that are still

@@ -5,7 +5,7 @@ use kube::{Resource, runtime::events::EventType};
 
 use super::{
     apply::{Found, StepOutcome},
-    archived,
+    archive_method,
     observe::{BackedUpFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep},
 };
@@ -15,14 +15,14 @@ use crate::{
         MessageQueueBackupStatus, Reason, SnapshotStatus,
     },
     broker_admin::Barrier,
-    formats::counted::counted,
+    formats::pluralize::counted,
     reconciler::{
         Context, Error,
         blocker::Blocker,
-        conditions::{Truth, Verdict, merged},
-        status::{announce, write_status},
+        conditions::{ConditionState, ConditionStatus, merged},
+        status::{publish_event, write_status},
     },
-    resources::{outcome::of_copy, snapshots::cover},
+    resources::{outcome_annotation::of_copy, volume_snapshots::member_selection},
 };
 
 /// Writes the status if it changed, and publishes Events.
@@ -41,21 +41,21 @@ pub async fn report(
     }
     write_status(ctx, backup, &after).await?;
     let reference = backup.object_ref(&());
-    for snapshot in newly_troubled(&before, &after) {
-        announce(ctx, &reference, EventType::Warning, Reason::SnapshotTroubled, &plan::state_of(snapshot)).await;
+    for snapshot in newly_failing(&before, &after) {
+        publish_event(ctx, &reference, EventType::Warning, Reason::SnapshotTroubled, &plan::state_of(snapshot)).await;
     }
     if let Some(failure) = after.failures.first().filter(|_| before.failures.len() < after.failures.len()) {
-        announce(ctx, &reference, EventType::Warning, Reason::BackupFailed, failure).await;
+        publish_event(ctx, &reference, EventType::Warning, Reason::BackupFailed, failure).await;
     }
     if after.phase == BackupPhase::Completed {
         let message = verdict(&after, plan).message;
-        announce(ctx, &reference, EventType::Normal, Reason::BackupCompleted, &message).await;
+        publish_event(ctx, &reference, EventType::Normal, Reason::BackupCompleted, &message).await;
     }
     Ok(())
 }
 
 /// The snapshots that report an error now, but not in the status `before`.
-fn newly_troubled<'a>(
+fn newly_failing<'a>(
     before: &'a MessageQueueBackupStatus,
     after: &'a MessageQueueBackupStatus,
 ) -> impl Iterator<Item = &'a SnapshotStatus> {
@@ -73,25 +73,25 @@ pub fn next(
 ) -> MessageQueueBackupStatus {
     let mut status = backup.status_or_default();
     status.observed_generation = backup.metadata.generation;
-    observed.note_snapshots(&mut status.snapshots, now);
+    observed.record_snapshots(&mut status.snapshots, now);
     match (&plan.step, &outcome.found) {
-        (_, Found::Failed(why)) => note_failure(&mut status, &plan::abandon(backup, why.clone(), now), now),
-        (step @ BackupStep::Abandon { .. }, Found::CleanedUp) => note_failure(&mut status, step, now),
+        (_, Found::Failed(why)) => record_failure(&mut status, &plan::abandon(backup, why.clone(), now), now),
+        (step @ BackupStep::Abandon { .. }, Found::CleanedUp) => record_failure(&mut status, step, now),
         (BackupStep::Begin { attempt, asked }, _) if outcome.failure.is_none() => {
             begin(&mut status, backup, observed, *attempt, asked, now)
         }
         (_, Found::Kept(kept)) => {
-            archived::note(&mut status, kept);
+            archive_method::record(&mut status, kept);
             status.phase = BackupPhase::Completed;
             status.completed_at = Some(now.to_string());
         }
-        (_, Found::Barrier(cut, snapshots)) => note_barrier(&mut status, cut, snapshots),
+        (_, Found::Barrier(cut, snapshots)) => record_barrier(&mut status, cut, snapshots),
         (_, Found::Proven) => {
             status.phase = BackupPhase::Finishing;
-            note_silence(&mut status, None);
+            record_silence(&mut status, None);
         }
-        (_, Found::Silent) => note_silence(&mut status, Some(now)),
-        (_, Found::Held) => note_silence(&mut status, None),
+        (_, Found::Silent) => record_silence(&mut status, Some(now)),
+        (_, Found::Held) => record_silence(&mut status, None),
         (BackupStep::Release, Found::Released) => {
             if let Some(barrier) = &mut status.barrier {
                 barrier.released_at = Some(now.to_string());
@@ -105,16 +105,18 @@ pub fn next(
     }
     let mut verdict = verdict(&status, plan);
     if let Found::Waits(why) = &outcome.found {
-        verdict = Verdict::new(Truth::False, why.reason, why.message.clone());
+        verdict = ConditionState::new(ConditionStatus::False, why.reason, why.message.clone());
     }
     if let Some(failure) = &outcome.failure {
-        verdict = Verdict::new(Truth::False, Reason::ApplyFailed, failure.to_string());
+        verdict = ConditionState::new(ConditionStatus::False, Reason::ApplyFailed, failure.to_string());
     }
     let mut verdicts = vec![(ConditionType::Ready, verdict.clone())];
     match status.phase {
         BackupPhase::Completed => {}
-        BackupPhase::Failed => verdicts.push((ConditionType::Stalled, Verdict { status: Truth::True, ..verdict })),
-        _ => verdicts.push((ConditionType::Reconciling, Verdict { status: Truth::True, ..verdict })),
+        BackupPhase::Failed => {
+            verdicts.push((ConditionType::Stalled, ConditionState { status: ConditionStatus::True, ..verdict }))
+        }
+        _ => verdicts.push((ConditionType::Reconciling, ConditionState { status: ConditionStatus::True, ..verdict })),
     }
     status.conditions = merged(&status.conditions, verdicts, backup.metadata.generation, now);
     status
@@ -133,7 +135,7 @@ fn begin(
     status.started_at.get_or_insert_with(|| now.to_string());
     if let Some(writer) = &observed.writer {
         status.phase = BackupPhase::Archiving;
-        status.archive = archived::place(backup, writer);
+        status.archive = archive_method::location(backup, writer);
     } else {
         status.phase = BackupPhase::Barrier;
         for member in asked.iter().filter(|member| observed.classes.skips(member)) {
@@ -158,7 +160,7 @@ fn backed_up(cluster: &BackedUpFacts, observed: &ObservedBackup) -> BackedUpClus
     }
 }
 
-fn note_barrier(status: &mut MessageQueueBackupStatus, cut: &Barrier, snapshots: &[SnapshotStatus]) {
+fn record_barrier(status: &mut MessageQueueBackupStatus, cut: &Barrier, snapshots: &[SnapshotStatus]) {
     status.phase = BackupPhase::Cutting;
     status.snapshots = snapshots.to_vec();
     let totals = cut.totals;
@@ -174,19 +176,19 @@ fn note_barrier(status: &mut MessageQueueBackupStatus, cut: &Barrier, snapshots:
         barrier.manifest_sha256 = Some(cut.manifest_sha256.clone());
         let members = snapshots.iter().map(|snapshot| snapshot.member.clone()).collect();
         barrier.holders =
-            cover::among(&cut.holders, &members).into_iter().map(|set| set.into_iter().collect()).collect();
+            member_selection::among(&cut.holders, &members).into_iter().map(|set| set.into_iter().collect()).collect();
     }
 }
 
 /// Records since when a member with a hold has been silent. `now` is None if all of them answer. A hold survives a
 /// restart of its member, but not a long silence.
-fn note_silence(status: &mut MessageQueueBackupStatus, now: Option<Timestamp>) {
+fn record_silence(status: &mut MessageQueueBackupStatus, now: Option<Timestamp>) {
     let Some(barrier) = &mut status.barrier else { return };
     let since = barrier.silent_since.take();
     barrier.silent_since = now.map(|now| since.unwrap_or_else(|| now.to_string()));
 }
 
-fn note_failure(status: &mut MessageQueueBackupStatus, step: &BackupStep, now: Timestamp) {
+fn record_failure(status: &mut MessageQueueBackupStatus, step: &BackupStep, now: Timestamp) {
     let BackupStep::Abandon { why, again } = step else { return };
     let tried = status.attempt.max(1);
     status.failures.insert(0, format!("try {tried} at {now}: {}: {}", why.reason, why.message));
@@ -200,17 +202,17 @@ fn note_failure(status: &mut MessageQueueBackupStatus, step: &BackupStep, now: T
     status.snapshots.clear();
 }
 
-pub fn completed(status: &MessageQueueBackupStatus) -> Verdict {
+pub fn completed(status: &MessageQueueBackupStatus) -> ConditionState {
     let message = match status.copy_of.as_ref().and(status.completed_at.as_ref()) {
         Some(at) => of_copy(&format!("it refers to the backup that was completed at {at}: {}", contents(status))),
         None => contents(status),
     };
-    Verdict::new(Truth::True, Reason::BackupCompleted, message)
+    ConditionState::new(ConditionStatus::True, Reason::BackupCompleted, message)
 }
 
 fn contents(status: &MessageQueueBackupStatus) -> String {
     if let Some(archive) = &status.archive {
-        return archived::described(archive, &status.left_out);
+        return archive_method::described(archive, &status.left_out);
     }
     let totals = status.totals.unwrap_or_default();
     format!(
@@ -225,8 +227,8 @@ fn contents(status: &MessageQueueBackupStatus) -> String {
     )
 }
 
-fn verdict(status: &MessageQueueBackupStatus, plan: &BackupPlan) -> Verdict {
-    let no = |reason, message: String| Verdict::new(Truth::False, reason, message);
+fn verdict(status: &MessageQueueBackupStatus, plan: &BackupPlan) -> ConditionState {
+    let no = |reason, message: String| ConditionState::new(ConditionStatus::False, reason, message);
     match (status.phase, &plan.step) {
         (BackupPhase::Completed, _) => completed(status),
         (BackupPhase::Failed, _) => no(Reason::BackupFailed, status.failures.first().cloned().unwrap_or_default()),
@@ -240,11 +242,11 @@ fn verdict(status: &MessageQueueBackupStatus, plan: &BackupPlan) -> Verdict {
         (BackupPhase::Archiving, _) => no(Reason::BackupBegun, "the brokers are asked for the backup".into()),
         (BackupPhase::Cutting, _) => {
             let cut = status.snapshots.iter().filter(|s| s.creation_time.is_some()).count();
-            let troubled = status.snapshots.iter().find(|snapshot| snapshot.error.is_some());
-            let trouble = troubled.map(|snapshot| format!("; {}", plan::state_of(snapshot))).unwrap_or_default();
+            let failing = status.snapshots.iter().find(|snapshot| snapshot.error.is_some());
+            let problem = failing.map(|snapshot| format!("; {}", plan::state_of(snapshot))).unwrap_or_default();
             no(
                 Reason::SnapshotsCutting,
-                format!("snapshots taken by the storage: {cut} of {}{trouble}", status.snapshots.len()),
+                format!("snapshots taken by the storage: {cut} of {}{problem}", status.snapshots.len()),
             )
         }
         (BackupPhase::Finishing, _) => no(Reason::SnapshotsFinishing, "the storage finishes the snapshots".into()),

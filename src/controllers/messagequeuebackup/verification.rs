@@ -17,16 +17,16 @@ use crate::{
         MessageQueueCluster, Reason, StoreCredentials, VERIFICATION_LABEL, VerificationResult, VerificationStatus,
     },
     formats::quantity::quantity_bytes,
-    pods::{platform, pod_template::merge::merge},
+    pods::{mesh_and_identity, pod_template::merge::merge},
     reconciler::{
-        Context, DEFAULT_CONTROLLER_NAME, Doing, Error, elapsed,
-        status::{announce, write_status},
+        Context, DEFAULT_CONTROLLER_NAME, Error, ErrorContext, elapsed,
+        status::{publish_event, write_status},
     },
-    resources::{jobs::observe::BLANK, snapshots::existing_class},
+    resources::{jobs::observe::BLANK, volume_snapshots::existing_class},
 };
 
 /// Time between two checks of the verifying cluster.
-const LOOK: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VerificationStep {
@@ -42,7 +42,7 @@ pub enum VerificationStep {
 }
 
 /// One pass over a complete backup. Does nothing if its cluster belongs to another operator.
-pub async fn go_on(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -> Result<Action, Error> {
+pub async fn advance(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -> Result<Action, Error> {
     if backup.spec.verification.is_none() {
         return Ok(Action::await_change());
     }
@@ -52,13 +52,13 @@ pub async fn go_on(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -
     let (original, found) = (read(&backup.spec.cluster.name).await?, read(&name).await?);
     // A cluster that has the expected name but was not made for this verification is neither used nor deleted.
     let found = found.filter(|cluster| is_of(backup, cluster));
-    if [&original, &found].into_iter().flatten().any(|cluster| !ctx.looks_after(cluster)) {
+    if [&original, &found].into_iter().flatten().any(|cluster| !ctx.manages(cluster)) {
         return Ok(Action::await_change());
     }
     let step = step(backup, found.as_ref(), now);
     match step {
         VerificationStep::Nothing => return Ok(Action::await_change()),
-        VerificationStep::Begin(status) => note(ctx, backup, status).await?,
+        VerificationStep::Begin(status) => record(ctx, backup, status).await?,
         VerificationStep::Make => {
             let mut backed_up = backup.clone();
             if let Some(noted) = backed_up.status.as_mut().and_then(|status| status.cluster.as_mut()) {
@@ -70,11 +70,11 @@ pub async fn go_on(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -
                 // A quota or policy may prevent the creation for long, so the status gives the reason.
                 let message = Some(error.to_string());
                 let verification = backup.status_or_default().verification.unwrap_or_default();
-                note(ctx, backup, VerificationStatus { message, ..verification }).await?;
+                record(ctx, backup, VerificationStatus { message, ..verification }).await?;
                 return Err(error);
             }
         }
-        VerificationStep::Wait(status) => note(ctx, backup, status).await?,
+        VerificationStep::Wait(status) => record(ctx, backup, status).await?,
         VerificationStep::End(status) => {
             let (type_, reason) = match status.result {
                 VerificationResult::Verified => (EventType::Normal, Reason::Verified),
@@ -86,7 +86,7 @@ pub async fn go_on(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -
             let totals = found.as_ref().and_then(counted).filter(|_| reason == Reason::Verified).or(before.totals);
             write_status(ctx, backup, &MessageQueueBackupStatus { verification: Some(status), totals, ..before })
                 .await?;
-            announce(ctx, &backup.object_ref(&()), type_, reason, &message).await;
+            publish_event(ctx, &backup.object_ref(&()), type_, reason, &message).await;
         }
         VerificationStep::Remove => {
             let this = Preconditions { uid: found.and_then(|cluster| cluster.uid()), resource_version: None };
@@ -96,7 +96,7 @@ pub async fn go_on(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -
             }
         }
     }
-    Ok(Action::requeue(LOOK))
+    Ok(Action::requeue(POLL_INTERVAL))
 }
 
 /// What the cluster has restored from an archive, whose writer counts no messages.
@@ -128,7 +128,7 @@ async fn make(
     }
 }
 
-async fn note(ctx: &Context, backup: &MessageQueueBackup, verification: VerificationStatus) -> Result<(), Error> {
+async fn record(ctx: &Context, backup: &MessageQueueBackup, verification: VerificationStatus) -> Result<(), Error> {
     if backup.status_or_default().verification.as_ref() == Some(&verification) {
         return Ok(());
     }
@@ -260,7 +260,7 @@ fn cluster(
     if let Some(inherited) = &mut inherited {
         // Holdfast's own annotations, such as deletion protection, are not for a temporary cluster.
         inherited.annotations.retain(|key, _| !key.starts_with("holdfast.dev/"));
-        inherited.labels.retain(|key, value| platform::is_shared(key, value));
+        inherited.labels.retain(|key, value| mesh_and_identity::is_shared(key, value));
     }
     let segment = original.and_then(|spec| spec.limits.as_ref()?.journal_segment_mib);
     serde_json::from_value(json!({
@@ -295,7 +295,7 @@ fn cluster(
 /// their messages would be deleted with it. Those of meshes and workload identity stay.
 fn without_labels(mut pod: Value) -> Value {
     if let Some(metadata) = pod.get_mut("metadata") {
-        platform::keep_shared(metadata, "labels");
+        mesh_and_identity::keep_shared(metadata, "labels");
     }
     pod
 }

@@ -10,7 +10,7 @@ use crate::{
     api::v1alpha1::MessageQueueBackup,
     reconciler::{
         Context, Error,
-        runner::{Kind, LONGEST_PAUSE},
+        runner::{Kind, MAX_BACKOFF},
     },
 };
 
@@ -20,7 +20,7 @@ impl Kind for MessageQueueBackup {
     }
 
     /// While a backup is being made, several passes get the chance to renew a hold before it expires.
-    fn longest_pause(&self) -> Duration {
-        if self.status_or_default().phase.is_over() { LONGEST_PAUSE } else { HOLD / 6 }
+    fn max_backoff(&self) -> Duration {
+        if self.status_or_default().phase.is_finished() { MAX_BACKOFF } else { HOLD / 6 }
     }
 }

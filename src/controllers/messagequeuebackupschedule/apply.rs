@@ -14,7 +14,7 @@ use crate::{
         MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueBackupSpec, Reason, SCHEDULE_LABEL,
         SINCE_VERIFIED_ANNOTATION, object_labels, scheduled_annotations,
     },
-    reconciler::{Context, Doing, Error},
+    reconciler::{Context, Error, ErrorContext},
 };
 
 #[derive(Debug, Default)]

@@ -13,7 +13,7 @@ use prometheus_client::{
 
 use crate::{
     api::v1alpha1::{BackupMention, ConditionType, MessageQueueBackupSchedule, MessageQueueBackupScheduleStatus},
-    formats::calendar::{Calendar, NextBackup},
+    formats::cron_schedule::{CronSchedule, NextBackup},
 };
 
 #[derive(Debug)]
@@ -89,13 +89,13 @@ struct Facts<'a> {
     schedule: &'a MessageQueueBackupSchedule,
     status: MessageQueueBackupScheduleStatus,
     /// None while no backups are due: the schedule is suspended or invalid, or the cluster is hibernated.
-    calendar: Option<Calendar>,
+    calendar: Option<CronSchedule>,
 }
 
 impl<'a> Facts<'a> {
     fn of(schedule: &'a MessageQueueBackupSchedule) -> Self {
-        let rests = schedule.spec.suspend || schedule.rests();
-        let calendar = if rests { None } else { Calendar::of(&schedule.spec).ok() };
+        let rests = schedule.spec.suspend || schedule.is_idle();
+        let calendar = if rests { None } else { CronSchedule::of(&schedule.spec).ok() };
         Self { schedule, status: schedule.status.clone().unwrap_or_default(), calendar }
     }
 

@@ -6,7 +6,7 @@ use kube::runtime::controller::Action;
 
 use crate::{
     api::v1alpha1::MessageQueueBackupSchedule,
-    formats::calendar,
+    formats::cron_schedule,
     reconciler::{Context, Error},
 };
 
@@ -20,7 +20,7 @@ mod watch;
 
 /// One pass over one schedule. A pass runs when one of its backups changes, and when the next backup is due.
 pub async fn reconcile(schedule: Arc<MessageQueueBackupSchedule>, ctx: Arc<Context>) -> Result<Action, Error> {
-    let Some(schedule) = ctx.fresh(&*schedule).await? else { return Ok(Action::await_change()) };
+    let Some(schedule) = ctx.refetch(&*schedule).await? else { return Ok(Action::await_change()) };
     if schedule.metadata.deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }
@@ -28,7 +28,7 @@ pub async fn reconcile(schedule: Arc<MessageQueueBackupSchedule>, ctx: Arc<Conte
     let Some(mut observed) = observe::observe(&ctx, &schedule, &[], now).await? else {
         return Ok(Action::await_change());
     };
-    let calendar = calendar::Calendar::of(&schedule.spec);
+    let calendar = cron_schedule::CronSchedule::of(&schedule.spec);
     let mut plan = plan::plan(&schedule, calendar.as_ref(), &observed, now);
     // Only deletions depend on the other clusters and the restores of the namespace, which may be many.
     if !plan.remove.is_empty() || plan.unreleased.is_some() {

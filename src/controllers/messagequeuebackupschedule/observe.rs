@@ -5,14 +5,16 @@ use kube::{Api, ResourceExt, api::ListParams};
 
 use crate::{
     api::v1alpha1::{
-        BackupPhase, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueCluster,
-        MessageQueueRestore, RecoverySource, Remains, RestoreSource, SCHEDULE_LABEL, SINCE_VERIFIED_ANNOTATION,
-        UNFINISHED_FINALIZER, VerificationResult, VerificationStatus,
+        BackupIntegrity, BackupPhase, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupSchedule,
+        MessageQueueCluster, MessageQueueRestore, RecoverySource, RestoreSource, SCHEDULE_LABEL,
+        SINCE_VERIFIED_ANNOTATION, UNFINISHED_FINALIZER, VerificationResult, VerificationStatus,
     },
-    backup_recovery::archive_writer::{ArchiveWriter, Keeper, stands_aside},
+    backup_recovery::archive_leader::{ArchiveWriter, LeaderLookup, not_primary},
     broker_admin::Endpoint,
-    reconciler::{Context, Doing, Error, blocker::Blocker},
-    resources::{finalizer, jobs::observe::lacks_manifest, outcome::is_copied_backup, snapshots::gone},
+    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    resources::{
+        finalizer, jobs::observe::lacks_manifest, outcome_annotation::is_copied_backup, volume_snapshots::gone,
+    },
 };
 
 /// The chart's admission policy rejects the deletion of a backup with this annotation.
@@ -67,7 +69,7 @@ pub struct InArchive {
 
 /// What a restore or a new cluster reads, by each name that it may have for a backup.
 #[derive(Default)]
-pub struct Read {
+pub struct SourceInUse {
     backup: Option<String>,
     snapshots: Vec<String>,
     name_in_archive: Option<String>,
@@ -75,14 +77,14 @@ pub struct Read {
     point: Option<i64>,
 }
 
-impl From<RecoverySource> for Read {
+impl From<RecoverySource> for SourceInUse {
     fn from(source: RecoverySource) -> Self {
         let (name_in_archive, point) = source.archive.map(|it| (it.backup, it.point)).unwrap_or_default();
         Self { backup: source.backup.map(|it| it.name), snapshots: source.volume_snapshots, name_in_archive, point }
     }
 }
 
-impl From<RestoreSource> for Read {
+impl From<RestoreSource> for SourceInUse {
     fn from(source: RestoreSource) -> Self {
         let (name_in_archive, point) = source.archive.map(|it| (it.backup, it.point)).unwrap_or_default();
         Self { backup: source.backup.map(|it| it.name), snapshots: source.volume_snapshots, name_in_archive, point }
@@ -91,14 +93,14 @@ impl From<RestoreSource> for Read {
 
 impl BackupFacts {
     /// Was the backup verified, and is it still complete?
-    pub fn is_proven(&self) -> bool {
+    pub fn is_verified_and_intact(&self) -> bool {
         self.phase == BackupPhase::Completed
             && self.verification.as_ref().is_some_and(|v| v.result == VerificationResult::Verified)
     }
 
     /// Was a verification asked for that has not ended, or could not be carried out?
     pub fn lacks_verdict(&self) -> bool {
-        self.is_verified && !self.is_proven() && !self.is_damaged()
+        self.is_verified && !self.is_verified_and_intact() && !self.is_damaged()
     }
 
     pub fn is_damaged(&self) -> bool {
@@ -110,7 +112,7 @@ impl BackupFacts {
 pub async fn observe(
     ctx: &Context,
     schedule: &MessageQueueBackupSchedule,
-    needed: &[Read],
+    needed: &[SourceInUse],
     now: Timestamp,
 ) -> Result<Option<ObservedSchedule>, Error> {
     let namespace = schedule.namespace().unwrap_or_default();
@@ -118,7 +120,7 @@ pub async fn observe(
     let cluster = Api::<MessageQueueCluster>::namespaced(ctx.client.clone(), &namespace).get_opt(name).await;
     let cluster = cluster.doing(|| format!("cannot read cluster {name}"))?;
     let cluster = cluster.as_ref();
-    if cluster.is_some_and(|cluster| !ctx.looks_after(cluster)) {
+    if cluster.is_some_and(|cluster| !ctx.manages(cluster)) {
         return Ok(None);
     }
     let has_cluster = cluster.is_some();
@@ -137,29 +139,29 @@ pub async fn observe(
     };
     let facts = |backup: &MessageQueueBackup| match backup.archived().zip(writer.as_ref()) {
         Some((archived, writer)) => {
-            let hindrance = match writer.keeper(backup) {
-                Keeper::Leader(_) => None,
-                Keeper::Away(why) | Keeper::Gone(why) => Some(why.message),
+            let hindrance = match writer.leader_for(backup) {
+                LeaderLookup::Leader(_) => None,
+                LeaderLookup::Unavailable(why) | LeaderLookup::Gone(why) => Some(why.message),
             };
             let is_unfinished = archived.point.is_none() && finalizer::has(backup, UNFINISHED_FINALIZER);
             let in_archive = Some(InArchive { name: archived.name.clone(), hindrance, is_unfinished });
-            BackupFacts { in_archive, ..facts(backup, needed, writer.remains(backup, now)) }
+            BackupFacts { in_archive, ..facts(backup, needed, writer.integrity(backup, now)) }
         }
-        None => facts(backup, needed, backup.remains(&gone)),
+        None => facts(backup, needed, backup.integrity(&gone)),
     };
     let backups = backups.iter().map(facts).collect();
     let leader = writer.and_then(|writer| Some(writer.leader.ok()?.endpoint));
     Ok(Some(ObservedSchedule {
         has_cluster,
         is_hibernated,
-        stands_aside: cluster.and_then(stands_aside),
+        stands_aside: cluster.and_then(not_primary),
         leader,
         backups,
     }))
 }
 
 /// What unfinished restores and new clusters read.
-pub async fn sources_in_use(ctx: &Context, schedule: &MessageQueueBackupSchedule) -> Result<Vec<Read>, Error> {
+pub async fn sources_in_use(ctx: &Context, schedule: &MessageQueueBackupSchedule) -> Result<Vec<SourceInUse>, Error> {
     let namespace = schedule.namespace().unwrap_or_default();
     let _turn = ctx.memory.listing_clusters.lock().await;
     let mut needed = open_restores(ctx, &namespace).await?;
@@ -167,25 +169,25 @@ pub async fn sources_in_use(ctx: &Context, schedule: &MessageQueueBackupSchedule
         .list(&ListParams::default())
         .await
         .doing(|| format!("cannot list the clusters for schedule {}", schedule.name_any()))?;
-    let blank = clusters.into_iter().filter(|cluster| !cluster.status_or_default().was_founded());
-    needed.extend(blank.filter_map(|cluster| cluster.spec.bootstrap?.recovery).map(Read::from));
+    let blank = clusters.into_iter().filter(|cluster| !cluster.status_or_default().was_bootstrapped());
+    needed.extend(blank.filter_map(|cluster| cluster.spec.bootstrap?.recovery).map(SourceInUse::from));
     Ok(needed)
 }
 
 /// The backups or snapshots that unfinished restores read.
-async fn open_restores(ctx: &Context, namespace: &str) -> Result<Vec<Read>, Error> {
+async fn open_restores(ctx: &Context, namespace: &str) -> Result<Vec<SourceInUse>, Error> {
     let restores = Api::<MessageQueueRestore>::namespaced(ctx.client.clone(), namespace);
     let restores = match restores.list(&ListParams::default()).await {
         // If the CRD is not installed, or the operator has no permission to read restores, none are assumed.
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => return Ok(Vec::new()),
         found => found.doing(|| format!("cannot list the restores in {namespace}"))?,
     };
-    let open = restores.into_iter().filter(|restore| !restore.status_or_default().phase.is_over());
+    let open = restores.into_iter().filter(|restore| !restore.status_or_default().phase.is_finished());
     Ok(open.map(|restore| restore.spec.from.into()).collect())
 }
 
 /// Does the source name this backup, or one of its snapshots? They would be deleted together with the backup.
-fn names(source: &Read, backup: &MessageQueueBackup) -> bool {
+fn names(source: &SourceInUse, backup: &MessageQueueBackup) -> bool {
     let mut snapshots = backup.status.iter().flat_map(|status| &status.snapshots);
     source.backup == Some(backup.name_any())
         || snapshots.any(|snapshot| source.snapshots.contains(&snapshot.name))
@@ -195,7 +197,7 @@ fn names(source: &Read, backup: &MessageQueueBackup) -> bool {
         })
 }
 
-fn facts(backup: &MessageQueueBackup, needed: &[Read], remains: Remains) -> BackupFacts {
+fn facts(backup: &MessageQueueBackup, needed: &[SourceInUse], remains: BackupIntegrity) -> BackupFacts {
     let mut status = backup.status_or_default();
     // Earlier releases took a blank volume for damage.
     if let Some(verification) = &mut status.verification

@@ -16,7 +16,7 @@ use crate::{
     api::v1alpha1::{
         BackupPhase, ConcurrencyPolicy, MessageQueueBackupSchedule, Reason, RetentionSpec, VerificationResult,
     },
-    formats::calendar::{Calendar, CalendarError},
+    formats::cron_schedule::{CronSchedule, CronScheduleError},
     reconciler::blocker::Blocker,
 };
 
@@ -64,7 +64,7 @@ pub enum DeletionCause {
 
 pub fn plan(
     schedule: &MessageQueueBackupSchedule,
-    calendar: Result<&Calendar, &CalendarError>,
+    calendar: Result<&CronSchedule, &CronScheduleError>,
     observed: &ObservedSchedule,
     now: Timestamp,
 ) -> SchedulePlan {
@@ -111,7 +111,7 @@ pub fn plan(
             plan.remove.extend(replaced.map(|active| (active.clone(), DeletionCause::Replaced)));
             let since = since_verified(observed);
             let every = schedule.spec.verification.as_ref().map(|verification| verification.every.max(1) as u32);
-            let is_owed = unproven(observed).is_some();
+            let is_owed = unverified(observed).is_some();
             plan.verify = every.is_some_and(|every| is_owed || since.is_none_or(|since| since >= every));
             plan.since_verified = since.filter(|_| !plan.verify);
             plan.create = Some(name);
@@ -151,22 +151,26 @@ fn since_verified(observed: &ObservedSchedule) -> Option<u32> {
 
 /// The last backup that was to be verified, if its verification could not be carried out. The next backup is then
 /// verified instead.
-fn unproven(observed: &ObservedSchedule) -> Option<&BackupFacts> {
+fn unverified(observed: &ObservedSchedule) -> Option<&BackupFacts> {
     let was_to_be = |backup: &&BackupFacts| backup.phase == BackupPhase::Completed && backup.is_verified;
     let last = observed.backups.iter().filter(was_to_be).max_by_key(|backup| (backup.created, &backup.name))?;
     last.verification.as_ref().is_some_and(|v| v.result == VerificationResult::Failed).then_some(last)
 }
 
 pub fn last_verified(observed: &ObservedSchedule) -> Option<&BackupFacts> {
-    observed.backups.iter().filter(|backup| backup.is_proven()).max_by_key(|backup| (backup.completed, &backup.name))
+    observed
+        .backups
+        .iter()
+        .filter(|backup| backup.is_verified_and_intact())
+        .max_by_key(|backup| (backup.completed, &backup.name))
 }
 
 pub fn at_work(observed: &ObservedSchedule) -> impl Iterator<Item = &String> {
-    observed.backups.iter().filter(|backup| !backup.phase.is_over()).map(|backup| &backup.name)
+    observed.backups.iter().filter(|backup| !backup.phase.is_finished()).map(|backup| &backup.name)
 }
 
 /// The last due time, if it was not handled.
-fn due(schedule: &MessageQueueBackupSchedule, calendar: &Calendar, now: Timestamp) -> Option<Timestamp> {
+fn due(schedule: &MessageQueueBackupSchedule, calendar: &CronSchedule, now: Timestamp) -> Option<Timestamp> {
     let created = schedule.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
     let status = schedule.status.clone().unwrap_or_default();
     let last = status.last_schedule_time.and_then(|at| at.parse::<Timestamp>().ok());
@@ -192,7 +196,7 @@ fn is_in_use(backup: &BackupFacts) -> bool {
 
 fn surplus(
     schedule: &MessageQueueBackupSchedule,
-    calendar: &Calendar,
+    calendar: &CronSchedule,
     observed: &ObservedSchedule,
     now: Timestamp,
 ) -> Vec<(String, DeletionCause)> {
@@ -206,13 +210,13 @@ fn surplus(
                 at: b.completed?,
                 cluster_id: &b.cluster_id,
                 left_out: &b.left_out,
-                is_proven: b.is_proven(),
+                is_proven: b.is_verified_and_intact(),
             })
         })
         .collect();
     // A backup whose verification could not be carried out is kept until a later backup that is to be verified is
     // complete. Its presence says that a verification is still due.
-    let is_owed = |name: &str| unproven(observed).is_some_and(|backup| backup.name == name);
+    let is_owed = |name: &str| unverified(observed).is_some_and(|backup| backup.name == name);
     let in_use = |name: &str| is_owed(name) || good.iter().any(|backup| backup.name == name && is_in_use(backup));
     let (rules, day) = (&schedule.spec.retention, |at: Timestamp| calendar.day(at));
     // A backup without a verdict displaces no verified one.
@@ -221,8 +225,8 @@ fn surplus(
         candidates.iter().filter(|it| !is(it.name, BackupFacts::lacks_verdict)).copied().collect();
     let displaced = retention::surplus(rules, &judged, day, now);
     let surplus = retention::surplus(rules, &candidates, day, now).into_iter();
-    let surplus =
-        surplus.filter(|name| !in_use(name) && (displaced.contains(name) || !is(name, BackupFacts::is_proven)));
+    let surplus = surplus
+        .filter(|name| !in_use(name) && (displaced.contains(name) || !is(name, BackupFacts::is_verified_and_intact)));
     let surplus = surplus.map(|name| (name.to_owned(), DeletionCause::Surplus));
     let is_protected = |name: &str| observed.backups.iter().any(|backup| backup.name == name && backup.is_protected);
     surplus.chain(old_failures(schedule, observed, &good)).filter(|(name, _)| !is_protected(name)).collect()
@@ -284,7 +288,7 @@ mod tests {
     }
 
     fn planned(schedule: &MessageQueueBackupSchedule, backups: Vec<BackupFacts>, now: &str) -> SchedulePlan {
-        let calendar = Calendar::of(&schedule.spec);
+        let calendar = CronSchedule::of(&schedule.spec);
         let observed = ObservedSchedule { has_cluster: true, backups, ..ObservedSchedule::default() };
         plan(schedule, calendar.as_ref(), &observed, at(now))
     }
@@ -467,7 +471,7 @@ mod tests {
     #[test]
     fn a_schedule_without_its_cluster_makes_no_backup() {
         let schedule = schedule(json!({}), None);
-        let calendar = Calendar::of(&schedule.spec);
+        let calendar = CronSchedule::of(&schedule.spec);
         let plan = plan(&schedule, calendar.as_ref(), &ObservedSchedule::default(), at("21T04:00:00"));
         assert_eq!((plan.create, plan.acted_on), (None, None));
         assert_eq!(plan.problem.map(|problem| problem.reason), Some(Reason::ClusterMissing));

@@ -13,11 +13,11 @@ use crate::{
         BackupMention, BackupPhase, ConditionType, MessageQueueBackupSchedule, MessageQueueBackupScheduleStatus,
         Reason, VerificationResult, VerificationStatus,
     },
-    formats::counted::counted,
+    formats::pluralize::counted,
     reconciler::{
         Context, Error,
-        conditions::{Truth, Verdict, merged},
-        status::{announce, write_status},
+        conditions::{ConditionState, ConditionStatus, merged},
+        status::{publish_event, write_status},
     },
 };
 
@@ -33,7 +33,7 @@ pub async fn report(
     let reference = schedule.object_ref(&());
     for (reason, message) in &outcome.done {
         let type_ = if *reason == Reason::BackupLeftOut { EventType::Warning } else { EventType::Normal };
-        announce(ctx, &reference, type_, *reason, message).await;
+        publish_event(ctx, &reference, type_, *reason, message).await;
     }
     let before = schedule.status.clone().unwrap_or_default();
     let after = next(schedule, observed, plan, outcome, now);
@@ -68,15 +68,19 @@ pub fn next(
     status.kept = ended(BackupPhase::Completed).count() as i32;
     status.active = plan::at_work(observed).next().cloned();
     let health = match (&completed, &failed) {
-        (_, Some((last, _, backup))) => {
-            Verdict::new(Truth::False, Reason::BackupFailed, format!("{} failed: {}", last.name, backup.message))
-        }
+        (_, Some((last, _, backup))) => ConditionState::new(
+            ConditionStatus::False,
+            Reason::BackupFailed,
+            format!("{} failed: {}", last.name, backup.message),
+        ),
         (Some((last, _, backup)), None) if backup.is_damaged() => damaged(observed, last, backup),
         (Some((last, _, backup)), None) if !backup.left_out.is_empty() => partial(observed, last, backup),
-        (Some((last, ..)), None) => {
-            Verdict::new(Truth::True, Reason::BackupCompleted, format!("{} completed at {}", last.name, last.at))
-        }
-        (None, None) => Verdict::new(Truth::Unknown, Reason::Pending, "no backup has ended yet"),
+        (Some((last, ..)), None) => ConditionState::new(
+            ConditionStatus::True,
+            Reason::BackupCompleted,
+            format!("{} completed at {}", last.name, last.at),
+        ),
+        (None, None) => ConditionState::new(ConditionStatus::Unknown, Reason::Pending, "no backup has ended yet"),
     };
     status.last_completed = completed.map(|(mention, ..)| mention);
     status.last_failed = failed.map(|(mention, ..)| mention);
@@ -84,7 +88,7 @@ pub fn next(
     if let Some(unreleased) = &plan.unreleased {
         ready.message = format!("{}; {unreleased}", ready.message);
     }
-    if schedule.rests() && !MessageQueueBackupSchedule::RESTING.contains(&ready.reason) {
+    if schedule.is_idle() && !MessageQueueBackupSchedule::IDLE_REASONS.contains(&ready.reason) {
         status.resumed_at = Some(now.to_string());
     }
     let mut verdicts = vec![(ConditionType::Ready, ready), (ConditionType::BackupHealthy, health)];
@@ -93,9 +97,9 @@ pub fn next(
         let at = backup.verification.as_ref()?.ended_at.clone()?;
         Some(BackupMention { name: backup.name.clone(), at })
     });
-    verdicts.extend(proven(schedule, observed).map(|verdict| (ConditionType::BackupVerified, verdict)));
+    verdicts.extend(verified_condition(schedule, observed).map(|verdict| (ConditionType::BackupVerified, verdict)));
     if let Some(problem) = plan.problem.as_ref().filter(|problem| problem.reason == Reason::InvalidSpec) {
-        let stalled = Verdict::new(Truth::True, problem.reason, problem.message.clone());
+        let stalled = ConditionState::new(ConditionStatus::True, problem.reason, problem.message.clone());
         verdicts.push((ConditionType::Stalled, stalled));
     }
     status.conditions = merged(&status.conditions, verdicts, schedule.metadata.generation, now);
@@ -103,34 +107,34 @@ pub fn next(
 }
 
 /// The verdict if the last backup is damaged.
-fn damaged(observed: &ObservedSchedule, last: &BackupMention, backup: &BackupFacts) -> Verdict {
+fn damaged(observed: &ObservedSchedule, last: &BackupMention, backup: &BackupFacts) -> ConditionState {
     let others = observed.backups.iter().filter(|b| b.phase == BackupPhase::Completed && !b.is_damaged());
     let good = others.filter_map(|b| Some((b.completed?, &b.name))).max();
     let good = good.map_or("there is no other".to_owned(), |(at, name)| format!("the one before is {name} of {at}"));
     let told = backup.verification.as_ref().and_then(|verification| verification.message.as_deref());
     let message = format!("{} is damaged: {}; {good}", last.name, told.unwrap_or("see its status"));
-    Verdict::new(Truth::False, Reason::BackupDamaged, message)
+    ConditionState::new(ConditionStatus::False, Reason::BackupDamaged, message)
 }
 
 /// The verdict if the last backup lacks queues, as `allowPartial` permits. A person should repair these queues before
 /// their last backup is deleted.
-fn partial(observed: &ObservedSchedule, last: &BackupMention, backup: &BackupFacts) -> Verdict {
+fn partial(observed: &ObservedSchedule, last: &BackupMention, backup: &BackupFacts) -> ConditionState {
     let good = observed.backups.iter().filter(|b| b.phase == BackupPhase::Completed && !b.is_damaged());
     let whole = good.filter(|b| b.left_out.is_empty()).filter_map(|b| Some((b.completed?, &b.name))).max();
     let whole =
         whole.map_or("no backup has them all".to_owned(), |(at, name)| format!("the last with all is {name} of {at}"));
     let message = format!("{} lacks queues that had no quorum: {}; {whole}", last.name, backup.left_out);
-    Verdict::new(Truth::False, Reason::BackupPartial, message)
+    ConditionState::new(ConditionStatus::False, Reason::BackupPartial, message)
 }
 
 /// The verdict on the last verification; None if none is asked for.
-fn proven(schedule: &MessageQueueBackupSchedule, observed: &ObservedSchedule) -> Option<Verdict> {
+fn verified_condition(schedule: &MessageQueueBackupSchedule, observed: &ObservedSchedule) -> Option<ConditionState> {
     let there = observed.backups.iter().filter(|backup| backup.phase == BackupPhase::Completed);
     let verified = there.filter_map(|backup| Some((backup, backup.verification.as_ref()?)));
     let ended = verified.filter(|(_, verification)| verification.result != VerificationResult::Running);
     let last = ended.max_by_key(|(backup, verification)| (&verification.ended_at, &backup.name));
     let Some((backup, VerificationStatus { result, message, messages, seconds, .. })) = last else {
-        let none = Verdict::new(Truth::Unknown, Reason::Pending, "no backup has been verified yet");
+        let none = ConditionState::new(ConditionStatus::Unknown, Reason::Pending, "no backup has been verified yet");
         return schedule.spec.verification.is_some().then_some(none);
     };
     let name = &backup.name;
@@ -145,33 +149,47 @@ fn proven(schedule: &MessageQueueBackupSchedule, observed: &ObservedSchedule) ->
             if !backup.left_out.is_empty() {
                 message.push_str(&format!("; not in the backup: {}", backup.left_out));
             }
-            Verdict::new(Truth::True, Reason::Verified, message)
+            ConditionState::new(ConditionStatus::True, Reason::Verified, message)
         }
-        VerificationResult::Damaged => Verdict::new(Truth::False, Reason::BackupDamaged, format!("{name}: {told}")),
-        _ => Verdict::new(Truth::False, Reason::VerificationFailed, format!("{name}: {told}")),
+        VerificationResult::Damaged => {
+            ConditionState::new(ConditionStatus::False, Reason::BackupDamaged, format!("{name}: {told}"))
+        }
+        _ => ConditionState::new(ConditionStatus::False, Reason::VerificationFailed, format!("{name}: {told}")),
     })
 }
 
-fn ready(schedule: &MessageQueueBackupSchedule, plan: &SchedulePlan, outcome: &ScheduleOutcome) -> Verdict {
+fn ready(schedule: &MessageQueueBackupSchedule, plan: &SchedulePlan, outcome: &ScheduleOutcome) -> ConditionState {
     if let Some(problem) = &plan.problem {
-        return Verdict::new(Truth::False, problem.reason, problem.message.clone());
+        return ConditionState::new(ConditionStatus::False, problem.reason, problem.message.clone());
     }
     if let Some(failure) = &outcome.failure {
-        return Verdict::new(Truth::False, Reason::ApplyFailed, failure.to_string());
+        return ConditionState::new(ConditionStatus::False, Reason::ApplyFailed, failure.to_string());
     }
     if schedule.spec.suspend {
-        return Verdict::new(Truth::True, Reason::Suspended, "suspend is true: no backup is created or deleted");
+        return ConditionState::new(
+            ConditionStatus::True,
+            Reason::Suspended,
+            "suspend is true: no backup is created or deleted",
+        );
     }
     if plan.is_hibernated {
         let message = format!(
             "{} is hibernated: no backup is created; one that is due meanwhile is made when the cluster runs again",
             schedule.spec.cluster.name
         );
-        return Verdict::new(Truth::True, Reason::Hibernated, message);
+        return ConditionState::new(ConditionStatus::True, Reason::Hibernated, message);
     }
     if let Some(why) = &plan.stands_aside {
-        return Verdict::new(Truth::True, why.reason, format!("no backup is created, since {}", why.message));
+        return ConditionState::new(
+            ConditionStatus::True,
+            why.reason,
+            format!("no backup is created, since {}", why.message),
+        );
     }
     let next = plan.next_due.map_or_else(|| "never".into(), |time| time.to_string());
-    Verdict::new(Truth::True, Reason::Scheduled, format!("{}: the next backup is due at {next}", schedule.name_any()))
+    ConditionState::new(
+        ConditionStatus::True,
+        Reason::Scheduled,
+        format!("{}: the next backup is due at {next}", schedule.name_any()),
+    )
 }

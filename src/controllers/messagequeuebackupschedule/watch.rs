@@ -35,7 +35,7 @@ impl Kind for MessageQueueBackupSchedule {
     }
 
     /// Backups have to begin on time while, for example, an old one cannot be deleted.
-    fn longest_pause(&self) -> Duration {
+    fn max_backoff(&self) -> Duration {
         Duration::from_secs(10)
     }
 }

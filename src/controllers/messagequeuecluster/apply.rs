@@ -14,27 +14,28 @@ use kube::{
 use serde_json::json;
 
 use super::{
-    super::messagequeuebackup::orphans,
+    super::messagequeuebackup::orphaned_holds,
+    archive_calls, automatic_recovery,
     build::Children,
-    canary, default_user, leave, links,
+    canary, default_user,
     observe::{DefinitionsFile, ObservedCluster},
+    paused_links,
     plan::{BootstrapGuard, ClusterPlan, restore::Restore},
-    recover, remove,
-    sizes::Resize,
-    tell_archives, unwanted,
+    prune, remove_member, remove_pod,
     validate::Validation,
+    volume_sizes::Resize,
 };
 use crate::{
     api::v1alpha1::{DefinitionsStatus, MessageQueueCluster, REQUESTED_SIZE_ANNOTATION, Reason, SERVING_LABEL},
-    api_error::in_words,
+    api_error::describe_error,
     broker_admin::{AdminError, Credentials, Endpoint},
-    formats::counted::counted,
-    reconciler::{Context, Doing, Error, blocker::Blocker},
+    formats::pluralize::counted,
+    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
     resources::jobs::delete_jobs,
     secrets::copied_secret,
 };
 
-mod live;
+mod live_updates;
 mod objects;
 mod restart_baseline;
 
@@ -51,7 +52,7 @@ pub struct ApplyOutcome {
     /// UID of a pod that is kept for now, because some queues have too few replicas without it.
     pub small_queues_need: Option<String>,
     /// The default user, if it was sent to the brokers.
-    pub user: Option<default_user::Given>,
+    pub user: Option<default_user::SyncedUser>,
     /// Former default users that were removed, or that the definitions have taken over.
     pub settled_users: Vec<String>,
     /// The new number of replicas that confirms wait for, once the brokers have it.
@@ -61,7 +62,7 @@ pub struct ApplyOutcome {
     /// The definitions that the brokers were given, and those that they refused.
     pub imported: Option<DefinitionsStatus>,
     /// Why the founder has refused to read an archive, or to found the cluster.
-    pub founding_refused: Option<Blocker>,
+    pub bootstrap_refused: Option<Blocker>,
     /// Were the claims and Secrets written, which record the cluster's identity?
     pub applied: bool,
     /// The members whose ConfigMap and StatefulSet were written.
@@ -109,7 +110,7 @@ pub async fn apply(
     let result = async {
         let written = objects::write(ctx, mqc, observed, &children, &mut outcome).await?;
         outcome.applied = written.failed_claims.is_empty() && written.failed_secrets.is_empty();
-        outcome.check(unwanted::delete(ctx, mqc, validation.cluster.as_ref(), observed).await);
+        outcome.check(prune::delete(ctx, mqc, validation.cluster.as_ref(), observed).await);
         let marked = restart_baseline::mark(ctx, &mqc.names(), observed, &outcome.written_members).await;
         outcome.check(marked);
         let connection =
@@ -123,41 +124,41 @@ pub async fn apply(
             outcome.check(super::demotion::unmark_volumes(ctx, mqc, observed, plan).await);
         }
         resize_volumes(ctx, &children, &mut outcome).await;
-        Box::pin(live::apply(ctx, mqc, observed, plan, &children, &mut outcome)).await;
+        Box::pin(live_updates::apply(ctx, mqc, observed, plan, &children, &mut outcome)).await;
         let are_labelled = change_serving(ctx, &children.namespace, plan, &mut outcome).await;
         // No broker gets the cluster's id or its first user before they are stored.
-        if !outcome.applied && !observed.is_founded(&mqc.status_or_default()) {
+        if !outcome.applied && !observed.is_bootstrapped(&mqc.status_or_default()) {
             return Ok(());
         }
         if let (true, BootstrapGuard::Record { cluster_id, adopted: true, .. }) = (outcome.applied, &plan.guard) {
             outcome.did(Reason::Adopted, format!("adopted the volumes of cluster {cluster_id}"));
         }
         if let Some(recovery) = &plan.recovery {
-            recover::recover(ctx, mqc, validation, observed, recovery, &mut outcome).await?;
+            automatic_recovery::recover(ctx, mqc, validation, observed, recovery, &mut outcome).await?;
         }
         if let Some(cluster) = &validation.cluster {
-            tell_archives::tell(ctx, cluster, observed, plan, &children, &mut outcome).await;
+            archive_calls::send(ctx, cluster, observed, plan, &children, &mut outcome).await;
         }
-        let told = tell_brokers(ctx, mqc, observed, plan, &children, &mut outcome).await;
-        told.and(tell_users(ctx, mqc, observed, plan, &children, &written, &mut outcome).await)?;
-        if let (BootstrapGuard::Founded { .. }, Some(cluster)) = (&plan.guard, &validation.cluster) {
-            links::resume(ctx, cluster, observed, &mut outcome).await;
+        let told = call_brokers(ctx, mqc, observed, plan, &children, &mut outcome).await;
+        told.and(sync_users(ctx, mqc, observed, plan, &children, &written, &mut outcome).await)?;
+        if let (BootstrapGuard::Bootstrapped { .. }, Some(cluster)) = (&plan.guard, &validation.cluster) {
+            paused_links::resume(ctx, cluster, observed, &mut outcome).await;
         }
         if let (Some(step), Some(cluster)) = (&plan.leave, &validation.cluster) {
-            leave::leave(ctx, cluster, observed, step, &mut outcome).await?;
+            remove_member::leave(ctx, cluster, observed, step, &mut outcome).await?;
         }
         canary::release(ctx, observed, plan, &mut outcome).await;
         move_leaders(ctx, mqc, observed, plan, &mut outcome).await;
         let answering = observed.members.values().filter(|member| member.health().is_some());
         let endpoints: Vec<&Endpoint> = answering.filter_map(|member| member.endpoint.as_ref()).collect();
-        orphans::let_go(ctx, mqc, &endpoints, (ctx.clock)()).await;
+        orphaned_holds::release(ctx, mqc, &endpoints, (ctx.clock)()).await;
         // The next pod must get its new template. A pod that stops at once must have left the Service.
         if let Some(removal) = &plan.removal
             && !written.blocks_pods
             && (outcome.written_members.contains(&removal.member) || !plan.write.contains(&removal.member))
             && (are_labelled || !removal.at_once)
         {
-            remove::remove_pod(ctx, mqc, observed, removal, &mut outcome).await?;
+            remove_pod::remove_pod(ctx, mqc, observed, removal, &mut outcome).await?;
         }
         Ok(())
     };
@@ -221,7 +222,7 @@ async fn resize_volumes(ctx: &Context, children: &Children, outcome: &mut ApplyO
             Ok(_) => outcome.did(Reason::Scaling, format!("requested {size} for volume {volume}")),
             Err(error) => outcome.hold(
                 Reason::StorageGrowthRefused,
-                format!("cannot request {size} for volume {volume}: {}. {advice}", in_words(&error)),
+                format!("cannot request {size} for volume {volume}: {}. {advice}", describe_error(&error)),
             ),
         }
     }
@@ -254,7 +255,7 @@ async fn change_serving(ctx: &Context, namespace: &str, plan: &ClusterPlan, outc
     are_labelled
 }
 
-async fn tell_brokers(
+async fn call_brokers(
     ctx: &Context,
     mqc: &MessageQueueCluster,
     observed: &ObservedCluster,
@@ -263,13 +264,13 @@ async fn tell_brokers(
     outcome: &mut ApplyOutcome,
 ) -> Result<(), Error> {
     let endpoint = |number: &u32| observed.members.get(number).and_then(|m| m.endpoint.as_ref());
-    if let (BootstrapGuard::Found { member, cluster_id }, Some(request)) = (&plan.guard, &children.bootstrap)
+    if let (BootstrapGuard::Bootstrap { member, cluster_id }, Some(request)) = (&plan.guard, &children.bootstrap)
         && let Some(endpoint) = endpoint(member)
     {
         match &plan.restore {
-            None if plan.archives.holds_founding => {}
+            None if plan.archives.blocks_bootstrap => {}
             None => {
-                if tell_archives::accepted(mqc, ctx.brokers.bootstrap(endpoint, request).await, outcome)? {
+                if archive_calls::accepted(mqc, ctx.brokers.bootstrap(endpoint, request).await, outcome)? {
                     outcome.told_min_in_sync = Some(request.default_min_in_sync_replicas.into());
                     outcome.did(Reason::Bootstrapped, format!("{} bootstrapped cluster {cluster_id}", endpoint.member));
                 }
@@ -279,9 +280,9 @@ async fn tell_brokers(
                 delete_jobs(ctx, &children.namespace, idle).await?;
                 match (discard, source) {
                     (Some(other), _) => ctx.brokers.restore_discard(endpoint, other).await?,
-                    (None, Some(source)) if *apply && !plan.archives.holds_founding => {
+                    (None, Some(source)) if *apply && !plan.archives.blocks_bootstrap => {
                         let answer = ctx.brokers.restore_apply(endpoint, &source.barrier, request).await;
-                        tell_archives::accepted(mqc, answer, outcome)?;
+                        archive_calls::accepted(mqc, answer, outcome)?;
                     }
                     _ => {}
                 }
@@ -315,7 +316,7 @@ async fn tell_brokers(
 }
 
 /// Gives the brokers the default user, and the definitions, which that user imports.
-async fn tell_users(
+async fn sync_users(
     ctx: &Context,
     mqc: &MessageQueueCluster,
     observed: &ObservedCluster,
@@ -335,8 +336,8 @@ async fn tell_users(
     // This pass may have written the Secret itself, for example with a new password in place of a deleted one.
     let read = observed.secrets.user.as_ref().and_then(|secret| secret.metadata.resource_version.as_ref());
     let version = written.secret_versions.get(&mqc.connection_secret()).or(read);
-    if plan.set_user || (version != read && matches!(plan.guard, BootstrapGuard::Founded { .. })) {
-        outcome.user = Some(default_user::give(ctx, mqc, observed, endpoint, user, version.cloned()).await?);
+    if plan.set_user || (version != read && matches!(plan.guard, BootstrapGuard::Bootstrapped { .. })) {
+        outcome.user = Some(default_user::sync(ctx, mqc, observed, endpoint, user, version.cloned()).await?);
     }
     default_user::remove_former(ctx, mqc, endpoint, user, plan, outcome).await;
     if let Some(file) = &plan.definitions {
@@ -390,7 +391,7 @@ async fn move_leaders(
             Ok(remaining) => {
                 let uid = member.pod.as_ref().map(|p| p.uid.as_str()).unwrap_or_default();
                 let now = (ctx.clock)();
-                ctx.remembered(&mqc.uid().unwrap_or_default(), |memory| memory.drained(uid, now, remaining));
+                ctx.with_cluster_state(&mqc.uid().unwrap_or_default(), |memory| memory.drained(uid, now, remaining));
                 let moved = health.groups.leading.saturating_sub(remaining);
                 if moved > 0 {
                     outcome

@@ -12,27 +12,27 @@ use serde_json::{Value, json};
 use super::{
     observe::ObservedCluster,
     plan::ClusterPlan,
-    sizes::Resize,
     validate::{ValidatedCluster, Validation},
+    volume_sizes::Resize,
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, OPTIONAL_ANNOTATION},
     cluster_view::authentication::KEYS,
     reconciler::Error,
-    resources::object::Object,
+    resources::rendered_object::Object,
 };
 
-mod client_cas;
-mod live;
-mod loaders;
-mod member;
+mod client_ca_bundle;
+mod live_updates;
 mod pod_spec;
+mod restore_jobs;
 mod secrets;
 mod services;
+mod stateful_set;
 mod volumes;
 
-pub use member::CONFIG_FILE;
 pub use secrets::Secrets;
+pub use stateful_set::CONFIG_FILE;
 
 #[derive(Debug, Default)]
 pub struct Children {
@@ -42,7 +42,7 @@ pub struct Children {
     /// The ConfigMap and the StatefulSet of each member that is written now.
     pub members: BTreeMap<u32, [Object; 2]>,
     /// By member, what it gets while it runs.
-    pub live: BTreeMap<u32, live::LiveUpdate>,
+    pub live: BTreeMap<u32, live_updates::LiveUpdate>,
     /// Annotations and owners of existing volumes.
     pub volumes: Vec<Object>,
     pub secrets: Option<Secrets>,
@@ -65,7 +65,7 @@ pub fn build(
     let Some(cluster) = validation.cluster.as_ref().filter(|_| !plan.hands_off) else {
         return Ok(Children { namespace: mqc.namespace_or_default(), ..Children::default() });
     };
-    let secrets = secrets::settle(cluster, observed, plan, now)?;
+    let secrets = secrets::keep_or_generate(cluster, observed, plan, now)?;
     let mut shared = vec![services::account(cluster), services::nodes(cluster), services::clients(cluster)];
     shared.extend(services::management(cluster));
     shared.extend(cluster.listeners.additional_services.iter().filter_map(|it| services::additional(cluster, it)));
@@ -77,7 +77,7 @@ pub fn build(
     shared.retain(|object| !observed.is_taken(&object.resource.kind, &object.name));
     let members = plan.write.iter().map(|n| {
         let last_good = plan.rollout.keep_last_good.get(n).and_then(|_| cluster.with_last_good());
-        (*n, member::objects(last_good.as_ref().unwrap_or(cluster), observed, *n, plan.leaf.id()))
+        (*n, stateful_set::objects(last_good.as_ref().unwrap_or(cluster), observed, *n, plan.leaf.id()))
     });
     let (mut members, mut volumes) = (BTreeMap::from_iter(members), volumes::objects(cluster, observed, plan));
     for object in shared.iter_mut().chain(members.values_mut().flatten()).chain(&mut volumes) {
@@ -85,7 +85,7 @@ pub fn build(
     }
     let bootstrap = match (&plan.guard, &secrets.user) {
         // A hibernated cluster is not founded.
-        (super::plan::BootstrapGuard::Found { cluster_id, .. }, Some(user)) if !cluster.hibernate => {
+        (super::plan::BootstrapGuard::Bootstrap { cluster_id, .. }, Some(user)) if !cluster.hibernate => {
             Some(crate::broker_admin::Bootstrap {
                 cluster_id: cluster_id.clone(),
                 members: super::plan::expected_members(cluster, observed),
@@ -97,15 +97,15 @@ pub fn build(
         _ => None,
     };
     let loaders = match (&plan.guard, &plan.restore) {
-        (super::plan::BootstrapGuard::Found { member, .. }, Some(restore)) => {
-            loaders::objects(cluster, restore, *member)
+        (super::plan::BootstrapGuard::Bootstrap { member, .. }, Some(restore)) => {
+            restore_jobs::objects(cluster, restore, *member)
         }
         _ => Vec::new(),
     };
     Ok(Children {
         namespace: cluster.names.namespace.clone(),
         loaders,
-        live: live::updates(cluster, observed, plan, now),
+        live: live_updates::updates(cluster, observed, plan, now),
         members,
         volumes,
         resize: plan.resize.iter().map(|(n, to)| (cluster.names.volume(*n), to.clone())).collect(),

@@ -7,7 +7,7 @@ use crate::{
     api::v1alpha1::Reason,
     reconciler::{
         Context,
-        conditions::{Truth, Verdict},
+        conditions::{ConditionState, ConditionStatus},
     },
 };
 
@@ -32,7 +32,7 @@ pub fn rolled_back(cluster: &ValidatedCluster, plan: &ClusterPlan) -> Option<(Re
 }
 
 /// The condition `CanaryHealthy`. Its message has no figure that changes with each probe.
-pub fn healthy(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<Verdict> {
+pub fn healthy(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<ConditionState> {
     let serves = cluster.rollout.recorded.is_some() && !cluster.hibernate && !observed.has_stepped_down();
     let spec = cluster.rollout.canary.filter(|_| serves)?;
     let canary = |number: &u32| observed.members.get(number)?.health()?.canary.as_ref();
@@ -43,18 +43,22 @@ pub fn healthy(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option
         (!lines.is_empty()).then(|| lines.join("; "))
     };
     if let Some(failing) = said(&|it| spec.is_failing(it.consecutive_failures)) {
-        return Some(Verdict::new(Truth::False, Reason::CanaryFailing, format!("the canary fails on {failing}")));
+        return Some(ConditionState::new(
+            ConditionStatus::False,
+            Reason::CanaryFailing,
+            format!("the canary fails on {failing}"),
+        ));
     }
     if let Some(blocked) = said(&|it| it.state == CanaryState::Blocked) {
-        return Some(Verdict::new(
-            Truth::Unknown,
+        return Some(ConditionState::new(
+            ConditionStatus::Unknown,
             Reason::CanaryBlocked,
             format!("the canary is blocked on {blocked}"),
         ));
     }
     if let Some((_, old)) = observed.health().find(|(_, it)| it.features.iter().all(|it| it != CANARY_FEATURE)) {
-        return Some(Verdict::new(
-            Truth::Unknown,
+        return Some(ConditionState::new(
+            ConditionStatus::Unknown,
             Reason::BrokerTooOld,
             format!("{} is too old for a canary", old.name),
         ));
@@ -64,11 +68,11 @@ pub fn healthy(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option
     Some(match pending.is_empty() {
         true => {
             let message = format!("every member confirms and delivers a message within {} s", spec.timeout_seconds);
-            Verdict::new(Truth::True, Reason::CanaryPassing, message)
+            ConditionState::new(ConditionStatus::True, Reason::CanaryPassing, message)
         }
         false => {
             let message = format!("waiting for a successful probe on {}", pending.join(", "));
-            Verdict::new(Truth::Unknown, Reason::CanaryPending, message)
+            ConditionState::new(ConditionStatus::Unknown, Reason::CanaryPending, message)
         }
     })
 }

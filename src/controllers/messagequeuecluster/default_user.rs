@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{Binding, MessageQueueCluster, MessageQueueClusterStatus, Reason},
-    broker_admin::{AdminError, Credentials, Endpoint, Managing},
+    broker_admin::{AdminError, Credentials, Endpoint, ManagementRequest},
     cluster_view::authentication::stores_verifiers,
     reconciler::{Context, Error},
     secrets::text,
@@ -31,7 +31,7 @@ pub struct FormerUsers {
 
 /// The user that the brokers were given, and the version of the Secret that holds it.
 #[derive(Clone, Debug)]
-pub struct Given {
+pub struct SyncedUser {
     name: String,
     version: Option<String>,
 }
@@ -70,14 +70,14 @@ pub fn former(status: &MessageQueueClusterStatus, observed: &ObservedCluster) ->
 }
 
 /// Gives the brokers the user of this version of the Secret.
-pub async fn give(
+pub async fn sync(
     ctx: &Context,
     mqc: &MessageQueueCluster,
     observed: &ObservedCluster,
     endpoint: &Endpoint,
     user: &Credentials,
     version: Option<String>,
-) -> Result<Given, Error> {
+) -> Result<SyncedUser, Error> {
     ctx.brokers.put_user(endpoint, user).await?;
     // A user that exists keeps its tags, and definitions or an administrator may have made this one without any.
     let status = mqc.status_or_default();
@@ -93,7 +93,7 @@ pub async fn give(
         }
     }
     let suffix = if stores_verifiers(observed) { WITH_VERIFIERS } else { "" };
-    Ok(Given { name: user.name.clone(), version: version.map(|version| version + suffix) })
+    Ok(SyncedUser { name: user.name.clone(), version: version.map(|version| version + suffix) })
 }
 
 /// The original's generated user, if a cluster that has just been restored has another default user.
@@ -115,7 +115,7 @@ async fn pass_links(
     to: &str,
 ) -> Result<bool, AdminError> {
     let (path, body) = (format!("/api/holdfast/users/{}/transfer-links", percent_encoded(from)), json!({ "to": to }));
-    let transfer = Managing { method: &Method::POST, path: &path, body: Some(&body), user: None };
+    let transfer = ManagementRequest { method: &Method::POST, path: &path, body: Some(&body), user: None };
     match ctx.brokers.manage(endpoint, transfer).await {
         // Older brokers lack the route.
         Err(AdminError::Refused { status: 401 | 404, .. }) => {}
@@ -125,7 +125,7 @@ async fn pass_links(
     if !is_restored(mqc) || from != SecretFacts::GENERATED_USER {
         return Ok(true);
     }
-    let list = Managing { method: &Method::GET, path: "/api/parameters", body: None, user: None };
+    let list = ManagementRequest { method: &Method::GET, path: "/api/parameters", body: None, user: None };
     let listed = match ctx.brokers.manage(endpoint, list).await {
         Err(AdminError::Refused { status: 400..500, .. }) => return Ok(false),
         listed => serde_json::from_slice::<Vec<Value>>(&listed?),
@@ -172,7 +172,7 @@ pub fn binding(mqc: &MessageQueueCluster, observed: &ObservedCluster, outcome: &
     former.retain(|name| !outcome.settled_users.contains(name));
     let known = before.and_then(|binding| binding.username.clone());
     let (name, username, resource_version) = match &outcome.user {
-        Some(Given { name, version }) => {
+        Some(SyncedUser { name, version }) => {
             former.extend(known.or_else(|| unrecorded_name(before?, observed)));
             former.extend(inherited_user(mqc, name));
             former.retain(|former| former != name);

@@ -1,6 +1,6 @@
 //! Turns a superseded primary into a standby, on the same volumes.
 //!
-//! 1. `plan::demotion` and then the Job of `check` decide whether the data may go.
+//! 1. `plan::demotion` and then the Job of `preflight_job` decide whether the data may go.
 //! 2. The volume claims are marked. The first mark is the point of no return.
 //! 3. All members stop, and the cluster's id is removed everywhere, last from the status.
 //! 4. Ordinary passes start a standby. A member with a marked claim drops that cluster's data when it starts.
@@ -21,26 +21,26 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    leave::delete_object,
-    observe::{Memory, ObservedCluster},
+    observe::{ClusterHistory, ObservedCluster},
     plan::ClusterPlan,
+    remove_member::delete_object,
     validate::Validation,
 };
 use crate::{
     api::v1alpha1::{
-        CLUSTER_ID_ANNOTATION, ConditionType, DEMOTED_ANNOTATION, EARLIER_ARCHIVES_ANNOTATION, EarlierArchive,
-        FOUNDER_ANNOTATION, LEAST_EPOCH_ANNOTATION, MEMBER_UUID_ANNOTATION, MessageQueueCluster,
+        BOOTSTRAP_MEMBER_ANNOTATION, CLUSTER_ID_ANNOTATION, ConditionType, DEMOTED_ANNOTATION,
+        EARLIER_ARCHIVES_ANNOTATION, EarlierArchive, MEMBER_UUID_ANNOTATION, MIN_EPOCH_ANNOTATION, MessageQueueCluster,
         MessageQueueClusterStatus, Reason, STANDBY_ANNOTATION, StandbyStatus,
     },
     reconciler::{
-        Context, Doing, Error,
-        conditions::{Truth, Verdict, merged},
-        status::{announce, write_status},
+        Context, Error, ErrorContext,
+        conditions::{ConditionState, ConditionStatus, merged},
+        status::{publish_event, write_status},
     },
     secrets::text,
 };
 
-mod check;
+mod preflight_job;
 
 const SOON: Duration = Duration::from_secs(1);
 
@@ -54,9 +54,9 @@ pub async fn step(
     now: Timestamp,
 ) -> Result<Option<Duration>, Error> {
     let Some(cluster) = validation.cluster.as_ref().filter(|_| !plan.hands_off) else { return Ok(None) };
-    if let Some(earlier) = under_way(mqc, observed) {
+    if let Some(earlier) = in_progress(mqc, observed) {
         mark_volumes(ctx, mqc, observed, earlier).await?;
-        check::remove(ctx, cluster, now).await?;
+        preflight_job::remove(ctx, cluster, now).await?;
         return end_term(ctx, mqc, observed, earlier, now).await.map(|()| Some(SOON));
     }
     // An old broker has kept the data, and the spec has another image now. A rolling restart would wait for quorum.
@@ -75,11 +75,11 @@ pub async fn step(
     }
     let demotion = &mut plan.archives.demotion;
     if let Some(ending) = &demotion.ending {
-        let Err(state) = check::run(ctx, mqc, cluster, ending, now).await? else {
+        let Err(state) = preflight_job::run(ctx, mqc, cluster, ending, now).await? else {
             let earlier = [mqc.earlier_archives(), std::slice::from_ref(ending)].concat();
             // The request may have been withdrawn during this pass.
             let is_same = |it: MessageQueueCluster| it.uid() == mqc.uid() && it.spec == mqc.spec;
-            if ctx.fresh(mqc).await?.is_some_and(is_same) {
+            if ctx.refetch(mqc).await?.is_some_and(is_same) {
                 mark_volumes(ctx, mqc, observed, &earlier).await?;
             }
             return Ok(Some(SOON));
@@ -89,7 +89,7 @@ pub async fn step(
         }
         demotion.state = Some(state);
     } else if demotion.armed.is_some() && mqc.status_or_default().observed_generation != mqc.metadata.generation {
-        check::remove(ctx, cluster, now).await?;
+        preflight_job::remove(ctx, cluster, now).await?;
     }
     plan.held.extend(demotion.state.clone());
     let emptied = observed.members.iter().filter(|(_, member)| member.has_dropped_data() && !cluster.frozen);
@@ -100,7 +100,7 @@ pub async fn step(
 }
 
 /// The next `status.earlierArchives`, if a claim is marked and the demoted cluster's id is the only recorded one.
-fn under_way<'a>(mqc: &MessageQueueCluster, observed: &'a ObservedCluster) -> Option<&'a [EarlierArchive]> {
+fn in_progress<'a>(mqc: &MessageQueueCluster, observed: &'a ObservedCluster) -> Option<&'a [EarlierArchive]> {
     let mut ids: BTreeSet<String> =
         observed.members.values().filter_map(|member| member.volume.as_ref()?.cluster_id.clone()).collect();
     ids.extend(mqc.status.as_ref().and_then(|status| status.cluster_id.clone()));
@@ -122,7 +122,7 @@ async fn mark_volumes(
         EARLIER_ARCHIVES_ANNOTATION: json!(earlier).to_string(),
         STANDBY_ANNOTATION: "true",
         CLUSTER_ID_ANNOTATION: null,
-        FOUNDER_ANNOTATION: null,
+        BOOTSTRAP_MEMBER_ANNOTATION: null,
         MEMBER_UUID_ANNOTATION: null,
     });
     for (number, member) in &observed.members {
@@ -173,7 +173,7 @@ async fn end_term(
     if let Some(identity) = &observed.secrets.identity {
         delete_object::<Secret>(ctx, &names, &names.identity_secret(), identity.uid()).await?;
     }
-    ctx.remembered(&mqc.uid().unwrap_or_default(), |memory| *memory = Memory::default());
+    ctx.with_cluster_state(&mqc.uid().unwrap_or_default(), |memory| *memory = ClusterHistory::default());
     let status = MessageQueueClusterStatus {
         earlier_archives: earlier.to_vec(),
         standby: Some(StandbyStatus::default()),
@@ -188,7 +188,7 @@ async fn end_term(
     };
     let note = "the members drop their data, and start as a standby; status.earlierArchives lists the former archive";
     write_status(ctx, mqc, &demoting(mqc, status, note, now)).await?;
-    announce(ctx, &mqc.object_ref(&()), EventType::Normal, Reason::Demoted, note).await;
+    publish_event(ctx, &mqc.object_ref(&()), EventType::Normal, Reason::Demoted, note).await;
     Ok(())
 }
 
@@ -201,9 +201,9 @@ async fn stop_members(
     let (names, mut running) = (mqc.names(), Vec::new());
     let api = Api::<StatefulSet>::namespaced(ctx.client.clone(), &names.namespace);
     // The next term counts its epochs from 1.
-    let stop = json!({ "metadata": { "annotations": { LEAST_EPOCH_ANNOTATION: null } }, "spec": { "replicas": 0 } });
+    let stop = json!({ "metadata": { "annotations": { MIN_EPOCH_ANNOTATION: null } }, "spec": { "replicas": 0 } });
     for (number, member) in &observed.members {
-        let is_due = member.stateful_set.as_ref().is_some_and(|set| set.replicas > 0 || set.least_epoch.is_some());
+        let is_due = member.stateful_set.as_ref().is_some_and(|set| set.replicas > 0 || set.min_epoch.is_some());
         if is_due {
             let name = names.member(*number);
             let patched = api.patch(&name, &PatchParams::default(), &Patch::Merge(&stop)).await;
@@ -225,10 +225,13 @@ fn demoting(
     now: Timestamp,
 ) -> MessageQueueClusterStatus {
     let verdicts = vec![
-        (ConditionType::Ready, Verdict::new(Truth::False, Reason::Demoting, message)),
-        (ConditionType::Available, Verdict::new(Truth::False, Reason::Standby, "the cluster is becoming a standby")),
-        (ConditionType::Progressing, Verdict::new(Truth::True, Reason::Demoting, message)),
-        (ConditionType::Reconciling, Verdict::new(Truth::True, Reason::Demoting, message)),
+        (ConditionType::Ready, ConditionState::new(ConditionStatus::False, Reason::Demoting, message)),
+        (
+            ConditionType::Available,
+            ConditionState::new(ConditionStatus::False, Reason::Standby, "the cluster is becoming a standby"),
+        ),
+        (ConditionType::Progressing, ConditionState::new(ConditionStatus::True, Reason::Demoting, message)),
+        (ConditionType::Reconciling, ConditionState::new(ConditionStatus::True, Reason::Demoting, message)),
     ];
     let observed_generation = mqc.metadata.generation;
     let conditions = merged(&status.conditions, verdicts, observed_generation, now);

@@ -2,7 +2,7 @@
 //!
 //! While a restart waits, all later steps see the last good template, as after a rollback. So new and repaired members
 //! get what the others run, and Services and Secrets name only ports that exist. A member that cannot run is the
-//! exception; see [`early`].
+//! exception; see [`early_update`].
 
 use jiff::Timestamp;
 
@@ -14,16 +14,16 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterSpec, Reason},
-    cluster_view::deferred::Deferred,
+    cluster_view::deferred_changes::DeferredChanges,
     reconciler::{
         Context, Error,
         blocker::Blocker,
-        conditions::{Truth, Verdict},
+        conditions::{ConditionState, ConditionStatus},
     },
 };
 
-mod certificates;
-pub(super) mod early;
+mod certificate_expiry;
+pub(super) mod early_update;
 mod windows;
 
 pub async fn defer(
@@ -46,7 +46,7 @@ pub async fn defer(
     let mut restart = restart(mqc, cluster, observed, leaf.id(), now);
     if let Restart::Waits(unchanged) = &restart
         && let Some(running) = last_good_spec(unchanged)
-        && let Some(secret) = certificates::ending_before(ctx, mqc, &running, opening.unwrap_or(now)).await?
+        && let Some(secret) = certificate_expiry::expiring_before(ctx, mqc, &running, opening.unwrap_or(now)).await?
     {
         restart = Restart::Begins(format!(
             "the certificate in Secret {secret} is missing or about to expire, so all members restart"
@@ -57,8 +57,10 @@ pub async fn defer(
         Restart::Continues => None,
         Restart::Begins(cause) => {
             let new = cluster.current_inputs(leaf.id());
-            let outdated =
-                observed.members.iter().filter(|(_, it)| it.stateful_set.is_some() && !early::has_template(it, &new));
+            let outdated = observed
+                .members
+                .iter()
+                .filter(|(_, it)| it.stateful_set.is_some() && !early_update::has_template(it, &new));
             cluster.deferred.causes = outdated.map(|(number, _)| (*number, cause.clone())).collect();
             None
         }
@@ -66,7 +68,7 @@ pub async fn defer(
     // Volumes of a former class do not grow, so their replacement is the repair of a full disk.
     let is_disk_full = observed.health().any(|(_, health)| health.alarms.iter().any(|alarm| alarm.disk));
     let leaving = mqc.status.as_ref().and_then(|status| status.leaving_member());
-    let mut waiting = Deferred {
+    let mut waiting = DeferredChanges {
         restart: unchanged.is_some(),
         class_change: cluster.of_other_classes.iter().any(|number| Some(*number) != leaving) && !is_disk_full,
         rebalancing: observed.rebalance.due.is_some(),
@@ -78,7 +80,8 @@ pub async fn defer(
     }
     if mqc.is_maintenance_started() {
         let message = format!("started manually, outside the windows: {work}");
-        cluster.deferred.condition = Some(Verdict::new(Truth::True, Reason::MaintenanceStarted, message));
+        cluster.deferred.condition =
+            Some(ConditionState::new(ConditionStatus::True, Reason::MaintenanceStarted, message));
         return Ok(());
     }
     let until = opening.map_or("spec.maintenance is corrected".into(), |at| format!("the maintenance window at {at}"));
@@ -91,16 +94,16 @@ pub async fn defer(
         format!("{work} will wait until {until}{also}; to start now: kubectl holdfast maintain {name} -n {namespace}");
     if let Some(unchanged) = unchanged {
         if let Some(spec) = last_good_spec(&unchanged) {
-            let changed = || early::cluster(mqc, &spec, observed, &ctx.settings);
-            early::add_to(&mut waiting, &unchanged, changed, observed, leaf.id(), now);
+            let changed = || early_update::cluster(mqc, &spec, observed, &ctx.settings);
+            early_update::add_to(&mut waiting, &unchanged, changed, observed, leaf.id(), now);
             // Clients must go on trusting the certificate that members serve, also if it is renewed meanwhile.
             let running = MessageQueueCluster { spec, ..mqc.clone() };
             observed.client_tls = client_tls::read(ctx, &running, &observed.secrets).await?;
         }
         *cluster = unchanged;
     }
-    let condition = Some(Verdict::new(Truth::True, Reason::WaitingForMaintenance, message));
-    cluster.deferred = Deferred { condition, ..waiting };
+    let condition = Some(ConditionState::new(ConditionStatus::True, Reason::WaitingForMaintenance, message));
+    cluster.deferred = DeferredChanges { condition, ..waiting };
     Ok(())
 }
 
@@ -131,7 +134,7 @@ fn restart(
     leaf: &str,
     now: Timestamp,
 ) -> Restart {
-    if cluster.rollout.is_proven() || cluster.rollout.failure().is_some() {
+    if cluster.rollout.is_last_good() || cluster.rollout.failure().is_some() {
         return Restart::Begins("rollbacks, reverts and repairs do not wait".into());
     }
     let good = cluster.with_last_good();
@@ -148,8 +151,8 @@ fn restart(
     let Some(mut good) = good.filter(|_| !is_updating) else {
         return Restart::Begins("the spec changed before all members were ready with the previous one".into());
     };
-    let mut outdated = observed.members.values().filter(|member| !early::has_template(member, &new));
-    if outdated.all(|member| early::why_down(member, now).is_some()) {
+    let mut outdated = observed.members.values().filter(|member| !early_update::has_template(member, &new));
+    if outdated.all(|member| early_update::why_down(member, now).is_some()) {
         return Restart::Begins("no member can run with the previous template".into());
     }
     good.rollout.canary = good.rollout.canary.filter(|_| good.template.canary.is_some());

@@ -6,35 +6,35 @@ use kube::runtime::controller::Action;
 
 use crate::{
     api::v1alpha1::MessageQueueCluster,
-    cluster_view::{archives, drained_zones, observe, sizes, storage_class, validate},
+    cluster_view::{archives, drained_zones, observe, storage_class, validate, volume_sizes},
     reconciler::{Context, Error},
 };
 
 mod apply;
+mod archive_calls;
+mod automatic_recovery;
 pub mod build;
 mod canary;
 mod default_user;
 mod demotion;
-mod diverged;
-mod leave;
-mod links;
+mod diverged_replicas;
 mod maintenance;
 mod metrics;
 mod openshift;
+mod paused_links;
 pub mod plan;
-mod recover;
-mod remove;
+mod prune;
+mod remove_member;
+mod remove_pod;
 pub mod status;
-mod tell_archives;
-mod unwanted;
 mod watch;
 
 /// One pass over one cluster. A pass runs when the cluster or one of its objects changes, and every few seconds to
 /// check the brokers' health.
 pub async fn reconcile(mqc: Arc<MessageQueueCluster>, ctx: Arc<Context>) -> Result<Action, Error> {
     // Read the cluster again, because the watch may show an older version, for example after a reconnect.
-    let Some(mut mqc) = ctx.fresh(&*mqc).await? else { return Ok(Action::await_change()) };
-    if mqc.metadata.deletion_timestamp.is_some() || !ctx.looks_after(&mqc) {
+    let Some(mut mqc) = ctx.refetch(&*mqc).await? else { return Ok(Action::await_change()) };
+    if mqc.metadata.deletion_timestamp.is_some() || !ctx.manages(&mqc) {
         return Ok(Action::await_change());
     }
     let now = (ctx.clock)();

@@ -6,7 +6,7 @@
 use super::observe::ObservedCluster;
 use crate::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueClusterStatus, PodIds},
-    reconciler::{Context, Doing, Error, installed_crds, status::write_status},
+    reconciler::{Context, Error, ErrorContext, installed_crds, status::write_status},
 };
 
 /// The API group of security context constraints.

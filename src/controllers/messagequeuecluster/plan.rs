@@ -9,51 +9,51 @@ use jiff::Timestamp;
 
 use super::{
     default_user::{self, FormerUsers},
-    observe::{DefinitionsFile, ObservedCluster, Standing, VolumeFacts},
-    sizes::{self, Resize},
+    observe::{DefinitionsFile, MembershipState, ObservedCluster, VolumeFacts},
     validate::{ValidatedCluster, Validation},
+    volume_sizes::{self, Resize},
 };
 use crate::{
     api::v1alpha1::{
-        ConditionType, LEAF_ANNOTATION, MOST_REPLICAS, MessageQueueCluster, MessageQueueClusterStatus, Reason,
+        ConditionType, LEAF_ANNOTATION, MAX_REPLICAS, MessageQueueCluster, MessageQueueClusterStatus, Reason,
     },
     broker_admin::ExpectedMember,
-    cluster_view::auto_grow,
+    cluster_view::volume_auto_grow,
     formats::digest::hex_digest,
     reconciler::{blocker::Blocker, elapsed},
     secrets::text,
 };
 
 mod archive_restore;
+mod archive_source;
 mod archives;
 mod bootstrap_guard;
-mod class_change;
+pub mod canary_rollout;
 pub mod demotion;
 mod hand_over;
-mod leaving;
-pub mod live;
+pub mod live_updates;
+mod member_removal;
+mod member_replacement;
 pub mod pod_resize;
-mod rebalancing;
-pub mod recovery;
-mod replacement;
+pub mod quorum_recovery;
 mod requested_restart;
 pub mod restore;
-mod roll;
-pub mod rollout;
-mod source;
+mod rolling_restart;
+mod scale_down;
 mod standby;
-mod surplus;
+mod storage_class_change;
+mod zone_rebalancing;
 
+pub use archive_source::{Reader, SourceStep};
 pub use archives::ArchivePlan;
 pub use bootstrap_guard::BootstrapGuard;
+use canary_rollout::RolloutPlan;
 pub use hand_over::HandOverStep;
-pub use leaving::{Leave, LeaveStep};
-pub use rebalancing::RebalanceStep;
-use recovery::Recovery;
+pub use member_removal::{MemberRemoval, RemovalStep};
+use quorum_recovery::Recovery;
 use restore::Restore;
-pub use roll::{PODLESS, PodRemoval, others_unfit, others_unready};
-use rollout::RolloutPlan;
-pub use source::{Reader, SourceStep};
+pub use rolling_restart::{PODLESS, PodRemoval, others_unfit, others_unready};
+pub use zone_rebalancing::RebalanceStep;
 
 /// Time between passes while something is in progress.
 const SOON: Duration = Duration::from_secs(1);
@@ -77,9 +77,9 @@ pub struct ClusterPlan {
     pub outdated: BTreeSet<u32>,
     pub removal: Option<PodRemoval>,
     pub rollout: RolloutPlan,
-    pub live: live::LivePlan,
+    pub live: live_updates::LivePlan,
     /// May the disruption budget allow the eviction of one member?
-    pub spares_one: bool,
+    pub allows_eviction: bool,
     /// Members whose leaders are moved away, because their pod is being deleted or their node is being emptied.
     pub drain: Vec<u32>,
     /// By pod, the new value of its serving label.
@@ -103,7 +103,7 @@ pub struct ClusterPlan {
     pub set_min_in_sync: Option<i32>,
     /// The new number of replicas of queues without a policy, if the brokers have another one.
     pub set_factor: Option<i32>,
-    pub leave: Option<Leave>,
+    pub leave: Option<MemberRemoval>,
     pub definitions: Option<DefinitionsFile>,
     /// A forced recovery that is due if the queues' policies allow it.
     pub recovery: Option<Recovery>,
@@ -155,48 +155,49 @@ pub fn plan(
         return hands_off(guard, SOON);
     }
     let leaf = leaf(cluster, observed, now);
-    let (mut roll, rollout) = rollout::plan(mqc, cluster, observed, leaf.id(), archives.holds_roll, now);
-    requested_restart::add_to(&mut roll, &rollout, cluster, observed, archives.holds_roll, now);
-    if let BootstrapGuard::Found { member, .. } = &guard {
+    let (mut roll, rollout) = canary_rollout::plan(mqc, cluster, observed, leaf.id(), archives.blocks_restart, now);
+    requested_restart::add_to(&mut roll, &rollout, cluster, observed, archives.blocks_restart, now);
+    if let BootstrapGuard::Bootstrap { member, .. } = &guard {
         let is_outdated = roll.outdated.contains(member);
-        archives.holds_founding =
-            archives.restore.is_some() || !archives::may_found(cluster, observed, *member, is_outdated);
+        archives.blocks_bootstrap =
+            archives.restore.is_some() || !archives::may_bootstrap(cluster, observed, *member, is_outdated);
     }
     let mut held = Vec::new();
-    let (leave, leaving) = leaving::leave(cluster, &status, observed, &roll, now);
+    let (leave, leaving) = member_removal::leave(cluster, &status, observed, &roll, now);
     held.extend(leaving);
     held.extend(roll.held.map(|message| Blocker { reason: Reason::RemovalHeld, message }));
     held.extend(lost_members(cluster, observed, now));
     held.extend(growths(cluster, observed));
-    held.extend(auto_grow::awaited_restart(mqc, observed, now));
-    let (recovery, why_not) = recovery::recovery(cluster, observed, now);
+    held.extend(volume_auto_grow::awaited_restart(mqc, observed, now));
+    let (recovery, why_not) = quorum_recovery::recovery(cluster, observed, now);
     held.extend(why_not);
-    let removal = roll.removal.or_else(|| leaving::pod_without_replicas(cluster, &status, observed));
+    let removal = roll.removal.or_else(|| member_removal::pod_without_replicas(cluster, &status, observed));
     held.extend(restore.iter().map(|restore| &restore.state).filter(|b| b.reason != Reason::Restoring).cloned());
-    let founded = matches!(guard, BootstrapGuard::Founded { .. }) && observed.quorum_member().is_some();
+    let bootstrapped = matches!(guard, BootstrapGuard::Bootstrapped { .. }) && observed.quorum_member().is_some();
     let set_factor = Some(cluster.wanted_factor).filter(|wanted| {
         let has_members = observed.members.len() >= *wanted as usize;
         let told = status.replication.and_then(|replication| replication.factor);
         // If the object was deleted and applied again, while its brokers or their data remained, the status has no
         // number of replicas: the brokers keep theirs, which the operator does not know. That number may be too high if
         // `replication.factor` is more than the members allow. Only then does the operator send a new one.
-        let differs = told.map_or(cluster.unreached_factor.is_some(), |told| told.min(MOST_REPLICAS) != *wanted);
-        founded && has_members && differs
+        let differs = told.map_or(cluster.unreached_factor.is_some(), |told| told.min(MAX_REPLICAS) != *wanted);
+        bootstrapped && has_members && differs
     });
     // No member can be chosen to leave before the brokers know the new number of replicas.
     if let Some(factor) = set_factor.filter(|_| cluster.members.len() > mqc.spec.members.max(1) as usize) {
         let message = format!("members are to leave once the brokers know the new number of replicas ({factor})");
         held.push(Blocker { reason: Reason::Scaling, message });
     }
-    let former_users = if founded { default_user::former(&status, observed) } else { FormerUsers::default() };
+    let former_users = if bootstrapped { default_user::former(&status, observed) } else { FormerUsers::default() };
     // A member that is removed before it was invited must not be invited in the same pass.
-    let invites = founded && leave.as_ref().is_none_or(|leave| leave.step != LeaveStep::NoteLeft);
-    let live = live::plan(cluster, observed, leaf.id(), now);
+    let invites = bootstrapped && leave.as_ref().is_none_or(|leave| leave.step != RemovalStep::NoteLeft);
+    let live = live_updates::plan(cluster, observed, leaf.id(), now);
     held.extend(live.waits.clone());
     let mut plan = ClusterPlan {
         hands_off: false,
         leaf,
-        spares_one: !status.was_founded() || roll::spares_one(cluster, observed, removal.as_ref()),
+        allows_eviction: !status.was_bootstrapped()
+            || rolling_restart::allows_eviction(cluster, observed, removal.as_ref()),
         write: &roll.write | &live.templates,
         live,
         outdated: roll.outdated,
@@ -207,18 +208,18 @@ pub fn plan(
         unprovided: unprovided(&guard, &status, observed, now),
         resize: resize(cluster, observed),
         membership: if invites { membership(cluster, &status, observed) } else { None },
-        set_user: founded && default_user::is_due(&status, observed),
+        set_user: bootstrapped && default_user::is_due(&status, observed),
         stop: Vec::new(),
         redirects_clients: false,
         leave,
-        definitions: if founded { definitions(&status, observed, &former_users, &mut held) } else { None },
+        definitions: if bootstrapped { definitions(&status, observed, &former_users, &mut held) } else { None },
         former_users,
         recovery,
         restore,
         archives,
         set_factor,
         set_min_in_sync: Some(cluster.min_in_sync_replicas)
-            .filter(|wanted| founded && status.replication.and_then(|r| r.min_in_sync_replicas) != Some(*wanted)),
+            .filter(|wanted| bootstrapped && status.replication.and_then(|r| r.min_in_sync_replicas) != Some(*wanted)),
         held,
         next: interval,
         guard,
@@ -238,8 +239,8 @@ fn hands_off(guard: BootstrapGuard, next: Duration) -> ClusterPlan {
         outdated: BTreeSet::new(),
         removal: None,
         rollout: RolloutPlan::default(),
-        live: live::LivePlan::default(),
-        spares_one: false,
+        live: live_updates::LivePlan::default(),
+        allows_eviction: false,
         drain: Vec::new(),
         serving: BTreeMap::new(),
         unprovided: BTreeSet::new(),
@@ -289,8 +290,8 @@ fn is_settled(
     }
     // Brokers that have refused to remove a member are asked less often.
     let have_refused = stalled.is_some_and(|stalled| stalled.reason == Reason::MembersNotRemovable.to_string());
-    let waits = |leave: &Leave| have_refused && matches!(leave.step, LeaveStep::Ask { .. });
-    matches!(plan.guard, BootstrapGuard::Founded { .. } | BootstrapGuard::DataLost(_) | BootstrapGuard::Foreign(_))
+    let waits = |leave: &MemberRemoval| have_refused && matches!(leave.step, RemovalStep::Ask { .. });
+    matches!(plan.guard, BootstrapGuard::Bootstrapped { .. } | BootstrapGuard::DataLost(_) | BootstrapGuard::Foreign(_))
         && plan.outdated.is_empty()
         && plan.rollout.waits.is_none()
         && plan.live.in_progress().is_none()
@@ -343,7 +344,7 @@ fn lost_members(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Tim
             "{} is lost: its node {node} has been unreachable since {since}, longer than health.replaceAfterSeconds ({}). {replaced} bring the node back; or make sure that the machine is off, since a broker that still runs there would write to the volume, and then confirm that with `{}`: the pod starts elsewhere, if its volume can follow. Take the taint off when the node is back",
             pod.name,
             after.as_secs(),
-            declare_off(node)
+            out_of_service_command(node)
         );
         Some(Blocker { reason: Reason::MemberLost, message })
     });
@@ -351,13 +352,13 @@ fn lost_members(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Tim
 }
 
 /// The command that declares a node switched off.
-pub fn declare_off(node: &str) -> String {
+pub fn out_of_service_command(node: &str) -> String {
     format!("kubectl taint nodes {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute")
 }
 
 /// Reports accepted growths of volumes that are not complete.
 fn growths(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Blocker> {
-    let unfinished = |(n, volume)| sizes::unfinished(&cluster.names, n, volume, &cluster.storage_size.0);
+    let unfinished = |(n, volume)| volume_sizes::unfinished(&cluster.names, n, volume, &cluster.storage_size.0);
     staying_volumes(cluster, observed).filter_map(unfinished).collect()
 }
 
@@ -379,14 +380,12 @@ pub(super) fn leaf(cluster: &ValidatedCluster, observed: &ObservedCluster, now: 
         .and_then(|text| text.parse::<Timestamp>().ok())
         .is_some_and(|renew_after| now < renew_after);
     // The certificate stays if running brokers would not trust a new one, or if its Secret cannot be written.
-    if observed.authority_lost().is_some() || observed.is_taken("Secret", &cluster.names.tls_secret()) {
+    if observed.ca_lost().is_some() || observed.is_taken("Secret", &cluster.names.tls_secret()) {
         return LeafPlan::Keep { id: id.cloned().unwrap_or_default() };
     }
     let names_fit = annotations.get(NAMES_ANNOTATION) == Some(&certified_names(cluster, observed));
     match id {
-        Some(id) if in_time && names_fit && observed.secrets.usable_authority().is_some() => {
-            LeafPlan::Keep { id: id.clone() }
-        }
+        Some(id) if in_time && names_fit && observed.secrets.usable_ca().is_some() => LeafPlan::Keep { id: id.clone() },
         // Running brokers get the new files from the kubelet within two minutes, and load them without a restart.
         Some(id) => LeafPlan::Issue { id: id.clone() },
         None => LeafPlan::Issue { id: now.as_millisecond().to_string() },
@@ -395,7 +394,7 @@ pub(super) fn leaf(cluster: &ValidatedCluster, observed: &ObservedCluster, now: 
 
 /// The hash for [`NAMES_ANNOTATION`].
 pub fn certified_names(cluster: &ValidatedCluster, observed: &ObservedCluster) -> String {
-    let authority = observed.secrets.authority.as_ref().and_then(|s| text(s, "tls.crt")).unwrap_or_default();
+    let authority = observed.secrets.ca.as_ref().and_then(|s| text(s, "tls.crt")).unwrap_or_default();
     certified(cluster, &authority)
 }
 
@@ -434,7 +433,7 @@ fn in_vain(observed: &ObservedCluster, number: u32, now: Timestamp) -> bool {
 /// The pods whose serving label changes. A broker that was silent for too long gets no new connections until it has
 /// answered several times. If no broker answers, the operator itself is cut off, and nothing changes.
 fn serving(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Timestamp) -> BTreeMap<String, bool> {
-    let patience = cluster.health.patience();
+    let timeout = cluster.health.unresponsive_timeout();
     let enough = cluster.health.success_threshold.max(1) as u32;
     let some_answer = observed.health().next().is_some();
     let mut changes = BTreeMap::new();
@@ -445,7 +444,7 @@ fn serving(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Timestam
             changes.extend(pod.serving.then(|| (pod.name.clone(), false)));
             continue;
         }
-        let silent = member.silent_since.is_some_and(|since| elapsed(since, now) >= patience);
+        let silent = member.silent_since.is_some_and(|since| elapsed(since, now) >= timeout);
         match answer {
             Ok(_) if !pod.serving && member.answers_in_row >= enough => changes.insert(pod.name.clone(), true),
             Err(_) if pod.serving && silent && some_answer => changes.insert(pod.name.clone(), false),
@@ -471,7 +470,7 @@ fn unprovided(
 
 fn resize(cluster: &ValidatedCluster, observed: &ObservedCluster) -> BTreeMap<u32, Resize> {
     let volumes = staying_volumes(cluster, observed);
-    let asked = volumes.filter_map(|(n, volume)| Some((n, sizes::resize(volume, &cluster.storage_size.0)?)));
+    let asked = volumes.filter_map(|(n, volume)| Some((n, volume_sizes::resize(volume, &cluster.storage_size.0)?)));
     let automatic = cluster.auto_growth.sizes.clone().into_iter();
     automatic.map(|(n, size)| (n, Resize { size, instead_of: None, is_automatic: true })).chain(asked).collect()
 }
@@ -503,7 +502,7 @@ fn membership(
 ) -> Option<Vec<ExpectedMember>> {
     // A member that may be leaving must not be invited again.
     let is_to_leave = status.leaving.as_ref().filter(|leaving| !leaving.left);
-    if is_to_leave.is_some_and(|leaving| observed.standing(&leaving.name) == Standing::Unknown) {
+    if is_to_leave.is_some_and(|leaving| observed.membership_state(&leaving.name) == MembershipState::Unknown) {
         return None;
     }
     let (_, health) = observed.quorum_member()?;

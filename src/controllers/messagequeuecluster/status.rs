@@ -10,9 +10,10 @@ use kube::{
 
 use super::{
     apply::ApplyOutcome,
-    default_user, diverged, drained_zones, links,
+    default_user, diverged_replicas, drained_zones,
     observe::{MemberFacts, ObservedCluster},
-    plan::{BootstrapGuard, ClusterPlan, LeaveStep, RebalanceStep, rollout},
+    paused_links,
+    plan::{BootstrapGuard, ClusterPlan, RebalanceStep, RemovalStep, canary_rollout},
     validate::{ValidatedCluster, Validation},
 };
 use crate::{
@@ -34,11 +35,11 @@ mod archives;
 pub mod conditions;
 mod definitions;
 mod ignored_fields;
-mod planned;
+mod planned_downtime;
 mod progress;
 mod skipped_recovery;
 
-use conditions::{ArchiveFindings, Picture};
+use conditions::{ArchiveFindings, ConditionInputs};
 
 /// Minimum time between two writes of a status. [Urgent](is_urgent) changes need not wait.
 const WRITE_INTERVAL: Duration = Duration::from_secs(10);
@@ -70,7 +71,7 @@ pub async fn report(
         };
         publish(ctx, &mqc.object_ref(&()), event(type_, &blocker.reason.to_string(), &blocker.message)).await;
     }
-    let (done, written) = ctx.remembered(&uid, |memory| {
+    let (done, written) = ctx.with_cluster_state(&uid, |memory| {
         let new = outcome.done.iter().map(|b| decision(DecisionOutcome::Done, b, now.to_string()));
         memory.unwritten.extend(new);
         // Writes may fail for a long time, and the status has room for only this many decisions.
@@ -99,7 +100,7 @@ pub async fn report(
         return Ok(Some(interval - waited));
     }
     write_status(ctx, mqc, &after).await?;
-    ctx.remembered(&uid, |memory| {
+    ctx.with_cluster_state(&uid, |memory| {
         memory.status_written = Some(now);
         memory.unwritten.clear();
     });
@@ -164,7 +165,7 @@ pub fn next(
     done: &[Decision],
     now: Timestamp,
 ) -> MessageQueueClusterStatus {
-    let observed = &observed.forgiving();
+    let observed = &observed.with_recent_health();
     let mut status = mqc.status_or_default();
     let cluster = validation.cluster.as_ref();
     status.observed_generation = mqc.metadata.generation;
@@ -174,12 +175,14 @@ pub fn next(
     {
         status.cluster_id = Some(id.to_owned());
     }
-    if let (true, BootstrapGuard::Record { founder: Some(founder), .. }) = (outcome.applied, &plan.guard) {
-        status.founder = Some(founder.clone());
+    if let (true, BootstrapGuard::Record { bootstrap_member: Some(bootstrap_member), .. }) =
+        (outcome.applied, &plan.guard)
+    {
+        status.founder = Some(bootstrap_member.clone());
     }
     status.binding = default_user::binding(mqc, observed, outcome);
     if let Some(cluster) = cluster {
-        if status.ready_image.is_none() && status.was_founded() {
+        if status.ready_image.is_none() && status.was_bootstrapped() {
             status.ready_image = proven_image(observed, status.image.as_deref());
         }
         let former = std::mem::take(&mut status.members);
@@ -217,7 +220,7 @@ pub fn next(
     // A template that Kubernetes has rejected begins no restart, so its correction has to wait for a window too.
     let is_rejected = mqc.spec.maintenance.is_some() && !plan.write.is_empty() && outcome.written_members.is_empty();
     status.rollout = match plan.hands_off {
-        true => rollout::suspended(status.rollout.take()),
+        true => canary_rollout::suspended(status.rollout.take()),
         false => plan.rollout.status.clone().or(status.rollout.take().filter(|_| is_rejected)),
     };
     status.quorum = Some(quorum(observed));
@@ -225,9 +228,9 @@ pub fn next(
     status.small_queue_wait = small_queue_wait(status.small_queue_wait.take(), observed, plan, outcome, now);
     status.decisions = decisions(&status.decisions, plan, outcome, done, now);
     status.leaving = leaving(status.leaving.take(), cluster, observed, plan, now);
-    note_rebalancing(&mut status, mqc, plan);
+    record_rebalancing(&mut status, mqc, plan);
     status.requests = observed.requests.status.clone();
-    status.diverged_members = diverged::members(&status, observed);
+    status.diverged_members = diverged_replicas::members(&status, observed);
     let definitions = cluster.and_then(|cluster| definitions::not_in_effect(cluster, &status, observed, outcome));
     // A standby imports them once it is promoted.
     let definitions =
@@ -237,7 +240,7 @@ pub fn next(
     let in_effect = progress::in_effect(mqc, &status);
     let asked_for = progress::digest(&mqc.spec);
     let changed = in_effect.as_ref() != Some(&asked_for);
-    let mut picture = Picture {
+    let mut picture = ConditionInputs {
         cluster,
         blockers: &validation.blockers,
         observed,
@@ -247,16 +250,16 @@ pub fn next(
         held: &outcome.held,
         user_is_set: status.binding.as_ref().is_some_and(has_one_user) && (!plan.set_user || outcome.user.is_some()),
         definitions,
-        was_founded: status.was_founded() && !starts_after_promotion(&status, observed, now),
+        was_bootstrapped: status.was_bootstrapped() && !starts_after_promotion(&status, observed, now),
         changed,
         template_failure: cluster.and_then(|it| progress::template_failure(it, observed, plan, &status, changed, now)),
         stuck_since: None,
-        planned: cluster.map(|cluster| planned::planned(cluster, observed, &status, now)).unwrap_or_default(),
+        planned: cluster.map(|cluster| planned_downtime::planned(cluster, observed, &status, now)).unwrap_or_default(),
         archives: cluster.map(|it| ArchiveFindings::of(mqc, it, observed, plan, outcome, &status)).unwrap_or_default(),
         waking: cluster.is_some_and(|cluster| !cluster.hibernate && !cluster.paused)
-            && status.was_founded()
+            && status.was_bootstrapped()
             && was_hibernated(&status),
-        lacking_lasts: observed.lacking_since.is_some_and(|since| elapsed(since, now) >= progress::PATIENCE),
+        lacking_lasts: observed.lacking_since.is_some_and(|since| elapsed(since, now) >= progress::TIMEOUT),
     };
     // A request adds work without a new generation.
     let former = status.progress.take().filter(|_| !observed.requests.has_new);
@@ -269,7 +272,7 @@ pub fn next(
     status.applied_spec = if conditions::is_in_effect(&picture) { Some(asked_for) } else { in_effect };
     let mut verdicts = conditions::all(&picture);
     verdicts.extend(ignored_fields::condition(&mqc.spec));
-    verdicts.extend(cluster.and_then(|cluster| links::paused(mqc, cluster, observed, outcome)));
+    verdicts.extend(cluster.and_then(|cluster| paused_links::paused(mqc, cluster, observed, outcome)));
     verdicts.extend(skipped_recovery::condition(mqc, &status));
     status.conditions = merged(&status.conditions, verdicts, mqc.metadata.generation, now);
     status
@@ -352,7 +355,7 @@ fn restore(before: Option<RestoreStatus>, plan: &ClusterPlan, now: Timestamp) ->
     if matches!(plan.guard, BootstrapGuard::Record { adopted: true, .. }) {
         return None;
     }
-    if let (BootstrapGuard::Founded { .. }, Some(before)) = (&plan.guard, &before) {
+    if let (BootstrapGuard::Bootstrapped { .. }, Some(before)) = (&plan.guard, &before) {
         let completed_at = before.completed_at.clone().or_else(|| Some(now.to_string()));
         let bytes_present = if before.archive.is_some() { before.bytes_present } else { before.bytes_needed };
         return Some(RestoreStatus { completed_at, bytes_present, ..before.clone() });
@@ -429,11 +432,11 @@ fn leaving(
 ) -> Option<LeavingStatus> {
     let Some(leave) = &plan.leave else { return before };
     let left = match leave.step {
-        LeaveStep::Note | LeaveStep::Ask { .. } | LeaveStep::Watch => false,
-        LeaveStep::NoteLeft | LeaveStep::Delete { .. } => true,
-        LeaveStep::Forget => return None,
+        RemovalStep::Note | RemovalStep::Ask { .. } | RemovalStep::Watch => false,
+        RemovalStep::NoteLeft | RemovalStep::Delete { .. } => true,
+        RemovalStep::Forget => return None,
     };
-    let replacing = cluster.filter(|_| leave.replaced_because.is_some() && leave.step == LeaveStep::Note);
+    let replacing = cluster.filter(|_| leave.replaced_because.is_some() && leave.step == RemovalStep::Note);
     let new = || LeavingStatus {
         name: leave.name.clone(),
         since: now.to_string(),
@@ -451,14 +454,14 @@ fn leaving(
         None => known.replicas,
     };
     let bytes_left = health.map(|(_, health)| i64::try_from(health.groups.leaving_bytes).unwrap_or(i64::MAX));
-    let bytes_left = bytes_left.filter(|_| !left && matches!(leave.step, LeaveStep::Watch));
+    let bytes_left = bytes_left.filter(|_| !left && matches!(leave.step, RemovalStep::Watch));
     let bytes_at_first = known.bytes_at_first.max(bytes_left);
     let seconds_left = seconds_left(&known.since, bytes_at_first, bytes_left, now);
     Some(LeavingStatus { left, replicas, bytes_left, bytes_at_first, seconds_left, ..known })
 }
 
 /// Records the zone of a move that begins, and a move that is given up.
-fn note_rebalancing(status: &mut MessageQueueClusterStatus, mqc: &MessageQueueCluster, plan: &ClusterPlan) {
+fn record_rebalancing(status: &mut MessageQueueClusterStatus, mqc: &MessageQueueCluster, plan: &ClusterPlan) {
     let failures = &mut status.rebalance_failures;
     match (plan.leave.as_ref().and_then(|leave| leave.rebalance.clone()), &mut status.leaving) {
         _ if mqc.spec.placement.rebalance_after_seconds.is_none() => failures.clear(),

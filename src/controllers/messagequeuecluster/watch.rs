@@ -50,7 +50,7 @@ impl Kind for MessageQueueCluster {
     }
 
     /// A pass also checks the brokers' health, which has to go on while, for example, a Service is refused.
-    fn longest_pause(&self) -> Duration {
+    fn max_backoff(&self) -> Duration {
         self.spec.health.interval()
     }
 }
@@ -88,7 +88,7 @@ where
     let ours = watcher::Config::default().labels(&label).page_size(PAGE);
     let ctx = ctx.clone();
     ctx.watch::<PartialObjectMeta<K>>(namespaces, ours).default_backoff().filter_map(move |event| {
-        ctx.memory.caches.responses.saw(&event, Coverage::Children);
+        ctx.memory.caches.responses.on_watch_event(&event, Coverage::Children);
         let seen = match event {
             Ok(Event::Apply(object) | Event::InitApply(object)) => Some((object, false)),
             Ok(Event::Delete(object)) => Some((object, true)),
@@ -99,7 +99,7 @@ where
             }
         };
         let owner = seen.and_then(|(object, gone)| {
-            ctx.applied.saw(&object, gone);
+            ctx.applied.on_watch_event(&object, gone);
             owner(&object)
         });
         std::future::ready(owner)

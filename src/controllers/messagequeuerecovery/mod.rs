@@ -13,26 +13,26 @@ use crate::{
     api::v1alpha1::{
         MessageQueueCluster, MessageQueueRecovery, MessageQueueRecoveryStatus, Reason, RecoveryForecast, RecoveryPhase,
     },
-    backup_recovery::forced_recovery::{self, NotPrepared, carry_out, thaw, while_frozen},
+    backup_recovery::forced_recovery::{self, NotPrepared, execute, thaw, while_frozen},
     broker_admin::{Endpoint, QuorumLoss, RecoveryPlan},
     cluster_view::observe::{ObservedCluster, brokers_of},
     reconciler::{
-        Context, Doing, Error,
+        Context, Error, ErrorContext,
         runner::Kind,
-        status::{announce, write_status},
+        status::{publish_event, write_status},
     },
-    resources::outcome,
+    resources::outcome_annotation,
 };
 
-mod copy;
 pub mod plan;
+mod recreated_object;
 mod status;
 
 use plan::{Situation, Step};
 use status::forecast;
 
 /// Time between two checks while a person has to approve the plan, or members have to answer.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Kind for MessageQueueRecovery {
     async fn reconcile(recovery: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {
@@ -40,16 +40,16 @@ impl Kind for MessageQueueRecovery {
     }
 
     /// The cluster serves nobody until the recovery is complete.
-    fn longest_pause(&self) -> Duration {
-        LOOK_AGAIN
+    fn max_backoff(&self) -> Duration {
+        POLL_INTERVAL
     }
 }
 
 /// One pass over one recovery. Before any broker is told to carry out the plan, the status says that this has begun.
 pub async fn reconcile(recovery: Arc<MessageQueueRecovery>, ctx: Arc<Context>) -> Result<Action, Error> {
-    let Some(recovery) = ctx.fresh(&*recovery).await? else { return Ok(Action::await_change()) };
+    let Some(recovery) = ctx.refetch(&*recovery).await? else { return Ok(Action::await_change()) };
     let next = advance(recovery.clone(), ctx.clone()).await;
-    outcome::record(&ctx, &recovery).await.and(next)
+    outcome_annotation::record(&ctx, &recovery).await.and(next)
 }
 
 async fn advance(recovery: MessageQueueRecovery, ctx: Arc<Context>) -> Result<Action, Error> {
@@ -59,7 +59,7 @@ async fn advance(recovery: MessageQueueRecovery, ctx: Arc<Context>) -> Result<Ac
         return Ok(Action::await_change());
     }
     let now = (ctx.clock)();
-    if copy::settle(&ctx, &recovery, now).await? {
+    if recreated_object::restore_status(&ctx, &recovery, now).await? {
         return Ok(Action::await_change());
     }
     let Some((situation, observed)) = look(&ctx, &recovery, now).await? else { return Ok(Action::await_change()) };
@@ -71,10 +71,10 @@ async fn advance(recovery: MessageQueueRecovery, ctx: Arc<Context>) -> Result<Ac
         if before.phase != after.phase {
             let needs_person = said.reason == Reason::ApprovalNeeded || after.phase == RecoveryPhase::Failed;
             let type_ = if needs_person { EventType::Warning } else { EventType::Normal };
-            announce(&ctx, &recovery.object_ref(&()), type_, said.reason, &said.message).await;
+            publish_event(&ctx, &recovery.object_ref(&()), type_, said.reason, &said.message).await;
         }
     }
-    Ok(Action::requeue(if after.phase == RecoveryPhase::Recovering { Duration::from_secs(1) } else { LOOK_AGAIN }))
+    Ok(Action::requeue(if after.phase == RecoveryPhase::Recovering { Duration::from_secs(1) } else { POLL_INTERVAL }))
 }
 
 /// Returns None if the cluster belongs to another operator.
@@ -91,7 +91,7 @@ async fn look(
     else {
         return Ok(Some((Situation::NoCluster, ObservedCluster::default())));
     };
-    if !ctx.looks_after(&cluster) {
+    if !ctx.manages(&cluster) {
         return Ok(None);
     }
     let observed = brokers_of(ctx, &cluster, now).await?;
@@ -106,7 +106,7 @@ async fn take(
     situation: &Situation,
     step: Step,
     now: Timestamp,
-) -> (MessageQueueRecoveryStatus, status::Said) {
+) -> (MessageQueueRecoveryStatus, status::StepReport) {
     let mut after = before.clone();
     let endpoints: Vec<&Endpoint> =
         situation.left().filter_map(|n| observed.members.get(n)?.endpoint.as_ref()).collect();
@@ -121,29 +121,29 @@ async fn take(
                 after.plan_hash = Some(plan.plan_hash.clone());
                 after.forecast = Some(forecast(&plan, &endpoints));
                 after.phase = RecoveryPhase::WaitingForApproval;
-                status::Said::approve(&after)
+                status::StepReport::approve(&after)
             }
-            Err(why) => status::Said::new(Reason::RecoveryHeld, why.to_string()),
+            Err(why) => status::StepReport::new(Reason::RecoveryHeld, why.to_string()),
         },
-        Step::AwaitApproval => status::Said::approve(&after),
+        Step::AwaitApproval => status::StepReport::approve(&after),
         Step::Begin => {
             after.phase = RecoveryPhase::Recovering;
-            status::Said::new(Reason::Recovering, "the plan is approved, and is being carried out")
+            status::StepReport::new(Reason::Recovering, "the plan is approved, and is being carried out")
         }
         Step::CarryOut => match carried_out(ctx, &endpoints, loss, before).await {
-            Ok(()) => status::Said::new(Reason::Recovering, "the plan is applied; the members are starting"),
-            Err(Held::OtherPlan) => {
+            Ok(()) => status::StepReport::new(Reason::Recovering, "the plan is applied; the members are starting"),
+            Err(NotApplied::OtherPlan) => {
                 (after.phase, after.plan_hash, after.forecast) = (RecoveryPhase::Pending, None, None);
-                status::Said::new(
+                status::StepReport::new(
                     Reason::RecoveryHeld,
                     "the disks have changed since the plan was approved: a new plan follows",
                 )
             }
-            Err(Held::Why(why)) => status::Said::new(Reason::RecoveryHeld, why),
+            Err(NotApplied::Why(why)) => status::StepReport::new(Reason::RecoveryHeld, why),
         },
         Step::Complete => {
             (after.phase, after.ended_at) = (RecoveryPhase::Completed, Some(now.to_string()));
-            status::Said::new(Reason::Recovered, "the cluster has quorum again")
+            status::StepReport::new(Reason::Recovered, "the cluster has quorum again")
         }
         Step::Fail(said) => {
             (after.phase, after.ended_at) = (RecoveryPhase::Failed, Some(now.to_string()));
@@ -160,7 +160,7 @@ async fn planned(ctx: &Context, endpoints: &[&Endpoint], loss: QuorumLoss) -> Re
 }
 
 /// Why an approved plan is not carried out.
-enum Held {
+enum NotApplied {
     /// The disks have changed, and so has the brokers' plan.
     OtherPlan,
     Why(String),
@@ -180,7 +180,7 @@ async fn carried_out(
     endpoints: &[&Endpoint],
     loss: QuorumLoss,
     approved: &MessageQueueRecoveryStatus,
-) -> Result<(), Held> {
+) -> Result<(), NotApplied> {
     let ready = while_frozen(ctx, endpoints, loss, async {
         let planned = forced_recovery::plan(ctx, endpoints).await?;
         match is_approved(&planned.plan, endpoints, approved) {
@@ -189,13 +189,13 @@ async fn carried_out(
         }
     });
     match ready.await {
-        Ok(Some(ready)) => carry_out(ctx, endpoints, &ready)
-            .await
-            .map_err(|error| Held::Why(format!("the recovery is not finished, and continues automatically: {error}"))),
+        Ok(Some(ready)) => execute(ctx, endpoints, &ready).await.map_err(|error| {
+            NotApplied::Why(format!("the recovery is not finished, and continues automatically: {error}"))
+        }),
         Ok(None) => {
             thaw(ctx, endpoints).await;
-            Err(Held::OtherPlan)
+            Err(NotApplied::OtherPlan)
         }
-        Err(why) => Err(Held::Why(why.to_string())),
+        Err(why) => Err(NotApplied::Why(why.to_string())),
     }
 }

@@ -1,6 +1,6 @@
 //! Decides the next step of a recovery. Pure.
 
-use super::status::Said;
+use super::status::StepReport;
 use crate::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueRecoverySpec, MessageQueueRecoveryStatus, Reason, RecoveryPhase},
     broker_admin::QuorumLoss,
@@ -21,7 +21,7 @@ pub enum Situation {
     /// No member with a disk of the cluster answers.
     Silent,
     /// Some members have a disk of the cluster, but they have no majority, or none without diverged replicas.
-    Halved {
+    QuorumLost {
         left: Vec<u32>,
         names: Vec<String>,
     },
@@ -46,18 +46,18 @@ impl Situation {
         }
         let left: Vec<u32> = observed.health().filter(|(_, h)| h.cluster_id.is_some()).map(|(n, _)| n).collect();
         let names = left.iter().map(|number| cluster.names().pod(*number)).collect();
-        if left.is_empty() { Self::Silent } else { Self::Halved { left, names } }
+        if left.is_empty() { Self::Silent } else { Self::QuorumLost { left, names } }
     }
 
     pub fn left(&self) -> impl Iterator<Item = &u32> {
-        let left: &[u32] = if let Self::Halved { left, .. } = self { left } else { &[] };
+        let left: &[u32] = if let Self::QuorumLost { left, .. } = self { left } else { &[] };
         left.iter()
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    Wait(Said),
+    Wait(StepReport),
     /// Have the brokers make a plan.
     Plan,
     AwaitApproval,
@@ -66,12 +66,12 @@ pub enum Step {
     CarryOut,
     Complete,
     /// Give up a recovery that has begun.
-    Fail(Said),
+    Fail(StepReport),
 }
 
 pub fn next(spec: &MessageQueueRecoverySpec, status: &MessageQueueRecoveryStatus, situation: &Situation) -> Step {
     let is_begun = status.phase == RecoveryPhase::Recovering;
-    let wait = |reason, message: &str| Step::Wait(Said::new(reason, message));
+    let wait = |reason, message: &str| Step::Wait(StepReport::new(reason, message));
     match situation {
         Situation::Served | Situation::Replaceable { .. } if is_begun => Step::Complete,
         Situation::Replaceable { member } => wait(
@@ -81,9 +81,10 @@ pub fn next(spec: &MessageQueueRecoverySpec, status: &MessageQueueRecoveryStatus
             ),
         ),
         Situation::Served => wait(Reason::NothingToRecover, "the cluster has quorum: there is nothing to recover"),
-        Situation::NoCluster if is_begun => {
-            Step::Fail(Said::new(Reason::ClusterMissing, "the cluster was deleted before the recovery was complete"))
-        }
+        Situation::NoCluster if is_begun => Step::Fail(StepReport::new(
+            Reason::ClusterMissing,
+            "the cluster was deleted before the recovery was complete",
+        )),
         // No member answers, because the members have applied their parts of the plan and are restarting. `Begin` keeps
         // the recovery in its phase until they answer.
         Situation::Silent | Situation::Incomplete if is_begun => Step::Begin,
@@ -96,8 +97,8 @@ pub fn next(spec: &MessageQueueRecoverySpec, status: &MessageQueueRecoveryStatus
             Reason::NoAnswer,
             "no member with a disk of the cluster responds: start one (its pod may wait for a volume that is gone)",
         ),
-        Situation::Halved { .. } if is_begun => Step::CarryOut,
-        Situation::Halved { names, .. } => match (&status.forecast, &status.plan_hash) {
+        Situation::QuorumLost { .. } if is_begun => Step::CarryOut,
+        Situation::QuorumLost { names, .. } => match (&status.forecast, &status.plan_hash) {
             (Some(forecast), Some(hash)) if forecast.from == *names => match &spec.approve {
                 Some(approved) if approved == hash => Step::Begin,
                 _ => Step::AwaitApproval,
@@ -114,7 +115,7 @@ mod tests {
 
     #[test]
     fn a_recovery_starts_only_after_its_plan_is_approved() {
-        let halved = |names: &[&str]| Situation::Halved {
+        let halved = |names: &[&str]| Situation::QuorumLost {
             left: (0..names.len() as u32).collect(),
             names: names.iter().map(ToString::to_string).collect(),
         };

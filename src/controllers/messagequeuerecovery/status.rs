@@ -9,8 +9,8 @@ use crate::{
         ConditionType, MessageQueueRecovery, MessageQueueRecoveryStatus, Reason, RecoveryForecast, RecoveryPhase,
     },
     broker_admin::{Endpoint, RecoveryPlan},
-    formats::counted::{counted, there_are},
-    reconciler::conditions::{Truth, Verdict, merged},
+    formats::pluralize::{counted, there_are},
+    reconciler::conditions::{ConditionState, ConditionStatus, merged},
 };
 
 /// The most bytes of queues' names in the forecast. The API server stores no object of more than 1.5 MiB.
@@ -18,12 +18,12 @@ const MAX_NAMES: usize = 1_000_000;
 
 /// The reason and message for the condition after a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Said {
+pub struct StepReport {
     pub reason: Reason,
     pub message: String,
 }
 
-impl Said {
+impl StepReport {
     pub fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self { reason, message: message.into() }
     }
@@ -109,13 +109,13 @@ fn as_many_as_fit(texts: impl IntoIterator<Item = String>, room: &mut usize) -> 
 pub fn next(
     recovery: &MessageQueueRecovery,
     mut status: MessageQueueRecoveryStatus,
-    said: &Said,
+    said: &StepReport,
     now: Timestamp,
 ) -> MessageQueueRecoveryStatus {
     let is_done = status.phase == RecoveryPhase::Completed;
-    let truth = |is: bool| if is { Truth::True } else { Truth::False };
+    let truth = |is: bool| if is { ConditionStatus::True } else { ConditionStatus::False };
     let message = said.despite(recovery.spec.approve.as_deref(), status.plan_hash.as_deref());
-    let verdict = |is| Verdict::new(truth(is), said.reason, message.clone());
+    let verdict = |is| ConditionState::new(truth(is), said.reason, message.clone());
     let mut verdicts = vec![(ConditionType::Ready, verdict(is_done))];
     match (status.phase, said.reason) {
         (RecoveryPhase::Completed, _) => {}
@@ -132,15 +132,15 @@ pub fn next(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::broker_admin::{PlannedCluster, PlannedGroup, PlannedQueue};
+    use crate::broker_admin::{PlannedCluster, PlannedQueue, PlannedRaftGroup};
 
     /// A plan with this many queues, of which every second one may lose messages.
     fn plan(queues: usize) -> RecoveryPlan {
-        let group = |number: usize| PlannedGroup {
+        let group = |number: usize| PlannedRaftGroup {
             group: number as u64 + 1,
             outcome: if number.is_multiple_of(2) { "whole" } else { "behind" }.into(),
             queues: vec![PlannedQueue { vhost: "/".into(), name: format!("q{number:04}\"{}", "x".repeat(90)) }],
-            ..PlannedGroup::default()
+            ..PlannedRaftGroup::default()
         };
         let plan = PlannedCluster { groups: (0..queues).map(group).collect(), ..PlannedCluster::default() };
         RecoveryPlan { plan, ..RecoveryPlan::default() }
@@ -165,7 +165,7 @@ mod tests {
             assert!(size < 1_010_000 && (all_fit || size > 990_000), "{queues} queues take {size} bytes");
             let status =
                 MessageQueueRecoveryStatus { forecast: Some(forecast), ..MessageQueueRecoveryStatus::default() };
-            assert_eq!(Said::approve(&status).message.contains("POST /v1/recovery/plan"), !all_fit);
+            assert_eq!(StepReport::approve(&status).message.contains("POST /v1/recovery/plan"), !all_fit);
         }
     }
 }

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     api::v1alpha1::{MessageQueueRestore, RESTORE_FINALIZER},
     reconciler::{Context, Error},
-    resources::{finalizer, jobs::delete_jobs, object::Object, ownership},
+    resources::{finalizer, jobs::delete_jobs, ownership, rendered_object::Object},
 };
 
 pub async fn apply(
@@ -51,7 +51,9 @@ pub async fn apply(
         }
         RestoreStep::Stop(jobs) => delete(ctx, restore, jobs).await,
         RestoreStep::Abandon(name) => match cluster {
-            Some(cluster) => make(ctx, restore, &build::abandoner(restore, cluster, name), cluster.owner.clone()).await,
+            Some(cluster) => {
+                make(ctx, restore, &build::cleanup_job(restore, cluster, name), cluster.owner.clone()).await
+            }
             None => Ok(()),
         },
     }
@@ -76,7 +78,7 @@ async fn delete(
 }
 
 /// Deletes the Jobs of a restore that has ended, and removes the finalizer.
-pub async fn let_go(ctx: &Context, restore: &MessageQueueRestore, now: Timestamp) -> Result<(), Error> {
+pub async fn finalize(ctx: &Context, restore: &MessageQueueRestore, now: Timestamp) -> Result<(), Error> {
     delete(ctx, restore, loaders_of(ctx, restore, now).await?.jobs.keys()).await?;
     keep(ctx, restore, false).await
 }

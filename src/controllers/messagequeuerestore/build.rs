@@ -9,13 +9,13 @@ use crate::{
         ArchiveReading, BROKER_CONTAINER, MessageQueueRestore, Names, RESTORE_UID_LABEL, SnapshotReading, object_labels,
     },
     backup_recovery::jobs::{
-        Errand, admin_args,
+        BrokerJob, admin_args,
         archive::{self, Scratch},
         backup_args, job,
     },
     cluster_view::validate::ValidatedCluster,
-    pods::archive_store::{Access, MountedArchive},
-    resources::{object::Object, snapshots::Source},
+    pods::archive_mounts::{Access, MountedArchive},
+    resources::{rendered_object::Object, volume_snapshots::Source},
 };
 
 /// `app.kubernetes.io/component` of the Jobs.
@@ -40,8 +40,8 @@ pub fn loader(
         args.push(format!("--copies={}", copies.join(",")));
     }
     let name = loader_name(restore, readings, reading);
-    let errand = errand(restore, cluster, name, restore.controller_owner_ref(&()), args);
-    Some(job(cluster, Errand { reads: Some((source, snapshot)), expires: false, ..errand }))
+    let errand = broker_job(restore, cluster, name, restore.controller_owner_ref(&()), args);
+    Some(job(cluster, BrokerJob { reads: Some((source, snapshot)), expires: false, ..errand }))
 }
 
 /// The Job that reads an archive. The brokers remember the point of the restore's first run under its id, so a repeated
@@ -65,9 +65,9 @@ pub fn archive_reader(
     // A MessageQueueBackup has queues behind only if its own `allowPartial` accepted that.
     args.extend((asked.allow_partial || from.backup.is_some()).then(|| "--allow-partial".to_owned()));
     args.extend(admin_args(&cluster.names, &cluster.members));
-    let errand = errand(restore, cluster, name.to_owned(), restore.controller_owner_ref(&()), args);
+    let errand = broker_job(restore, cluster, name.to_owned(), restore.controller_owner_ref(&()), args);
     let scratch = Scratch { size: from.scratch_size.as_deref(), storage_class: from.storage_class_name.as_deref() };
-    archive::job(cluster, Errand { expires: false, ..errand }, &source, scratch)
+    archive::job(cluster, BrokerJob { expires: false, ..errand }, &source, scratch)
 }
 
 /// The command, with the arguments that are the same for snapshots and archives.
@@ -89,9 +89,9 @@ fn restore_args(restore: &MessageQueueRestore) -> Vec<String> {
 }
 
 /// The Job that removes partial data. Its owner is the cluster, because the Job must outlive a deleted restore.
-pub fn abandoner(restore: &MessageQueueRestore, cluster: &ValidatedCluster, name: &str) -> Object {
+pub fn cleanup_job(restore: &MessageQueueRestore, cluster: &ValidatedCluster, name: &str) -> Object {
     let args = abandon_args(restore, &cluster.names, &cluster.members);
-    job(cluster, errand(restore, cluster, name.to_owned(), cluster.owner.clone(), args))
+    job(cluster, broker_job(restore, cluster, name.to_owned(), cluster.owner.clone(), args))
 }
 
 /// The command with which a person can remove partial data. It runs in a broker's pod, which has the program and its
@@ -144,14 +144,14 @@ fn what(restore: &MessageQueueRestore) -> Vec<String> {
     queue.or(vhost).unwrap_or_default()
 }
 
-fn errand<'a>(
+fn broker_job<'a>(
     restore: &MessageQueueRestore,
     cluster: &ValidatedCluster,
     name: String,
     owner: Option<OwnerReference>,
     args: Vec<String>,
-) -> Errand<'a> {
+) -> BrokerJob<'a> {
     let mut labels = object_labels(&cluster.names.cluster, COMPONENT);
     labels.insert(RESTORE_UID_LABEL.into(), restore.id());
-    Errand { name, owner, labels, reads: None, first: None, args, expires: true }
+    BrokerJob { name, owner, labels, reads: None, first: None, args, expires: true }
 }

@@ -9,34 +9,34 @@ use kube::runtime::controller::Action;
 use crate::{
     api::v1alpha1::{MessageQueueRestore, RestorePhase},
     reconciler::{Context, Error},
-    resources::outcome,
+    resources::outcome_annotation,
 };
 
 mod apply;
 pub mod build;
-mod copy;
 pub mod observe;
 pub mod plan;
+mod recreated_object;
 mod status;
 mod watch;
 
 /// One pass over one restore. Each step is in the status before it is taken, so that another operator process can
 /// continue or clean up.
 pub async fn reconcile(restore: Arc<MessageQueueRestore>, ctx: Arc<Context>) -> Result<Action, Error> {
-    let Some(restore) = ctx.fresh(&*restore).await? else { return Ok(Action::await_change()) };
+    let Some(restore) = ctx.refetch(&*restore).await? else { return Ok(Action::await_change()) };
     let next = advance(restore.clone(), ctx.clone()).await;
-    outcome::record(&ctx, &restore).await.and(next)
+    outcome_annotation::record(&ctx, &restore).await.and(next)
 }
 
 async fn advance(restore: MessageQueueRestore, ctx: Arc<Context>) -> Result<Action, Error> {
     let now = (ctx.clock)();
     let phase = restore.status_or_default().phase;
-    if phase.is_over() || (phase == RestorePhase::Pending && restore.metadata.deletion_timestamp.is_some()) {
+    if phase.is_finished() || (phase == RestorePhase::Pending && restore.metadata.deletion_timestamp.is_some()) {
         // The restore has not begun, or it has ended together with its clean-up. No Job is needed any more.
-        apply::let_go(&ctx, &restore, now).await?;
+        apply::finalize(&ctx, &restore, now).await?;
         return Ok(Action::await_change());
     }
-    if copy::settle(&ctx, &restore, now).await? {
+    if recreated_object::restore_status(&ctx, &restore, now).await? {
         return Ok(Action::await_change());
     }
     let Some(observed) = observe::observe(&ctx, &restore, now).await? else { return Ok(Action::await_change()) };

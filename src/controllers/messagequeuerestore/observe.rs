@@ -15,10 +15,10 @@ use crate::{
         observe::{MemberFacts, ObservedCluster, StatefulSetFacts},
         validate::{ValidatedCluster, validate},
     },
-    reconciler::{Context, Doing, Error, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
     resources::{
         jobs::observe::{Loaders, loaders},
-        snapshots::Copies,
+        volume_snapshots::BackupSnapshots,
     },
 };
 
@@ -29,7 +29,7 @@ pub struct ObservedRestore {
     /// None if the cluster is gone or is being deleted.
     pub cluster: Option<TargetFacts>,
     /// The backup in `spec.from`, or why it cannot be used. Empty if the restore no longer needs the backup.
-    pub copies: Result<Copies, Blocker>,
+    pub copies: Result<BackupSnapshots, Blocker>,
     /// The archive to read instead of snapshots, or why it cannot be used. Only until the restore has begun.
     pub archive: Option<Result<ArchiveReading, Blocker>>,
     pub loaders: Loaders,
@@ -54,7 +54,7 @@ pub async fn observe(
     let clusters = Api::<MessageQueueCluster>::namespaced(ctx.client.clone(), &namespace);
     let found = clusters.get_opt(name).await;
     let found = found.doing(|| format!("cannot read cluster {name} for restore {}", restore.name_any()))?;
-    if found.as_ref().is_some_and(|cluster| !ctx.looks_after(cluster)) {
+    if found.as_ref().is_some_and(|cluster| !ctx.manages(cluster)) {
         return Ok(None);
     }
     // The clean-up needs no backup, and must not fail because of one.
@@ -70,9 +70,9 @@ pub async fn observe(
     Ok(Some(ObservedRestore {
         cluster: found.filter(|cluster| cluster.metadata.deletion_timestamp.is_none()).map(|mqc| facts(ctx, &mqc)),
         copies: if reads {
-            Copies::read(ctx, &namespace, &restore.spec.from.snapshots()).await?
+            BackupSnapshots::read(ctx, &namespace, &restore.spec.from.snapshots()).await?
         } else {
-            Ok(Copies::default())
+            Ok(BackupSnapshots::default())
         },
         archive,
         loaders: loaders_of(ctx, restore, now).await?,

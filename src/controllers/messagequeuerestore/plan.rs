@@ -20,9 +20,9 @@ use crate::{
     reconciler::{blocker::Blocker, elapsed},
     resources::{
         jobs::observe::{LoaderFacts, TOO_OLD},
-        snapshots::{
-            Copies,
-            cover::{among, cover},
+        volume_snapshots::{
+            BackupSnapshots,
+            member_selection::{among, cover},
         },
     },
 };
@@ -36,7 +36,7 @@ pub use from_archive::ArchiveResult;
 const SOON: Duration = Duration::from_secs(2);
 /// How long a restore waits for a missing object, such as its backup, before it fails. One Git commit may create both,
 /// the restore first.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestorePlan {
@@ -84,7 +84,7 @@ pub enum RestoreStep {
 
 pub fn plan(restore: &MessageQueueRestore, observed: &ObservedRestore, now: Timestamp) -> RestorePlan {
     let status = restore.status_or_default();
-    let late = elapsed(restore.begun(now), now) >= restore.spec.deadline();
+    let late = elapsed(restore.started_at(now), now) >= restore.spec.deadline();
     let step = match status.phase {
         RestorePhase::Pending => pending(restore, observed, late, now),
         RestorePhase::Restoring => match &status.archive {
@@ -111,16 +111,16 @@ fn pending(restore: &MessageQueueRestore, observed: &ObservedRestore, late: bool
             let message = format!("not begun after {} s: {}", restore.spec.deadline().as_secs(), why.message);
             RestoreStep::GiveUp(Blocker { reason: Reason::DeadlineExceeded, message })
         }
-        Err(why) if elapsed(restore.begun(now), now) >= patience(why.reason) => RestoreStep::GiveUp(why),
+        Err(why) if elapsed(restore.started_at(now), now) >= timeout_for(why.reason) => RestoreStep::GiveUp(why),
         Err(why) => RestoreStep::Wait(why),
     }
 }
 
 /// How long this problem may last before the restore fails. The deadline applies as well.
-fn patience(reason: Reason) -> Duration {
+fn timeout_for(reason: Reason) -> Duration {
     match reason {
         Reason::BackupFailed | Reason::NotRestorable => Duration::ZERO,
-        Reason::ClusterMissing | Reason::BackupMissing | Reason::SnapshotMissing | Reason::ArchiveMissing => PATIENCE,
+        Reason::ClusterMissing | Reason::BackupMissing | Reason::SnapshotMissing | Reason::ArchiveMissing => TIMEOUT,
         _ => Duration::MAX,
     }
 }
@@ -174,7 +174,7 @@ fn running<'a>(restore: &MessageQueueRestore, observed: &'a ObservedRestore) -> 
 }
 
 /// Chooses the fewest usable snapshots that together hold all data that can be read.
-fn choose(copies: &Copies, tried: &[SnapshotReading]) -> Vec<SnapshotReading> {
+fn choose(copies: &BackupSnapshots, tried: &[SnapshotReading]) -> Vec<SnapshotReading> {
     let is_useless = |name: &str| tried.iter().any(|r| r.name == name && r.state == ReadingState::Unusable);
     let names = copies.source.snapshots.iter().map(|snapshot| &snapshot.name).filter(|name| !is_useless(name));
     let reading = |name: &String| SnapshotReading {
@@ -293,7 +293,7 @@ fn without_volumes(
 }
 
 /// Do these snapshots hold the whole backup, as far as it is known?
-fn have_all(copies: &Copies, readings: &[SnapshotReading]) -> bool {
+fn have_all(copies: &BackupSnapshots, readings: &[SnapshotReading]) -> bool {
     let has_one = |set: &BTreeSet<String>| readings.iter().filter_map(|r| r.member.as_ref()).any(|m| set.contains(m));
     !readings.is_empty() && copies.holders.iter().all(has_one)
 }
@@ -317,7 +317,7 @@ fn instead(observed: &ObservedRestore, readings: Vec<SnapshotReading>) -> Restor
 /// The result that a restore's Job writes.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Sent {
+struct JobResult {
     streams_left_out: Option<String>,
     queues: Option<i64>,
     messages: Option<i64>,
@@ -335,12 +335,13 @@ fn seen(
         return now;
     }
     let loader = observed.loaders.jobs.get(&loader_name(restore, &status.snapshots, reading));
-    let is_there = |copies: &Copies| {
+    let is_there = |copies: &BackupSnapshots| {
         let mut whole = copies.source.snapshots.iter();
         whole.any(|snapshot| snapshot.name == reading.name) || copies.unfinished.contains(&reading.name)
     };
     if let Some(loader) = loader.filter(|loader| loader.succeeded) {
-        let sent: Sent = loader.result.as_ref().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+        let sent: JobResult =
+            loader.result.as_ref().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
         (now.state, now.queues, now.messages) = (ReadingState::Done, sent.queues, sent.messages);
         now.streams_left_out = sent.streams_left_out;
     } else if let Some(damage) = loader.and_then(|loader| loader.damage.as_ref().or(loader.blank.as_ref())) {
@@ -365,12 +366,12 @@ fn state(
     readings: &[SnapshotReading],
 ) -> Blocker {
     let open: Vec<&SnapshotReading> = readings.iter().filter(|r| r.state == ReadingState::Reading).collect();
-    let trouble = open.iter().find_map(|reading| {
+    let problem = open.iter().find_map(|reading| {
         let name = loader_name(restore, &status.snapshots, reading);
-        let trouble = observed.loaders.jobs.get(&name)?.trouble.as_ref()?;
-        Some(format!("Job {name}, which reads VolumeSnapshot {}: {trouble}", reading.name))
+        let problem = observed.loaders.jobs.get(&name)?.problem.as_ref()?;
+        Some(format!("Job {name}, which reads VolumeSnapshot {}: {problem}", reading.name))
     });
-    if let Some(message) = trouble {
+    if let Some(message) = problem {
         return Blocker { reason: Reason::RestoreBlocked, message };
     }
     let names: Vec<&str> = open.iter().map(|reading| reading.name.as_str()).collect();

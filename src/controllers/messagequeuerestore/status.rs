@@ -9,12 +9,12 @@ use crate::{
         ArchiveReading, ConditionType, LeftOut, LostMessages, LostMessagesStatus, MessageQueueRestore,
         MessageQueueRestoreStatus, ReadingState, Reason, RestoreFailure, RestorePhase, SnapshotReading,
     },
-    formats::counted::counted,
+    formats::pluralize::counted,
     reconciler::{
         Context, Error,
         blocker::Blocker,
-        conditions::{Truth, Verdict, merged},
-        status::{announce, write_status},
+        conditions::{ConditionState, ConditionStatus, merged},
+        status::{publish_event, write_status},
     },
 };
 
@@ -34,7 +34,7 @@ pub async fn report(
     write_status(ctx, restore, &after).await?;
     let reference = restore.object_ref(&());
     for (type_, reason, note) in news(restore, &before, &after) {
-        announce(ctx, &reference, type_, reason, &note).await;
+        publish_event(ctx, &reference, type_, reason, &note).await;
     }
     Ok(())
 }
@@ -54,7 +54,7 @@ fn news(
         .map(|error| (EventType::Warning, Reason::SnapshotUnusable, error))
         .collect();
     if before.started_at.is_none() && after.started_at.is_some() {
-        news.push((EventType::Normal, Reason::Restoring, under_way(restore)));
+        news.push((EventType::Normal, Reason::Restoring, in_progress(restore)));
     }
     match (&before.failure, &after.failure) {
         (None, Some(failure)) => {
@@ -87,14 +87,16 @@ pub fn next(
         advance(&mut status, &plan.step, now);
     }
     let verdict = match failure {
-        Some(failure) => Verdict::new(Truth::False, Reason::ApplyFailed, failure.to_string()),
+        Some(failure) => ConditionState::new(ConditionStatus::False, Reason::ApplyFailed, failure.to_string()),
         None => verdict(restore, &status, &plan.step),
     };
     let mut verdicts = vec![(ConditionType::Ready, verdict.clone())];
     match status.phase {
         RestorePhase::Completed => {}
-        RestorePhase::Failed => verdicts.push((ConditionType::Stalled, Verdict { status: Truth::True, ..verdict })),
-        _ => verdicts.push((ConditionType::Reconciling, Verdict { status: Truth::True, ..verdict })),
+        RestorePhase::Failed => {
+            verdicts.push((ConditionType::Stalled, ConditionState { status: ConditionStatus::True, ..verdict }))
+        }
+        _ => verdicts.push((ConditionType::Reconciling, ConditionState { status: ConditionStatus::True, ..verdict })),
     }
     status.conditions = merged(&status.conditions, verdicts, restore.metadata.generation, now);
     status
@@ -160,10 +162,12 @@ fn sum(readings: &[SnapshotReading], of: impl Fn(&SnapshotReading) -> Option<i64
     readings.iter().filter(|reading| reading.state == ReadingState::Done).map(of).sum()
 }
 
-fn verdict(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus, step: &RestoreStep) -> Verdict {
-    let no = |reason, message: String| Verdict::new(Truth::False, reason, message);
+fn verdict(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus, step: &RestoreStep) -> ConditionState {
+    let no = |reason, message: String| ConditionState::new(ConditionStatus::False, reason, message);
     match (status.phase, &status.failure, step) {
-        (RestorePhase::Completed, ..) => Verdict::new(Truth::True, Reason::Restored, done(restore, status)),
+        (RestorePhase::Completed, ..) => {
+            ConditionState::new(ConditionStatus::True, Reason::Restored, done(restore, status))
+        }
         (_, Some(failure), _) if status.lost_messages.is_some() => no(
             failure.reason,
             format!("{}; appended messages stay, and another restore adds only the rest", failure.message),
@@ -179,11 +183,11 @@ fn verdict(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus, st
             | RestoreStep::Load { state: Blocker { reason, message }, .. }
             | RestoreStep::ReadArchive { state: Blocker { reason, message }, .. },
         ) => no(*reason, message.clone()),
-        (_, None, _) => no(Reason::Restoring, under_way(restore)),
+        (_, None, _) => no(Reason::Restoring, in_progress(restore)),
     }
 }
 
-fn under_way(restore: &MessageQueueRestore) -> String {
+fn in_progress(restore: &MessageQueueRestore) -> String {
     format!("{} is being {}", restore.spec, if restore.is_listing() { "listed" } else { "restored" })
 }
 

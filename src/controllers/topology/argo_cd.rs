@@ -6,12 +6,12 @@ use std::{collections::HashMap, time::Duration};
 use jiff::Timestamp;
 use kube::api::ObjectMeta;
 
-use super::declared::Declared;
+use super::resource::TopologyResource;
 use crate::{api::v1alpha1::MessageQueueCluster, reconciler::elapsed};
 
 pub(super) const DEFAULT_GRACE: Duration = Duration::from_secs(120);
 /// Further deletions extend an object's wait up to this many grace periods.
-const MOST_PERIODS: u32 = 3;
+const MAX_PERIODS: u32 = 3;
 const MARKS: [&str; 2] = ["argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"];
 
 /// Argo CD 2 tracks by a label that Helm charts set too. Only the field manager tells it from them.
@@ -34,7 +34,7 @@ pub(super) struct Prunings<'a> {
 }
 
 impl<'a> Prunings<'a> {
-    pub fn among(objects: &[&'a Declared], grace: Duration) -> Self {
+    pub fn among(objects: &[&'a TopologyResource], grace: Duration) -> Self {
         let mut latest = HashMap::new();
         for object in objects.iter().filter(|it| it.is_of_argo_cd) {
             let Some(deleted) = object.deleted else { continue };
@@ -45,10 +45,10 @@ impl<'a> Prunings<'a> {
     }
 
     /// The time from an object's deletion to the end of its wait. Zero if Argo CD does not track it.
-    pub fn wait_of(&self, object: &Declared) -> Duration {
+    pub fn wait_of(&self, object: &TopologyResource) -> Duration {
         match (object.deleted, self.latest.get(object.namespace.as_str())) {
             (Some(deleted), Some(latest)) if object.is_of_argo_cd => {
-                (elapsed(deleted, *latest) + self.grace).min(self.grace * MOST_PERIODS)
+                (elapsed(deleted, *latest) + self.grace).min(self.grace * MAX_PERIODS)
             }
             _ => Duration::ZERO,
         }

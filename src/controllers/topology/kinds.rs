@@ -16,20 +16,20 @@ use serde_json::Value;
 
 use crate::api::v1alpha1::topology::{DeclaredQueue, Ownership, SecretTemplate, TopologyStatus, VhostLimits};
 
+mod access_restriction;
 mod bindings;
 mod comparison;
 mod exchanges;
 mod invalid_spec;
 pub(super) mod limits;
-mod links;
 mod listing;
+mod management_request;
+mod message_routes;
 mod passwords;
 mod permissions;
 mod policies;
 mod queues;
-mod request;
-mod restriction;
-mod routes;
+mod shovel_federation;
 mod super_streams;
 #[cfg(test)]
 mod tests;
@@ -37,18 +37,18 @@ mod topics;
 mod users;
 mod vhosts;
 
+pub use access_restriction::Restriction;
 pub use comparison::Comparison;
 pub use invalid_spec::{InvalidSpec, UriProblem};
 pub use listing::{Key, Listed, Listing};
+pub use management_request::{Request, path};
+pub use message_routes::Routes;
 pub use passwords::{Imported, Password};
-pub use request::{Request, path};
-pub use restriction::Restriction;
-pub use routes::Routes;
 
 /// An object of one of the kinds.
 pub trait TopologyKind:
     Resource<DynamicType = (), Scope = NamespaceResourceScope>
-    + HasSpec<Spec: Thing>
+    + HasSpec<Spec: BrokerObject>
     + HasStatus<Status = TopologyStatus>
     + Clone
     + Debug
@@ -62,7 +62,7 @@ pub trait TopologyKind:
 
 impl<K> TopologyKind for K where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-        + HasSpec<Spec: Thing>
+        + HasSpec<Spec: BrokerObject>
         + HasStatus<Status = TopologyStatus>
         + Clone
         + Debug
@@ -87,9 +87,9 @@ impl<T: Serialize> ToJson for T {
 
 /// The thing in a cluster that a spec describes.
 ///
-/// `user` is the name in the cluster that [`Thing::source`] leads to. Only users and permissions have one; other kinds
+/// `user` is the name in the cluster that [`BrokerObject::source`] leads to. Only users and permissions have one; other kinds
 /// ignore it. Keys and deletions need no Secret, since that is often deleted first.
-pub trait Thing: ToJson + Send + Sync {
+pub trait BrokerObject: ToJson + Send + Sync {
     fn ownership(&self) -> &Ownership;
 
     /// What has to be read besides the spec.
@@ -120,7 +120,7 @@ pub trait Thing: ToJson + Send + Sync {
     }
 
     /// A field that is set, and that a cluster of this machine version does not have.
-    fn field_beyond(&self, _machine_version: u32) -> Option<&'static str> {
+    fn unsupported_field(&self, _machine_version: u32) -> Option<&'static str> {
         None
     }
 
@@ -150,7 +150,7 @@ pub trait Thing: ToJson + Send + Sync {
     }
 
     /// What is declared instead if the cluster rejects the thing, and its absence would allow everything.
-    fn fallback(&self) -> Option<Box<dyn Thing>> {
+    fn fallback(&self) -> Option<Box<dyn BrokerObject>> {
         None
     }
 
@@ -164,7 +164,7 @@ pub trait Thing: ToJson + Send + Sync {
         false
     }
 
-    /// The listings that [`Thing::compare`] reads.
+    /// The listings that [`BrokerObject::compare`] reads.
     fn listings(&self) -> &'static [Listing];
 
     /// # Errors
@@ -176,7 +176,7 @@ pub trait Thing: ToJson + Send + Sync {
         None
     }
 
-    /// `found` is the answer to [`Thing::before_deletion`], or null. The caller looks at `deletionPolicy`.
+    /// `found` is the answer to [`BrokerObject::before_deletion`], or null. The caller looks at `deletionPolicy`.
     fn deletion(&self, user: &str, found: &Value) -> Deletion;
 
     /// The same for what routes or holds messages.
@@ -185,15 +185,15 @@ pub trait Thing: ToJson + Send + Sync {
     }
 
     /// Why a team may not have this in any virtual host.
-    fn beyond_teams(&self) -> Option<String> {
+    fn forbidden_for_teams(&self) -> Option<String> {
         None
     }
 }
 
 /// Why a team with these virtual hosts may not have the thing. Whose a user is, and where a link may connect, cannot be
 /// told from a spec.
-pub fn refusal_for_team(thing: &dyn Thing, vhosts: &[String]) -> Option<String> {
-    thing.beyond_teams().or_else(|| {
+pub fn refusal_for_team(thing: &dyn BrokerObject, vhosts: &[String]) -> Option<String> {
+    thing.forbidden_for_teams().or_else(|| {
         let vhost = thing.key("").vhost.filter(|vhost| !vhosts.contains(vhost))?;
         Some(format!(
             "the cluster's spec.topology does not give this namespace the virtual host {vhost:?}, only {vhosts:?}"

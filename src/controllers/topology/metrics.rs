@@ -8,11 +8,11 @@ use prometheus_client::{
     metrics::{MetricType, gauge::ConstGauge},
 };
 
-use super::Declared;
+use super::TopologyResource;
 use crate::api::v1alpha1::ConditionType;
 
 /// Holds the function that lists the objects.
-pub struct TopologyMetrics(pub Box<dyn Fn() -> Vec<Arc<Declared>> + Send + Sync>);
+pub struct TopologyMetrics(pub Box<dyn Fn() -> Vec<Arc<TopologyResource>> + Send + Sync>);
 
 impl fmt::Debug for TopologyMetrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

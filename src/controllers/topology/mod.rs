@@ -4,26 +4,26 @@
 //! | file | job |
 //! |---|---|
 //! | `kinds` | how the thing of each kind is declared, compared and deleted |
-//! | `watch`, `declared` | which cluster gets a pass, and when; what is kept of an object |
-//! | `cluster` | whether the cluster can be asked, and the requests to it |
-//! | `claims` | which object may have a thing |
-//! | `selected` | the teams that a label selector chooses |
+//! | `watch`, `resource` | which cluster gets a pass, and when; what is kept of an object |
+//! | `management_client` | whether the cluster can be asked, and the requests to it |
+//! | `ownership_rules` | which object may have a thing |
+//! | `selected_namespaces` | the teams that a label selector chooses |
 //! | `team_limits` | the limits that the cluster's spec gives teams |
 //! | `topic_defaults` | the defaults that the cluster's spec gives new topics |
-//! | `declaring`, `deleting` | a stage of a pass |
-//! | `removals`, `closing` | the deletion of what routes or holds messages |
+//! | `declare`, `delete` | a stage of a pass |
+//! | `delayed_deletion`, `queue_closing` | the deletion of what routes or holds messages |
 //! | `argo_cd` | the longer grace period for what Argo CD prunes |
-//! | `missing` | when an object that waits for something it names is stalled |
-//! | `restrictions` | topic permissions and limits come before the access that they narrow |
-//! | `former_users` | permissions whose user has changed |
+//! | `missing_references` | when an object that waits for something it names is stalled |
+//! | `access_restrictions` | topic permissions and limits come before the access that they narrow |
+//! | `permission_user_change` | permissions whose user has changed |
 //! | `tombstones` | deleted objects that still matter |
-//! | `shovel_queues`, `link_states` | the queues that a shovel declares; whether links run |
+//! | `shovel_queues`, `link_status` | the queues that a shovel declares; whether links run |
 //! | `metrics` | the number of stalled objects |
-//! | `callers` | the users that the operator acts as |
-//! | `secrets`, `credentials` | Secrets that objects name; a user's password and connection Secret |
+//! | `operator_users` | the users that the operator acts as |
+//! | `secret_cache`, `user_credentials` | Secrets that objects name; a user's password and connection Secret |
 //! | `standby_users` | connection Secrets before a promotion |
-//! | `copied_users` | connection Secrets that were copied from another namespace |
-//! | `record` | finalizer, status and Events |
+//! | `copied_user_secrets` | connection Secrets that were copied from another namespace |
+//! | `status_writer` | finalizer, status and Events |
 //!
 //! Invariants: an object has the finalizer, and its status names the cluster and the user, before its thing is first
 //! declared. Only such an object deletes a thing, and only in that cluster. Nothing is deleted in order to change it,
@@ -39,46 +39,46 @@ use jiff::Timestamp;
 
 use crate::{
     api::v1alpha1::ConditionType,
-    reconciler::{Context, Error, Namespaces, blocker::Blocker, elapsed, memory::locked},
+    reconciler::{Context, Error, Namespaces, blocker::Blocker, elapsed, reconcile_state::locked},
 };
 
+mod access_restrictions;
 mod argo_cd;
-mod callers;
-mod claims;
-mod closing;
-mod cluster;
-mod copied_users;
-mod credentials;
-mod declared;
-mod declaring;
-mod deleting;
-mod former_users;
+mod copied_user_secrets;
+mod declare;
+mod delayed_deletion;
+mod delete;
 pub mod kinds;
-mod link_states;
+mod link_status;
+mod management_client;
 mod metrics;
-mod missing;
-mod record;
-mod removals;
-mod restrictions;
-mod secrets;
-mod selected;
+mod missing_references;
+mod operator_users;
+mod ownership_rules;
+mod permission_user_change;
+mod queue_closing;
+mod resource;
+mod secret_cache;
+mod selected_namespaces;
 mod shovel_queues;
 mod standby_users;
+mod status_writer;
 mod team_limits;
 mod tombstones;
 mod topic_defaults;
+mod user_credentials;
 mod watch;
 
-use cluster::{Cluster, Listings, Reach};
-use declared::Stage;
-pub use declared::{ClusterName, Declared, KINDS};
+use management_client::{Availability, Cluster, Listings};
 pub use metrics::TopologyMetrics;
-use record::Hold;
+use resource::Stage;
+pub use resource::{ClusterName, KINDS, TopologyResource};
+use status_writer::Interruption;
 use tombstones::Tombstones;
 pub(super) use watch::{Objects, run};
 
 /// The time between two passes while nothing changes. What was changed by hand is then repaired within a minute.
-const AT_REST: Duration = Duration::from_secs(30);
+const IDLE_INTERVAL: Duration = Duration::from_secs(30);
 /// The same while something is expected that no watch reports.
 const SOON: Duration = Duration::from_secs(5);
 /// The same if a pass has left work.
@@ -86,9 +86,9 @@ const AT_ONCE: Duration = Duration::from_millis(500);
 /// Objects that are worked on at the same time.
 const AT_A_TIME: usize = 8;
 /// The most declarations, and the most deletions, in one pass. So thousands of them do not hold up repairs.
-const MOST_CHANGED: usize = 250;
+const MAX_CHANGED: usize = 250;
 /// Objects stay Ready while their cluster does not answer for this time. A short outage then costs no writes.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A new object waits this long for its cluster to be created.
 const CLUSTER_EXPECTED_FOR: Duration = Duration::from_secs(45);
@@ -100,7 +100,7 @@ const LABEL: &str = "Topology";
 pub struct Reconciler {
     cluster: ClusterName,
     watched: Namespaces,
-    secrets: secrets::Secrets,
+    secrets: secret_cache::SecretCache,
     tombstones: Tombstones,
     down_since: Mutex<Option<Timestamp>>,
 }
@@ -109,10 +109,10 @@ pub struct Reconciler {
 struct Pass<'a> {
     ctx: &'a Context,
     now: Timestamp,
-    objects: &'a [Arc<Declared>],
-    secrets: &'a secrets::Secrets,
+    objects: &'a [Arc<TopologyResource>],
+    secrets: &'a secret_cache::SecretCache,
     tombstones: &'a Tombstones,
-    /// Whether the passes before this one have failed to reach the cluster for longer than [`PATIENCE`].
+    /// Whether the passes before this one have failed to reach the cluster for longer than [`TIMEOUT`].
     is_long_down: bool,
     /// Whether this one has failed to reach it.
     is_down: Mutex<bool>,
@@ -129,14 +129,14 @@ impl Reconciler {
     }
 
     /// One pass over `objects`, which must be all that name the cluster. Returns the time until the next one.
-    pub async fn pass(&self, ctx: &Context, objects: &[Arc<Declared>]) -> Result<Duration, Error> {
+    pub async fn pass(&self, ctx: &Context, objects: &[Arc<TopologyResource>]) -> Result<Duration, Error> {
         let (now, secrets) = ((ctx.clock)(), &self.secrets);
         secrets.begin_pass(now);
         let down_since = *locked(&self.down_since);
-        let reach = Reach::of(ctx, &self.cluster, &self.watched, now).await?;
+        let reach = Availability::of(ctx, &self.cluster, &self.watched, now).await?;
         self.tombstones.load(ctx, reach.uid()).await?;
         let argo_cd_grace = match &reach {
-            Reach::Up(cluster) => argo_cd::grace(&cluster.object),
+            Availability::Up(cluster) => argo_cd::grace(&cluster.object),
             _ => argo_cd::DEFAULT_GRACE,
         };
         let with_tombstones = self.tombstones.added_to(objects, argo_cd_grace, now);
@@ -146,41 +146,42 @@ impl Reconciler {
             objects: &with_tombstones,
             tombstones: &self.tombstones,
             secrets,
-            is_long_down: down_since.is_some_and(|since| elapsed(since, now) >= PATIENCE),
+            is_long_down: down_since.is_some_and(|since| elapsed(since, now) >= TIMEOUT),
             is_down: Mutex::default(),
             changed: Mutex::default(),
             unanswered: Mutex::default(),
-            next_within: Mutex::new(AT_REST),
+            next_within: Mutex::new(IDLE_INTERVAL),
         };
-        if !matches!(reach, Reach::OfAnotherOperator) {
-            copied_users::redirect(&pass).await?;
+        if !matches!(reach, Availability::OfAnotherOperator) {
+            copied_user_secrets::redirect(&pass).await?;
         }
-        let mut all: Vec<&Declared> = objects.iter().map(Arc::as_ref).collect();
+        let mut all: Vec<&TopologyResource> = objects.iter().map(Arc::as_ref).collect();
         match &reach {
-            Reach::OfAnotherOperator => {}
-            Reach::Unwatched(why) => {
+            Availability::OfAnotherOperator => {}
+            Availability::Unwatched(why) => {
                 // An operator that watches both namespaces may look after these objects.
-                all.retain(|it| it.status().observed_generation.is_none() || it.says(why.reason));
-                pass.each(all, |object| pass.hold(object, Hold::Stalled(why.clone()))).await?;
+                all.retain(|it| it.status().observed_generation.is_none() || it.has_ready_reason(why.reason));
+                pass.each(all, |object| pass.report_interruption(object, Interruption::Stalled(why.clone()))).await?;
             }
-            Reach::Gone(why) => {
+            Availability::Gone(why) => {
                 pass.each(all, |object| pass.give_up(object, without_cluster(object, why, now))).await?
             }
-            Reach::Dormant { uid, why, standby } => {
+            Availability::Dormant { uid, why, standby } => {
                 if let Some(standby) = standby {
                     all = standby_users::prepare(&pass, standby, all, why).await?;
                 }
                 pass.rest(all, uid, why).await?
             }
-            Reach::Down { uid, why, is_stalled } => {
+            Availability::Down { uid, why, is_stalled } => {
                 // Argo CD applies the cluster's correction only once no object is in progress.
-                let stalls = |it: &&Declared| *is_stalled && pass.is_long_down && !it.is_deleting();
+                let stalls = |it: &&TopologyResource| *is_stalled && pass.is_long_down && !it.is_deleting();
                 let (stalled, waiting) = all.into_iter().partition(stalls);
-                pass.each(stalled, |object| pass.hold(object, Hold::Stalled(why.clone()))).await?;
+                pass.each(stalled, |object| pass.report_interruption(object, Interruption::Stalled(why.clone())))
+                    .await?;
                 pass.wait_for_cluster(waiting, uid, why).await?
             }
-            Reach::Up(cluster) => match cluster.too_old_for_all(ctx).await {
-                Some(why) => pass.each(all, |object| pass.give_up(object, Hold::Stalled(why.clone()))).await?,
+            Availability::Up(cluster) => match cluster.too_old_for_all(ctx).await {
+                Some(why) => pass.each(all, |object| pass.give_up(object, Interruption::Stalled(why.clone()))).await?,
                 None => pass.work(cluster).await?,
             },
         }
@@ -196,17 +197,17 @@ impl Pass<'_> {
         let mut listings = Listings::default();
         for stage in Stage::ALL {
             let mut objects = self.of_stage(stage);
-            if let Err(error) = declaring::stage(self, cluster, &mut listings, &objects).await {
+            if let Err(error) = declare::stage(self, cluster, &mut listings, &objects).await {
                 objects.retain(|object| !object.is_deleting());
                 self.stage_has_failed(cluster, objects, error).await?;
             }
             if stage == Stage::Vhosts
-                && let Err(error) = team_limits::settle(self, cluster, &mut listings).await
+                && let Err(error) = team_limits::reconcile(self, cluster, &mut listings).await
             {
                 self.stage_has_failed(cluster, Vec::new(), error).await?;
             }
             if stage == Stage::Vhosts
-                && let Err(error) = callers::settle(self, cluster, &mut listings).await
+                && let Err(error) = operator_users::reconcile(self, cluster, &mut listings).await
             {
                 self.stage_has_failed(cluster, Vec::new(), error).await?;
             }
@@ -215,7 +216,7 @@ impl Pass<'_> {
         let mut leaving = Vec::new();
         for stage in Stage::ALL.into_iter().rev() {
             let mut objects = self.of_stage(stage);
-            match deleting::stage(self, cluster, &mut listings, &objects).await {
+            match delete::stage(self, cluster, &mut listings, &objects).await {
                 Ok(more) => leaving.extend(more),
                 Err(error) => {
                     objects.retain(|object| object.is_deleting() && object.has_finalizer());
@@ -225,70 +226,75 @@ impl Pass<'_> {
         }
         let (lifted, leaving): (Vec<_>, _) =
             leaving.into_iter().partition(|it| it.object.kind.stage == Stage::TopicPermissions);
-        self.each(lifted, |it| restrictions::lift(self, cluster, it)).await?;
-        removals::run(self, cluster, &mut listings, leaving).await
+        self.each(lifted, |it| access_restrictions::lift(self, cluster, it)).await?;
+        delayed_deletion::run(self, cluster, &mut listings, leaving).await
     }
 
     /// No object waits for a cluster that is meant not to serve, since a GitOps tool would wait with it.
-    async fn rest(&self, objects: Vec<&Declared>, uid: &str, why: &Blocker) -> Result<(), Error> {
-        objects.iter().for_each(|object| deleting::note_if_retained(self, object, uid));
+    async fn rest(&self, objects: Vec<&TopologyResource>, uid: &str, why: &Blocker) -> Result<(), Error> {
+        objects.iter().for_each(|object| delete::record_if_retained(self, object, uid));
         let (pending, others) = objects.into_iter().partition(|it| it.is_deleting() && it.would_delete_in(uid));
-        deleting::postpone(self, pending, "when the cluster serves again").await?;
-        self.each(others, |object| self.say_dormant(object, why)).await
+        delete::postpone(self, pending, "when the cluster serves again").await?;
+        self.each(others, |object| self.report_dormant(object, why)).await
     }
 
-    async fn say_dormant(&self, object: &Declared, why: &Blocker) -> Result<(), Error> {
+    async fn report_dormant(&self, object: &TopologyResource, why: &Blocker) -> Result<(), Error> {
         let done = match object.is_deleting() {
             true => self.set_finalizer(object, false).await,
-            false => self.say(object, object.status(), ConditionType::Dormant, why).await.map(drop),
+            false => self.report(object, object.status(), ConditionType::Dormant, why).await.map(drop),
         };
         self.conclude(object, done).await
     }
 
     /// The stage's objects wait, and the other stages go on. But if the member is gone, the next pass asks another.
-    async fn stage_has_failed(&self, cluster: &Cluster, objects: Vec<&Declared>, error: Error) -> Result<(), Error> {
+    async fn stage_has_failed(
+        &self,
+        cluster: &Cluster,
+        objects: Vec<&TopologyResource>,
+        error: Error,
+    ) -> Result<(), Error> {
         if !cluster.still_serves(self.ctx).await {
             return Err(error);
         }
         tracing::warn!("{error}");
         self.ctx.telemetry.failed(LABEL);
-        self.wait_for_cluster(objects, &cluster.uid, &record::unanswered(&error)).await
+        self.wait_for_cluster(objects, &cluster.uid, &status_writer::unanswered(&error)).await
     }
 
-    async fn wait_for_cluster(&self, objects: Vec<&Declared>, uid: &str, why: &Blocker) -> Result<(), Error> {
-        objects.iter().for_each(|object| deleting::note_if_retained(self, object, uid));
+    async fn wait_for_cluster(&self, objects: Vec<&TopologyResource>, uid: &str, why: &Blocker) -> Result<(), Error> {
+        objects.iter().for_each(|object| delete::record_if_retained(self, object, uid));
         self.tombstones.store(self.ctx).await?;
         *locked(&self.is_down) = true;
         self.next_within(SOON);
         self.each(objects, |object| self.wait(object, uid, why, !self.is_long_down)).await
     }
 
-    async fn wait(&self, object: &Declared, uid: &str, why: &Blocker, is_brief: bool) -> Result<(), Error> {
+    async fn wait(&self, object: &TopologyResource, uid: &str, why: &Blocker, is_brief: bool) -> Result<(), Error> {
         match object.is_deleting() {
-            true if !object.would_delete_in(uid) => self.give_up(object, Hold::Waits(why.clone())).await,
-            true => self.hold(object, Hold::Waits(deleting::waiting(why))).await,
+            true if !object.would_delete_in(uid) => self.give_up(object, Interruption::Waits(why.clone())).await,
+            true => self.report_interruption(object, Interruption::Waits(delete::waiting(why))).await,
             false if is_brief && object.is_ready_in(uid) => Ok(()),
-            false => self.hold(object, Hold::Waits(why.clone())).await,
+            false => self.report_interruption(object, Interruption::Waits(why.clone())).await,
         }
     }
 
     /// Leaves out the objects that only the finalizers of others keep.
-    fn of_stage(&self, stage: Stage) -> Vec<&Declared> {
+    fn of_stage(&self, stage: Stage) -> Vec<&TopologyResource> {
         self.objects.iter().map(Arc::as_ref).filter(|it| it.kind.stage == stage && !it.is_released()).collect()
     }
 
     /// Whether this pass works on the object, or leaves it to the next one.
-    fn has_room_for(&self, object: &Declared) -> bool {
-        object.is_observed() || self.has_room()
+    fn has_budget_for(&self, object: &TopologyResource) -> bool {
+        object.is_observed() || self.has_budget()
     }
 
-    fn has_room(&self) -> bool {
+    fn has_budget(&self) -> bool {
         let mut changed = locked(&self.changed);
         *changed += 1;
-        if *changed > MOST_CHANGED {
+        if *changed > MAX_CHANGED {
             self.next_within(AT_ONCE);
         }
-        *changed <= MOST_CHANGED
+        *changed <= MAX_CHANGED
     }
 
     fn next_within(&self, time: Duration) {
@@ -315,10 +321,10 @@ impl Pass<'_> {
 }
 
 /// The name may be mistyped. Flux takes the correction only once the object is no longer in progress.
-fn without_cluster(object: &Declared, why: &Blocker, now: Timestamp) -> Hold {
+fn without_cluster(object: &TopologyResource, why: &Blocker, now: Timestamp) -> Interruption {
     let is_overdue = object.created.is_some_and(|created| elapsed(created, now) >= CLUSTER_EXPECTED_FOR);
     match is_overdue && object.status().cluster_uid.is_none() {
-        true => Hold::stalled(why.reason, format!("{}: create it, or correct spec.cluster", why.message)),
-        false => Hold::Waits(why.clone()),
+        true => Interruption::stalled(why.reason, format!("{}: create it, or correct spec.cluster", why.message)),
+        false => Interruption::Waits(why.clone()),
     }
 }

@@ -8,12 +8,13 @@ use kube::{ResourceExt, runtime::events::EventType};
 use serde_json::{Value, json};
 
 use super::{
-    Pass, callers,
-    closing::{Closed, Queues},
-    cluster::{Cluster, Listings},
-    declared::{Declared, Stage},
+    Pass,
     kinds::{Comparison, Inputs, Key, Listed, Listing, Request, path},
-    record::Hold,
+    management_client::{Cluster, Listings},
+    operator_users,
+    queue_closing::{Closed, Queues},
+    resource::{Stage, TopologyResource},
+    status_writer::Interruption,
 };
 use crate::{
     api::v1alpha1::{
@@ -30,27 +31,32 @@ const EXPECTED_FOR: Duration = Duration::from_secs(10);
 pub(super) fn left_to(
     pass: &Pass,
     cluster: &Cluster,
-    shovel: &Declared,
+    shovel: &TopologyResource,
     inputs: &Inputs,
     listed: &Listed,
-) -> Result<Vec<DeclaredQueue>, Hold> {
+) -> Result<Vec<DeclaredQueue>, Interruption> {
     let (name, namespace) = (cluster.object.name_any(), cluster.object.namespace().unwrap_or_default());
     let is_own = |host: &str| {
         let service = host.split_once(".svc").map_or(host, |(service, _)| service);
         ["", "localhost", &name, &format!("{name}.{namespace}")].contains(&service)
     };
-    let mut missing = shovel.thing.declared_queues(inputs, &is_own);
+    let mut missing = shovel.broker_object.declared_queues(inputs, &is_own);
     missing.retain(|queue| listed.row(&key_of(queue)).is_none());
     let left = shovel.created.map_or(Duration::ZERO, |at| EXPECTED_FOR.saturating_sub(elapsed(at, pass.now)));
     for key in missing.iter().map(key_of) {
-        let is_coming = |it: &&Declared| !it.is_deleting() && !it.says(Reason::NotAllowed) && it.thing.key("") == key;
+        let is_coming = |it: &&TopologyResource| {
+            !it.is_deleting() && !it.has_ready_reason(Reason::NotAllowed) && it.broker_object.key("") == key
+        };
         if let Some(object) = pass.of_stage(Stage::Queues).into_iter().find(is_coming) {
-            return Err(Hold::waits(Reason::QueueMissing, format!("waiting for {key}: see the status of {object}")));
+            return Err(Interruption::waits(
+                Reason::QueueMissing,
+                format!("waiting for {key}: see the status of {object}"),
+            ));
         }
         if !left.is_zero() {
             pass.next_within(left);
             let message = format!("waiting up to 10 s for a Queue object, before the shovel declares {key} itself");
-            return Err(Hold::waits(Reason::QueueMissing, message));
+            return Err(Interruption::waits(Reason::QueueMissing, message));
         }
     }
     Ok(missing)
@@ -65,14 +71,14 @@ fn key_of(queue: &DeclaredQueue) -> Key {
 pub(super) async fn replace(
     pass: &Pass<'_>,
     cluster: &Cluster,
-    object: &Declared,
+    object: &TopologyResource,
     status: TopologyStatus,
-) -> Result<bool, Hold> {
-    let key = object.thing.key("");
+) -> Result<bool, Interruption> {
+    let key = object.broker_object.key("");
     let mut shovels = pass.of_stage(Stage::Links);
-    shovels.retain(|it| it.namespace == object.namespace && !it.is_deleting() && it.holds_in(&cluster.uid));
+    shovels.retain(|it| it.namespace == object.namespace && !it.is_deleting() && it.owns_object_in(&cluster.uid));
     shovels.retain(|it| it.status().declared_queues.iter().any(|queue| key_of(queue) == key));
-    let declaration = object.thing.compare(&Inputs::default(), &Listed::default());
+    let declaration = object.broker_object.compare(&Inputs::default(), &Listed::default());
     let (false, Some(vhost), Ok(Comparison::Missing(declaration))) = (shovels.is_empty(), &key.vhost, declaration)
     else {
         return Ok(false);
@@ -80,7 +86,9 @@ pub(super) async fn replace(
     let mut listings = Listings::default();
     listings.read(pass.ctx, cluster, BTreeSet::from([Listing::Bindings, Listing::Shovels])).await?;
     let is_bound = |(_, row): (&Key, Value)| row["destination_type"] == "queue" && row["destination"] == key.name();
-    let value_of = |shovel: &Declared| listings.listed.row(&shovel.thing.key("")).unwrap_or_default()["value"].take();
+    let value_of = |shovel: &TopologyResource| {
+        listings.listed.row(&shovel.broker_object.key("")).unwrap_or_default()["value"].take()
+    };
     let consumers = shovels.iter().filter(|it| value_of(it)["src-queue"] == key.name()).count() as u64;
     let queue = path(&["queues", vhost, key.name()]);
     let has_bindings = listings.listed.rows_in(Listing::Bindings, vhost).any(is_bound);
@@ -89,19 +97,19 @@ pub(super) async fn replace(
     }
     let why = Blocker { reason: Reason::Declaring, message: format!("declaring {key}") };
     pass.set_finalizer(object, true).await?;
-    pass.say(object, status, ConditionType::Reconciling, &why).await?;
+    pass.report(object, status, ConditionType::Reconciling, &why).await?;
     let refused = |error| cluster.refused(&key.to_string(), error);
     // The shovels must not declare the queue again. Their own stage then sets them back to their specs.
     for shovel in shovels {
-        let (name, mut value) = (shovel.thing.key(""), value_of(shovel));
+        let (name, mut value) = (shovel.broker_object.key(""), value_of(shovel));
         if !value.is_object() {
             continue;
         }
         let why = Blocker { reason: Reason::QueueMissing, message: format!("waiting for {object} to replace {key}") };
-        pass.say(shovel, shovel.status(), ConditionType::Reconciling, &why).await?;
+        pass.report(shovel, shovel.status(), ConditionType::Reconciling, &why).await?;
         (value["src-predeclared"], value["dest-predeclared"]) = (json!(true), json!(true));
         let at = path(&["parameters", "shovel", name.vhost.as_deref().unwrap_or_default(), name.name()]);
-        callers::send(pass.ctx, cluster, shovel, &[Request::put(at, json!({ "value": value }))])
+        operator_users::send(pass.ctx, cluster, shovel, &[Request::put(at, json!({ "value": value }))])
             .await
             .map_err(refused)?;
     }
@@ -109,17 +117,17 @@ pub(super) async fn replace(
     let mut done = is_unused(pass, cluster, &queue, consumers).await.map(|is| is && !closed.has_run_out(pass.ctx));
     if matches!(done, Ok(true)) {
         let requests = [vec![Request::delete(format!("{queue}?if-empty=true"))], declaration].concat();
-        done = callers::send(pass.ctx, cluster, object, &requests).await.map(|()| true).map_err(refused);
+        done = operator_users::send(pass.ctx, cluster, object, &requests).await.map(|()| true).map_err(refused);
     }
     closed.reopen(pass.ctx, cluster).await;
     if matches!(done, Ok(true)) {
         let note = format!("{key} was declared by a shovel and empty, and is declared again as this object says");
-        pass.announce(object, EventType::Normal, Reason::Adopted, &note).await;
+        pass.publish_event(object, EventType::Normal, Reason::Adopted, &note).await;
     }
     done
 }
 
-async fn is_unused(pass: &Pass<'_>, cluster: &Cluster, queue: &str, shovels: u64) -> Result<bool, Hold> {
+async fn is_unused(pass: &Pass<'_>, cluster: &Cluster, queue: &str, shovels: u64) -> Result<bool, Interruption> {
     let found = cluster.get_json(pass.ctx, &format!("{queue}?columns=messages,consumers,stale_since_ms")).await;
     let row: Value = found.map_err(|error| cluster.refused("the count of messages", error))?;
     let has_no_others = row["consumers"].as_u64().is_some_and(|count| count <= shovels);

@@ -6,16 +6,16 @@ use kube::Api;
 
 use super::{
     Pass, SOON,
-    claims::refusal_of_spec,
-    credentials,
-    declared::Declared,
     kinds::{Imported, Source},
-    record::Hold,
-    selected::Selected,
+    ownership_rules::refusal_of_spec,
+    resource::TopologyResource,
+    selected_namespaces::SelectedTeams,
+    status_writer::Interruption,
+    user_credentials,
 };
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, topology::NameReference},
-    reconciler::{Doing, Error, blocker::Blocker},
+    reconciler::{Error, ErrorContext, blocker::Blocker},
     resources::ownership::{Ownership, ownership_of},
 };
 
@@ -23,14 +23,15 @@ use crate::{
 pub(super) async fn prepare<'a>(
     pass: &Pass<'_>,
     cluster: &MessageQueueCluster,
-    objects: Vec<&'a Declared>,
+    objects: Vec<&'a TopologyResource>,
     why: &Blocker,
-) -> Result<Vec<&'a Declared>, Error> {
+) -> Result<Vec<&'a TopologyResource>, Error> {
     let mut with_teams = cluster.clone();
-    Selected::add_to(pass.ctx, &mut with_teams).await?;
+    SelectedTeams::add_to(pass.ctx, &mut with_teams).await?;
     let cluster = &with_teams;
-    let counts = |it: &&Declared| import(it).is_some() && !it.is_deleting() && refusal_of_spec(cluster, it).is_none();
-    let (users, others): (Vec<&Declared>, Vec<&Declared>) = objects.iter().copied().partition(counts);
+    let counts =
+        |it: &&TopologyResource| import(it).is_some() && !it.is_deleting() && refusal_of_spec(cluster, it).is_none();
+    let (users, others): (Vec<&TopologyResource>, Vec<&TopologyResource>) = objects.iter().copied().partition(counts);
     if users.is_empty() {
         return Ok(others);
     }
@@ -46,8 +47,8 @@ pub(super) async fn prepare<'a>(
     Ok(others)
 }
 
-fn import(object: &Declared) -> Option<&str> {
-    match object.thing.source() {
+fn import(object: &TopologyResource) -> Option<&str> {
+    match object.broker_object.source() {
         Source::Login { secret, .. } => secret,
         _ => None,
     }
@@ -58,28 +59,31 @@ async fn report(
     pass: &Pass<'_>,
     cluster: &MessageQueueCluster,
     connection: &Secret,
-    user: &Declared,
+    user: &TopologyResource,
     why: &Blocker,
 ) -> Result<(), Error> {
     let (mut status, mut why) = (user.status(), why.clone());
     match write_secret(pass, cluster, connection, user).await {
         Ok(written) => status.credentials = written.or(status.credentials),
-        Err(Hold::Waits(it) | Hold::Stalled(it)) => why.message = format!("{}; {}", why.message, it.message),
+        Err(Interruption::Waits(it) | Interruption::Stalled(it)) => {
+            why.message = format!("{}; {}", why.message, it.message)
+        }
         Err(other) => return pass.conclude(user, Err(other)).await,
     }
-    pass.conclude(user, pass.say(user, status, ConditionType::Dormant, &why).await.map(drop)).await
+    pass.conclude(user, pass.report(user, status, ConditionType::Dormant, &why).await.map(drop)).await
 }
 
 async fn write_secret(
     pass: &Pass<'_>,
     cluster: &MessageQueueCluster,
     connection: &Secret,
-    user: &Declared,
-) -> Result<Option<NameReference>, Hold> {
-    let Imported { username, password } = credentials::imported(pass, user, import(user).unwrap_or_default()).await?;
+    user: &TopologyResource,
+) -> Result<Option<NameReference>, Interruption> {
+    let Imported { username, password } =
+        user_credentials::imported(pass, user, import(user).unwrap_or_default()).await?;
     if password.is_none() {
         return Ok(None);
     }
-    credentials::settle(pass, cluster, connection, user, &username, import(user)).await?;
-    Ok(Some(NameReference { name: credentials::secret_name(user) }))
+    user_credentials::reconcile_secret(pass, cluster, connection, user, &username, import(user)).await?;
+    Ok(Some(NameReference { name: user_credentials::secret_name(user) }))
 }

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use super::{
     Pass,
-    cluster::{Cluster, Listings},
-    declared::{ClusterName, Stage},
     kinds::{Key, Listed, Listing, Request, limits, path},
+    management_client::{Cluster, Listings},
+    resource::{ClusterName, Stage},
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, TeamSpec, topology::VhostLimits},
@@ -42,7 +42,7 @@ pub(super) async fn may_exist(ctx: &Context, ClusterName { namespace, name }: &C
     }
 }
 
-pub(super) async fn settle(pass: &Pass<'_>, cluster: &Cluster, listings: &mut Listings) -> Result<(), Error> {
+pub(super) async fn reconcile(pass: &Pass<'_>, cluster: &Cluster, listings: &mut Listings) -> Result<(), Error> {
     if cluster.machine_version < limits::WITH_QUOTAS || teams(cluster).next().is_none() {
         return Ok(());
     }
@@ -57,7 +57,7 @@ pub(super) async fn settle(pass: &Pass<'_>, cluster: &Cluster, listings: &mut Li
     let exists = |vhost: &&str| listed.row(&Key::of_vhost(vhost)).is_some();
     let mut objects = pass.of_stage(Stage::Vhosts);
     objects.retain(|it| cluster.team_of(it).is_none() && !it.is_deleting());
-    let of_administrators: BTreeSet<Key> = objects.iter().map(|it| it.thing.key("")).collect();
+    let of_administrators: BTreeSet<Key> = objects.iter().map(|it| it.broker_object.key("")).collect();
 
     // A team that is no longer listed keeps its users, and so its limits too.
     let mut limited: BTreeSet<&str> = recorded.iter().copied().filter(exists).collect();
@@ -74,7 +74,7 @@ pub(super) async fn settle(pass: &Pass<'_>, cluster: &Cluster, listings: &mut Li
         requests.push(Request::put(path(&["global-parameters", RECORD]), json!({ "value": limited })));
     }
     for request in &requests {
-        listings.outdate();
+        listings.invalidate();
         cluster.send(pass.ctx, request, None).await?;
     }
     Ok(())

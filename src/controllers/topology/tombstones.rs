@@ -19,16 +19,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    declared::{ClusterName, Declared, FINALIZER, KINDS},
     locked,
+    resource::{ClusterName, FINALIZER, KINDS, TopologyResource},
 };
 use crate::{
     api::v1alpha1::{APP_NAME, MessageQueueCluster},
     formats::digest::hex_digest,
-    reconciler::{Context, Doing, Error, elapsed},
+    reconciler::{Context, Error, ErrorContext, elapsed},
     resources::{
-        object::Object,
         ownership::{self, Basis, controller_of},
+        rendered_object::Object,
     },
 };
 
@@ -52,8 +52,8 @@ struct Tombstone {
     object: DynamicObject,
 }
 
-/// Whether this is a tombstone of [`Tombstones::note_former_user`]. The UIDs of Kubernetes have no dots.
-pub(super) fn is_of_former_user(object: &Declared) -> bool {
+/// Whether this is a tombstone of [`Tombstones::record_former_user`]. The UIDs of Kubernetes have no dots.
+pub(super) fn is_of_former_user(object: &TopologyResource) -> bool {
     object.gone.is_some() && object.uid.contains('.')
 }
 
@@ -107,13 +107,18 @@ impl Tombstones {
     }
 
     /// `objects`, and then the tombstones. An object that still has its finalizer hides its own tombstone.
-    pub fn added_to(&self, objects: &[Arc<Declared>], argo_cd_grace: Duration, now: Timestamp) -> Vec<Arc<Declared>> {
+    pub fn added_to(
+        &self,
+        objects: &[Arc<TopologyResource>],
+        argo_cd_grace: Duration,
+        now: Timestamp,
+    ) -> Vec<Arc<TopologyResource>> {
         let deleting = objects.iter().filter(|it| it.is_deleting());
-        let deleting: HashMap<&str, &Declared> = deleting.map(|it| (it.uid.as_str(), &**it)).collect();
+        let deleting: HashMap<&str, &TopologyResource> = deleting.map(|it| (it.uid.as_str(), &**it)).collect();
         let mut state = locked(&self.state);
-        let mut tombstones: Vec<Declared> = state.data.values().filter_map(|text| parsed(text)).collect();
-        let is_busy = deleting.values().copied().chain(&tombstones).any(Declared::has_finalizer);
-        let kept_for = |it: &Declared| if it.is_of_argo_cd { KEPT_FOR + argo_cd_grace } else { KEPT_FOR };
+        let mut tombstones: Vec<TopologyResource> = state.data.values().filter_map(|text| parsed(text)).collect();
+        let is_busy = deleting.values().copied().chain(&tombstones).any(TopologyResource::has_finalizer);
+        let kept_for = |it: &TopologyResource| if it.is_of_argo_cd { KEPT_FOR + argo_cd_grace } else { KEPT_FOR };
         tombstones.retain(|it| match it.has_finalizer() {
             true => !deleting.get(it.uid.as_str()).is_some_and(|object| object.retains()),
             false => is_busy || it.gone.is_some_and(|since| elapsed(since, now) < kept_for(it)),
@@ -127,17 +132,24 @@ impl Tombstones {
     }
 
     /// Adds or renews a tombstone. Call [`Self::store`] before the object's finalizer is removed.
-    pub fn note(&self, object: &Declared, purpose: Purpose, now: Timestamp) {
+    pub fn record(&self, object: &TopologyResource, purpose: Purpose, now: Timestamp) {
         self.insert(object, object.uid.clone(), object.deleted, purpose, now);
     }
 
     /// Adds a pending deletion for the user in the status of a permission, which itself lives on.
-    pub fn note_former_user(&self, object: &Declared, now: Timestamp) {
+    pub fn record_former_user(&self, object: &TopologyResource, now: Timestamp) {
         let uid = format!("{}.{}", object.uid, hex_digest(&object.status().username.unwrap_or_default()));
         self.insert(object, uid, Some(now), Purpose::Pending, now);
     }
 
-    fn insert(&self, object: &Declared, uid: String, deleted: Option<Timestamp>, purpose: Purpose, now: Timestamp) {
+    fn insert(
+        &self,
+        object: &TopologyResource,
+        uid: String,
+        deleted: Option<Timestamp>,
+        purpose: Purpose,
+        now: Timestamp,
+    ) {
         let (about, status) = (object.reference(), object.status());
         let copy = json!({
             "apiVersion": about.api_version,
@@ -146,7 +158,7 @@ impl Tombstones {
                 "namespace": object.namespace, "name": object.name, "uid": uid,
                 "deletionTimestamp": deleted,
             },
-            "spec": object.thing.to_json(),
+            "spec": object.broker_object.to_json(),
             "status": { "clusterUid": status.cluster_uid, "username": status.username },
         });
         let mut state = locked(&self.state);
@@ -167,7 +179,7 @@ impl Tombstones {
     }
 
     /// Drops the object's pending deletion, if it has one.
-    pub fn settle(&self, object: &Declared) {
+    pub fn clear_pending(&self, object: &TopologyResource) {
         let mut state = locked(&self.state);
         if state.data.get(&object.uid).and_then(|text| parsed(text)).is_some_and(|it| it.has_finalizer()) {
             state.data.remove(&object.uid);
@@ -219,13 +231,13 @@ impl Tombstones {
     }
 }
 
-fn parsed(text: &str) -> Option<Declared> {
+fn parsed(text: &str) -> Option<TopologyResource> {
     let Tombstone { purpose, since, is_of_argo_cd, mut object } = serde_json::from_str(text).ok()?;
     let name = &object.types.as_ref()?.kind;
     let kind = KINDS.iter().find(|kind| (kind.resource)().kind == *name)?;
     object.metadata.finalizers = (purpose == Purpose::Pending).then(|| vec![FINALIZER.to_owned()]);
-    Some(Declared { gone: Some(since), is_of_argo_cd, ..Declared::new(kind, object).ok()? })
-        .filter(Declared::is_deleting)
+    Some(TopologyResource { gone: Some(since), is_of_argo_cd, ..TopologyResource::new(kind, object).ok()? })
+        .filter(TopologyResource::is_deleting)
 }
 
 fn is_final(error: &Error) -> bool {

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::{cluster::Cluster, declared::Declared, kinds::Request, record::Hold};
+use super::{kinds::Request, management_client::Cluster, resource::TopologyResource, status_writer::Interruption};
 use crate::{
     api::v1alpha1::{KafkaTopicsSpec, MessageQueueCluster, MessageQueueClusterSpec, Reason},
     cluster_view::broker_settings::TOPICS_VARIABLE,
@@ -13,7 +13,11 @@ use crate::{
 const WITH_REQUEST_DEFAULTS: u32 = 12;
 
 /// Adds the defaults to the request that creates a `Topic`. With older brokers it waits until they have them.
-pub(super) fn add_to(requests: &mut [Request], cluster: &Cluster, object: &Declared) -> Result<(), Hold> {
+pub(super) fn add_to(
+    requests: &mut [Request],
+    cluster: &Cluster,
+    object: &TopologyResource,
+) -> Result<(), Interruption> {
     let spec = &cluster.object.spec;
     let is_set_in_pod = || spec.pod.as_ref().is_some_and(|pod| pod.to_string().contains(TOPICS_VARIABLE));
     if (object.kind.resource)().kind != "Topic" || is_set_in_pod() {
@@ -29,7 +33,7 @@ pub(super) fn add_to(requests: &mut [Request], cluster: &Cluster, object: &Decla
     } else if (KafkaTopicsSpec { auto_create: wanted.auto_create, ..running.unwrap_or_default() }) != wanted {
         let message = "waiting until all brokers have restarted with the cluster's spec.kafkaTopics, since the topic \
                        would keep the previous defaults. If that waits for a window, `kubectl holdfast maintain` starts it";
-        return Err(Hold::waits(Reason::NotInEffect, message.to_owned()));
+        return Err(Interruption::waits(Reason::NotInEffect, message.to_owned()));
     }
     Ok(())
 }

@@ -25,13 +25,12 @@ use tokio::time::{Instant, sleep_until};
 use tracing::Instrument;
 
 use super::{
-    AT_REST, LABEL, Reconciler, SOON, TopologyMetrics,
-    declared::{ClusterName, Declared, KINDS},
-    locked,
+    IDLE_INTERVAL, LABEL, Reconciler, SOON, TopologyMetrics, locked,
+    resource::{ClusterName, KINDS, TopologyResource},
 };
 use crate::{
     api::v1alpha1::MessageQueueCluster,
-    reconciler::{Context, Namespaces, namespaces::status_of},
+    reconciler::{Context, Namespaces, watched_namespaces::status_of},
 };
 
 /// Changes within this time start one pass, such as those of one `kubectl apply`.
@@ -49,21 +48,21 @@ const LOOK_AGAIN: Duration = Duration::from_secs(10);
 type ObjectKey = (usize, String, String);
 
 #[derive(Default)]
-pub struct Objects(Mutex<BTreeMap<ObjectKey, Arc<Declared>>>);
+pub struct Objects(Mutex<BTreeMap<ObjectKey, Arc<TopologyResource>>>);
 
 impl Objects {
     pub fn uids(&self) -> Vec<String> {
         locked(&self.0).values().map(|object| object.uid.clone()).collect()
     }
 
-    fn of(&self, cluster: &ClusterName) -> Vec<Arc<Declared>> {
+    fn of(&self, cluster: &ClusterName) -> Vec<Arc<TopologyResource>> {
         locked(&self.0).values().filter(|object| object.cluster() == *cluster).cloned().collect()
     }
 }
 
 /// What the watches have shown.
 #[derive(Default)]
-struct Seen {
+struct WatchState {
     objects: Arc<Objects>,
     /// The kinds whose first list is complete. No pass begins before all are, since an older object may be missing.
     listed: BTreeSet<usize>,
@@ -73,7 +72,7 @@ struct Seen {
     clusters: BTreeMap<ClusterName, (Option<String>, Option<i64>)>,
 }
 
-impl Seen {
+impl WatchState {
     /// Returns the clusters that need a pass. The operator's own writes start none.
     fn object(&mut self, kind: usize, event: Event<DynamicObject>) -> Vec<ClusterName> {
         let mut all = locked(&self.objects.0);
@@ -93,13 +92,13 @@ impl Seen {
                 let key = key_of(&object);
                 self.unconfirmed.remove(&key);
                 let before = all.remove(&key);
-                let read = Declared::new(&KINDS[kind], object).inspect_err(|error| {
+                let read = TopologyResource::new(&KINDS[kind], object).inspect_err(|error| {
                     let (kind, namespace, name) = ((KINDS[kind].resource)().kind, &key.1, &key.2);
                     tracing::warn!(kind, namespace, name, %error, "the object is left alone: cannot read its spec");
                 });
                 let now = read.ok().map(Arc::new);
                 all.extend(now.clone().map(|now| (key, now)));
-                let wish = |it: &Arc<Declared>| (it.uid.clone(), it.generation, it.is_deleting());
+                let wish = |it: &Arc<TopologyResource>| (it.uid.clone(), it.generation, it.is_deleting());
                 let has_changed = before.as_ref().map(wish) != now.as_ref().map(wish);
                 before.iter().chain(&now).filter(|_| has_changed).map(|object| object.cluster()).collect()
             }
@@ -123,14 +122,14 @@ impl Seen {
 }
 
 /// The passes of one cluster.
-struct Turns {
+struct PassSchedule {
     reconciler: Arc<Reconciler>,
     due: Option<Instant>,
     is_running: bool,
     failures: u32,
 }
 
-impl Turns {
+impl PassSchedule {
     fn within(&mut self, time: Duration) {
         let at = Instant::now() + time;
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
@@ -138,7 +137,7 @@ impl Turns {
 }
 
 /// The cluster whose pass is due first, and when.
-fn next_of(all: &BTreeMap<ClusterName, Turns>) -> Option<(Instant, ClusterName)> {
+fn next_of(all: &BTreeMap<ClusterName, PassSchedule>) -> Option<(Instant, ClusterName)> {
     let waiting = all.iter().filter(|(_, turns)| !turns.is_running);
     waiting.filter_map(|(name, turns)| Some((turns.due?, name))).min().map(|(due, name)| (due, name.clone()))
 }
@@ -154,8 +153,8 @@ pub async fn run(ctx: Arc<Context>, namespaces: Namespaces, objects: Arc<Objects
     }
     let clusters = ctx.watch(&namespaces, watcher::Config::default().any_semantic());
     let mut of_clusters = clusters.default_backoff().boxed();
-    let mut seen = Seen { objects, ..Seen::default() };
-    let mut all: BTreeMap<ClusterName, Turns> = BTreeMap::new();
+    let mut seen = WatchState { objects, ..WatchState::default() };
+    let mut all: BTreeMap<ClusterName, PassSchedule> = BTreeMap::new();
     let mut running = FuturesUnordered::new();
     let mut shutdown = std::pin::pin!(shutdown);
     loop {
@@ -178,7 +177,7 @@ pub async fn run(ctx: Arc<Context>, namespaces: Namespaces, objects: Arc<Objects
                 turns.is_running = false;
                 turns.failures = if matches!(ended, Ended::Failed) { turns.failures.saturating_add(1) } else { 0 };
                 match ended {
-                    Ended::Failed => turns.within(SOON.saturating_mul(turns.failures).min(AT_REST)),
+                    Ended::Failed => turns.within(SOON.saturating_mul(turns.failures).min(IDLE_INTERVAL)),
                     Ended::NextWithin(time) => turns.within(time),
                     Ended::WithoutObjects if turns.due.is_none() => drop(all.remove(&name)),
                     Ended::WithoutObjects => {}
@@ -186,7 +185,7 @@ pub async fn run(ctx: Arc<Context>, namespaces: Namespaces, objects: Arc<Objects
             }
         }
         for name in changed {
-            let new = |name: &ClusterName| Turns {
+            let new = |name: &ClusterName| PassSchedule {
                 reconciler: Arc::new(Reconciler::new(name.clone(), namespaces.clone())),
                 due: None,
                 is_running: false,
@@ -205,7 +204,11 @@ enum Ended {
     Failed,
 }
 
-async fn pass(ctx: Arc<Context>, reconciler: Arc<Reconciler>, objects: Vec<Arc<Declared>>) -> (ClusterName, Ended) {
+async fn pass(
+    ctx: Arc<Context>,
+    reconciler: Arc<Reconciler>,
+    objects: Vec<Arc<TopologyResource>>,
+) -> (ClusterName, Ended) {
     let ClusterName { namespace, name } = &reconciler.cluster;
     let span = tracing::error_span!("pass", kind = %LABEL, namespace, name);
     let ended = match reconciler.pass(&ctx, &objects).instrument(span.clone()).await {
@@ -299,7 +302,7 @@ mod tests {
             (Event::InitDone, true, "b"),
             (Event::Delete(good("b", 1)), true, ""),
         ];
-        let mut seen = Seen::default();
+        let mut seen = WatchState::default();
         for (row, (event, starts, objects)) in table.into_iter().enumerate() {
             let changed = seen.object(0, event);
             assert!(changed.iter().all(|cluster| cluster.namespace == "shop" && cluster.name == "demo"));

@@ -10,7 +10,7 @@ use futures::FutureExt;
 use tokio::time::Instant;
 
 use super::Access;
-use crate::{broker_admin::*, reconciler::memory::locked};
+use crate::{broker_admin::*, reconciler::reconcile_state::locked};
 
 /// A health check that failed after a longer wait has timed out. That result stays valid for the same time.
 const MOMENT: Duration = Duration::from_secs(1);
@@ -18,25 +18,26 @@ const MOMENT: Duration = Duration::from_secs(1);
 /// The health checks of a cached pass, and of the fresh pass that may follow. That one repeats all checks except those
 /// that have just timed out: a second wait would only delay its reaction.
 #[derive(Default)]
-pub(super) struct Checks {
-    done: Mutex<Vec<Check>>,
+pub(super) struct HealthChecks {
+    done: Mutex<Vec<HealthCheck>>,
     /// By member, the brokers whose health a pass has asked for.
     wanted: Mutex<HashMap<String, Endpoint>>,
 }
 
-struct Check {
+struct HealthCheck {
     endpoint: Endpoint,
     ended: Instant,
     has_timed_out: bool,
     health: Result<Health, AdminError>,
 }
 
-impl Checks {
+impl HealthChecks {
     pub async fn run(&self, brokers: &dyn BrokerAdmin, endpoint: &Endpoint) -> Result<Health, AdminError> {
         let began = Instant::now();
         let health = brokers.health(endpoint).await;
         let has_timed_out = health.is_err() && began.elapsed() > MOMENT;
-        let check = Check { endpoint: endpoint.clone(), ended: Instant::now(), has_timed_out, health: health.clone() };
+        let check =
+            HealthCheck { endpoint: endpoint.clone(), ended: Instant::now(), has_timed_out, health: health.clone() };
         locked(&self.done).push(check);
         health
     }
@@ -62,7 +63,7 @@ impl Checks {
 pub(super) struct GuardedBrokers {
     pub brokers: Arc<dyn BrokerAdmin>,
     pub access: Access,
-    pub checks: Arc<Checks>,
+    pub checks: Arc<HealthChecks>,
 }
 
 macro_rules! reads {
@@ -96,7 +97,7 @@ impl BrokerAdmin for GuardedBrokers {
 
     reads! {
         rebalance() -> Rebalance;
-        groups() -> Vec<Group>;
+        groups() -> Vec<RaftGroupInfo>;
         queues() -> Vec<Queue>;
         restore_progress() -> RestoreProgress;
         holds() -> Vec<String>;
@@ -114,8 +115,8 @@ impl BrokerAdmin for GuardedBrokers {
         put_factor(replicas: i32) -> ();
         drain_leaders(deadline: Duration) -> u64;
         recovery_freeze(time: Duration, loss: QuorumLoss) -> ();
-        recovery_survey() -> Survey;
-        recovery_plan(found: &'a [Survey]) -> RecoveryPlan;
+        recovery_inventory() -> RawInventory;
+        recovery_plan(found: &'a [RawInventory]) -> RecoveryPlan;
         recovery_part(step: RecoveryStep, part: &'a RecoveryPart) -> ();
         restore_apply(backup: &'a str, request: &'a Bootstrap) -> ();
         restore_discard(backup: &'a str) -> ();
@@ -130,6 +131,6 @@ impl BrokerAdmin for GuardedBrokers {
         discard_source() -> ();
         resume_links() -> ();
         release_machine_version() -> ();
-        manage(request: Managing<'a>) -> bytes::Bytes;
+        manage(request: ManagementRequest<'a>) -> bytes::Bytes;
     }
 }

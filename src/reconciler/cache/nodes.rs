@@ -22,7 +22,7 @@ use serde::{Deserialize, Deserializer};
 use tokio::time::Instant;
 
 use super::WATCH_TRUSTED_FOR;
-use crate::reconciler::{Context, elapsed, memory::locked};
+use crate::reconciler::{Context, elapsed, reconcile_state::locked};
 
 /// The taint that declares a node switched off. A person or the cloud's controller sets it.
 pub const OFF: &str = "node.kubernetes.io/out-of-service";

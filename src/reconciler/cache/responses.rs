@@ -17,7 +17,7 @@ use serde_json::Value;
 use tokio::{sync::Semaphore, time::Instant};
 
 use super::{Access, NOTICED_WITHIN, WATCH_TRUSTED_FOR};
-use crate::reconciler::memory::locked;
+use crate::reconciler::reconcile_state::locked;
 
 const INSTANCE: &str = "app.kubernetes.io/instance";
 /// A larger response, such as a long file of definitions, is not kept.
@@ -41,7 +41,7 @@ pub struct Responses {
     reads: Semaphore,
 }
 
-type Slot = Mutex<HashMap<Variant, Kept>>;
+type Slot = Mutex<HashMap<Variant, CachedResponse>>;
 
 /// The objects that a request is about.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -65,7 +65,7 @@ struct Variant {
     accept: Option<HeaderValue>,
 }
 
-struct Kept {
+struct CachedResponse {
     requested: Instant,
     status: StatusCode,
     /// Compressed, because the objects of a cluster's members are nearly the same.
@@ -100,7 +100,7 @@ impl Default for Responses {
 
 impl Responses {
     /// Drops what an event of a watch has outdated. Call it before the event starts a pass.
-    pub fn saw<K: Resource<DynamicType = ()>>(&self, event: &watcher::Result<Event<K>>, coverage: Coverage) {
+    pub fn on_watch_event<K: Resource<DynamicType = ()>>(&self, event: &watcher::Result<Event<K>>, coverage: Coverage) {
         let (plural, mut slots) = (K::plural(&()).into_owned(), locked(&self.slots));
         if let Ok(Event::Apply(object) | Event::InitApply(object) | Event::Delete(object)) = event {
             let cluster = object.labels().get(INSTANCE).cloned().map(Selection::OfCluster);
@@ -173,7 +173,7 @@ impl Responses {
         if !self.lifetime(&subject, head.status, NOTICED_WITHIN).is_zero()
             && let Some(body) = compact(&body)
         {
-            locked(&slot).insert(variant, Kept { requested, status: head.status, body });
+            locked(&slot).insert(variant, CachedResponse { requested, status: head.status, body });
         }
         Ok(Response::from_parts(head, Body::from(body)))
     }

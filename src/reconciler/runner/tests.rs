@@ -22,21 +22,21 @@ use super::*;
 use crate::{
     api::v1alpha1::Reason,
     broker_admin::HttpAdmin,
-    reconciler::{DEFAULT_CONTROLLER_NAME, Recorder, Settings, applied::key, status::announce},
+    reconciler::{DEFAULT_CONTROLLER_NAME, Recorder, Settings, applied_cache::key, status::publish_event},
 };
 
 /// A kind whose passes fill every memory of the operator, and fail unless the object has the label `good`.
 impl Kind for ConfigMap {
     async fn reconcile(object: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {
         let (uid, name) = (object.uid().expect("a UID"), object.name_any());
-        let is_first = ctx.remembered(&uid, |memory| memory.holds_seen.replace((ctx.clock)()).is_none());
+        let is_first = ctx.with_cluster_state(&uid, |memory| memory.holds_seen.replace((ctx.clock)()).is_none());
         if is_first {
             let writing = ctx.applied.begin(&key("Secret", "shop", &name)).expect("nobody else writes");
             writing.done("hash".into(), &uid, object.meta());
-            announce(&ctx, &object.object_ref(&()), EventType::Normal, Reason::Scaling, "first pass").await;
+            publish_event(&ctx, &object.object_ref(&()), EventType::Normal, Reason::Scaling, "first pass").await;
         }
         // A request that the server notes with its time.
-        let _ = ctx.fresh(&*object).await;
+        let _ = ctx.refetch(&*object).await;
         match object.labels().contains_key("good") {
             true => Ok(Action::await_change()),
             false => Err(Error::Taken { what: "it".into(), why: "a test says so".into() }),

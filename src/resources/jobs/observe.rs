@@ -12,7 +12,7 @@ use k8s_openapi::api::{
 };
 use kube::{Api, ResourceExt, api::ListParams};
 
-use crate::reconciler::{Context, Doing, Error, elapsed};
+use crate::reconciler::{Context, Error, ErrorContext, elapsed};
 
 /// A Job that sends the contents of one snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,10 +22,10 @@ pub struct LoaderFacts {
     /// Has the Job's program ever run? Then the Job has its volume.
     pub began: bool,
     /// Why the Job's pod does not run.
-    pub trouble: Option<String>,
+    pub problem: Option<String>,
     /// The kubelet's message if it has evicted a pod of the Job, for example from a full disk.
     pub evicted: Option<String>,
-    /// Why the Job has had no volume for [`VOLUME_PATIENCE`]. The snapshot then counts as unreadable for now.
+    /// Why the Job has had no volume for [`VOLUME_TIMEOUT`]. The snapshot then counts as unreadable for now.
     pub no_volume: Option<String>,
     /// The program's message about a damaged snapshot, or a snapshot of another backup.
     pub damage: Option<String>,
@@ -49,10 +49,10 @@ pub struct Loaders {
 }
 
 /// A Job gets its pod within this time, unless a quota or policy refuses the pod. Only the Job's Events would say so.
-const POD_PATIENCE: Duration = Duration::from_secs(30);
+const POD_TIMEOUT: Duration = Duration::from_secs(30);
 /// A snapshot's volume counts as unavailable after this time. The kubelet reports a failure every two minutes, so two
 /// attempts have failed.
-const VOLUME_PATIENCE: Duration = Duration::from_secs(5 * 60);
+const VOLUME_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// Exit code of the broker's program for unusable data (`EX_DATAERR` of sysexits.h).
 const DATA_ERROR: i32 = 65;
 /// Exit code of the broker's program for a request that cannot be fulfilled (`EX_CONFIG`).
@@ -110,27 +110,29 @@ pub async fn loaders(
         };
         let own = || pods.iter().filter(|pod| of_job(pod, &name));
         let storage_class = storage_class(job);
-        let mut damage = own().find_map(|pod| last_words(pod, |code| code == DATA_ERROR));
+        let mut damage = own().find_map(|pod| last_error_line(pod, |code| code == DATA_ERROR));
         let blank = damage.take_if(|said| lacks_manifest(said)).map(|_| blank(storage_class.as_deref()));
         let no_volume = blank.clone().or_else(|| own().find_map(|pod| no_volume(pod, now)));
         LoaderFacts {
             succeeded: has("Complete"),
             failed: has("Failed"),
             began: own().flat_map(containers).any(has_run),
-            trouble: blank.clone().or_else(|| own().find_map(trouble)).or_else(|| no_volume.clone()).or_else(|| {
-                let created = job.metadata.creation_timestamp.as_ref()?.0;
-                let is_refused = own().next().is_none() && elapsed(created, now) >= POD_PATIENCE;
-                is_refused.then(|| {
-                    format!("it has no pod; this says why: kubectl describe job {name} --namespace {namespace}")
-                })
-            }),
+            problem: blank.clone().or_else(|| own().find_map(pod_problem)).or_else(|| no_volume.clone()).or_else(
+                || {
+                    let created = job.metadata.creation_timestamp.as_ref()?.0;
+                    let is_refused = own().next().is_none() && elapsed(created, now) >= POD_TIMEOUT;
+                    is_refused.then(|| {
+                        format!("it has no pod; this says why: kubectl describe job {name} --namespace {namespace}")
+                    })
+                },
+            ),
             evicted: own().find_map(eviction),
             no_volume,
             damage,
             blank,
             storage_class,
             advice: own().find_map(advice),
-            refusal: own().find_map(|pod| last_words(pod, |code| matches!(code, CONFIG_ERROR | USAGE_ERROR))),
+            refusal: own().find_map(|pod| last_error_line(pod, |code| matches!(code, CONFIG_ERROR | USAGE_ERROR))),
             result: own().find_map(result),
         }
     };
@@ -159,7 +161,7 @@ fn eviction(pod: &Pod) -> Option<String> {
     pod.status.as_ref().filter(|status| status.reason.as_deref() == Some("Evicted"))?.message.clone()
 }
 
-fn trouble(pod: &Pod) -> Option<String> {
+fn pod_problem(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let conditions = status.conditions.iter().flatten();
     let unschedulable =
@@ -167,24 +169,24 @@ fn trouble(pod: &Pod) -> Option<String> {
     if unschedulable.is_some() {
         return unschedulable;
     }
-    last_words(pod, |code| code != 0).or_else(|| containers(pod).find_map(hindrance))
+    last_error_line(pod, |code| code != 0).or_else(|| containers(pod).find_map(start_blocker))
 }
 
 /// Why a container does not start; None if it is only being created.
-fn hindrance(container: &ContainerStatus) -> Option<String> {
+fn start_blocker(container: &ContainerStatus) -> Option<String> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
     let (reason, message) = (waiting.reason.as_deref()?, waiting.message.as_deref());
     let usual = ["ContainerCreating", "PodInitializing"];
     (!usual.contains(&reason)).then(|| format!("{reason}: {}", message.unwrap_or_default()))
 }
 
-/// Why the pod has had no volume for [`VOLUME_PATIENCE`], if so.
+/// Why the pod has had no volume for [`VOLUME_TIMEOUT`], if so.
 fn no_volume(pod: &Pod, now: Timestamp) -> Option<String> {
     let conditions = pod.status.as_ref()?.conditions.as_ref()?;
     let condition = |type_: &str| conditions.iter().find(|condition| condition.type_ == type_);
     let scheduled = condition("PodScheduled")?;
     let since = scheduled.last_transition_time.as_ref()?.0;
-    if elapsed(since, now) < VOLUME_PATIENCE || containers(pod).any(has_run) {
+    if elapsed(since, now) < VOLUME_TIMEOUT || containers(pod).any(has_run) {
         return None;
     }
     if scheduled.status == "False" {
@@ -195,11 +197,11 @@ fn no_volume(pod: &Pod, now: Timestamp) -> Option<String> {
     // The kubelet mounts all volumes before it creates the pod's sandbox. A pod without a sandbox may therefore wait
     // for its volume.
     let has_sandbox = condition("PodReadyToStartContainers").is_some_and(|condition| condition.status == "True");
-    (!has_sandbox && containers(pod).all(|container| hindrance(container).is_none())).then(|| {
+    (!has_sandbox && containers(pod).all(|container| start_blocker(container).is_none())).then(|| {
         let (name, namespace) = (pod.name_any(), pod.namespace().unwrap_or_default());
         format!(
             "its volume could not be attached or mounted within {} minutes; this says why: kubectl describe pod {name} --namespace {namespace}",
-            VOLUME_PATIENCE.as_secs() / 60
+            VOLUME_TIMEOUT.as_secs() / 60
         )
     })
 }
@@ -221,7 +223,7 @@ fn advice(pod: &Pod) -> Option<String> {
 }
 
 /// The last error line of a program that ended with a matching exit code.
-fn last_words(pod: &Pod, of: impl Fn(i32) -> bool) -> Option<String> {
+fn last_error_line(pod: &Pod, of: impl Fn(i32) -> bool) -> Option<String> {
     let ended = ended_with(pod, of)?;
     if ended.exit_code == USAGE_ERROR {
         return Some(TOO_OLD.to_owned());

@@ -3,17 +3,17 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
-use crate::faults::ControlFile;
+use crate::btrfs_pool::{Pool, PooledSnapshot, PooledVolume, Record, id_of};
+use crate::grpc::{Code, Methods, Refusal, RpcResult};
 use crate::mounts;
-use crate::pool::{Pool, PooledSnapshot, PooledVolume, Record, id_of};
 use crate::protocol::{
     self, CapacityRange, Confirmed, CreateVolumeRequest, DeleteRequest, Empty, ExpandVolumeRequest,
     ExpandVolumeResponse, Kind, ListVolumesRequest, ListVolumesResponse, ServiceCapabilities, ServiceCapability,
     SourceId, Topology, ValidateVolumeCapabilitiesRequest, ValidateVolumeCapabilitiesResponse, VolumeCapability,
     VolumeContentSource, VolumeEntry, access_mode, controller,
 };
-use crate::rpc::{Answer, Code, Methods, Refusal};
-use crate::snapshots::CopyUnderWay;
+use crate::snapshot_faults::ControlFile;
+use crate::snapshots::CopyInFlight;
 
 /// The size of a volume that was requested without one.
 const DEFAULT_CAPACITY_BYTES: i64 = 1 << 30;
@@ -24,8 +24,8 @@ pub struct Controller {
     pub(crate) control: ControlFile,
     /// Held during a change, so that a name that was free is still free when the volume is created.
     pub(crate) changes: tokio::sync::Mutex<()>,
-    /// The slow copies that are being made for snapshots (`torn.rs`), by snapshot id.
-    pub(crate) copies: Mutex<HashMap<String, CopyUnderWay>>,
+    /// The slow copies that are being made for snapshots (`torn_copy.rs`), by snapshot id.
+    pub(crate) copies: Mutex<HashMap<String, CopyInFlight>>,
 }
 
 impl Controller {
@@ -52,7 +52,7 @@ impl Controller {
     where
         Q: prost::Message + Default + 'static,
         A: prost::Message + 'static,
-        F: Future<Output = Answer<A>> + Send + 'static,
+        F: Future<Output = RpcResult<A>> + Send + 'static,
     {
         let controller = self.clone();
         methods.add(path, move |request| method(controller.clone(), request))
@@ -62,11 +62,11 @@ impl Controller {
     ///
     /// # Errors
     /// If the request is incomplete or cannot be met.
-    pub async fn create_volume(self: Arc<Self>, request: CreateVolumeRequest) -> Answer<VolumeEntry> {
+    pub async fn create_volume(self: Arc<Self>, request: CreateVolumeRequest) -> RpcResult<VolumeEntry> {
         to_the_end(async move { self.make_volume(request).await }).await
     }
 
-    async fn make_volume(&self, request: CreateVolumeRequest) -> Answer<VolumeEntry> {
+    async fn make_volume(&self, request: CreateVolumeRequest) -> RpcResult<VolumeEntry> {
         let CreateVolumeRequest { name, capacity_range, volume_capabilities, volume_content_source, .. } = request;
         require(!name.is_empty(), "name must be given")?;
         require(!volume_capabilities.is_empty(), "volume_capabilities must be given")?;
@@ -104,7 +104,7 @@ impl Controller {
         Ok(entry(&id, &volume))
     }
 
-    fn check_source(&self, id: &str, capacity_bytes: i64) -> Answer<()> {
+    fn check_source(&self, id: &str, capacity_bytes: i64) -> RpcResult<()> {
         let snapshot = self.pool.find::<PooledSnapshot>(id)?;
         let snapshot = snapshot.ok_or_else(|| Refusal::new(Code::NotFound, format!("there is no snapshot {id}")))?;
         if !snapshot.ready_to_use() {
@@ -121,7 +121,7 @@ impl Controller {
     ///
     /// # Errors
     /// If the volume is still mounted.
-    pub async fn delete_volume(self: Arc<Self>, request: DeleteRequest) -> Answer<Empty> {
+    pub async fn delete_volume(self: Arc<Self>, request: DeleteRequest) -> RpcResult<Empty> {
         require(!request.id.is_empty(), "volume_id must be given")?;
         to_the_end(async move {
             let _alone = self.changes.lock().await;
@@ -144,7 +144,7 @@ impl Controller {
     ///
     /// # Errors
     /// If the requested limit is below the volume's size.
-    pub async fn expand_volume(self: Arc<Self>, request: ExpandVolumeRequest) -> Answer<ExpandVolumeResponse> {
+    pub async fn expand_volume(self: Arc<Self>, request: ExpandVolumeRequest) -> RpcResult<ExpandVolumeResponse> {
         require(!request.volume_id.is_empty(), "volume_id must be given")?;
         let range = request.capacity_range;
         let range = range.ok_or_else(|| Refusal::new(Code::InvalidArgument, "capacity_range must be given"))?;
@@ -159,7 +159,7 @@ impl Controller {
         Ok(ExpandVolumeResponse { capacity_bytes, node_expansion_required: false })
     }
 
-    async fn list_volumes(self: Arc<Self>, request: ListVolumesRequest) -> Answer<ListVolumesResponse> {
+    async fn list_volumes(self: Arc<Self>, request: ListVolumesRequest) -> RpcResult<ListVolumesResponse> {
         let (volumes, next_token) =
             page(self.pool.all::<PooledVolume>()?, request.max_entries, &request.starting_token)?;
         Ok(ListVolumesResponse { entries: volumes.iter().map(|(id, volume)| entry(id, volume)).collect(), next_token })
@@ -168,7 +168,7 @@ impl Controller {
     async fn validate(
         self: Arc<Self>,
         request: ValidateVolumeCapabilitiesRequest,
-    ) -> Answer<ValidateVolumeCapabilitiesResponse> {
+    ) -> RpcResult<ValidateVolumeCapabilitiesResponse> {
         let ValidateVolumeCapabilitiesRequest { volume_id, volume_capabilities } = request;
         require(!volume_id.is_empty(), "volume_id must be given")?;
         require(!volume_capabilities.is_empty(), "volume_capabilities must be given")?;
@@ -178,7 +178,7 @@ impl Controller {
         Ok(ValidateVolumeCapabilitiesResponse { confirmed, message: reason.unwrap_or_default().to_owned() })
     }
 
-    fn volume(&self, id: &str) -> Answer<PooledVolume> {
+    fn volume(&self, id: &str) -> RpcResult<PooledVolume> {
         let volume = self.pool.find(id)?;
         volume.ok_or_else(|| Refusal::new(Code::NotFound, format!("there is no volume {id}")))
     }
@@ -208,7 +208,7 @@ fn unsupported(capability: &VolumeCapability) -> Option<&'static str> {
     }
 }
 
-fn capacity(range: CapacityRange) -> Answer<i64> {
+fn capacity(range: CapacityRange) -> RpcResult<i64> {
     let CapacityRange { required_bytes, limit_bytes } = range;
     if required_bytes < 0 || limit_bytes < 0 || (limit_bytes != 0 && limit_bytes < required_bytes) {
         let message = format!("no capacity is at least {required_bytes} and at most {limit_bytes} bytes");
@@ -237,12 +237,14 @@ fn entry(id: &str, volume: &PooledVolume) -> VolumeEntry {
     }
 }
 
-pub(crate) fn require(given: bool, what: &str) -> Answer<()> {
+pub(crate) fn require(given: bool, what: &str) -> RpcResult<()> {
     if given { Ok(()) } else { Err(Refusal::new(Code::InvalidArgument, what)) }
 }
 
 /// Runs `work` to its end, even if the caller gives up.
-pub(crate) async fn to_the_end<T: Send + 'static>(work: impl Future<Output = Answer<T>> + Send + 'static) -> Answer<T> {
+pub(crate) async fn to_the_end<T: Send + 'static>(
+    work: impl Future<Output = RpcResult<T>> + Send + 'static,
+) -> RpcResult<T> {
     let done = tokio::spawn(work).await;
     done.unwrap_or_else(|error| Err(Refusal::new(Code::Internal, format!("the driver failed: {error}"))))
 }
@@ -253,7 +255,7 @@ pub(crate) fn page<R: Record>(
     mut all: Vec<(String, R)>,
     max_entries: i32,
     starting_token: &str,
-) -> Answer<(Vec<(String, R)>, String)> {
+) -> RpcResult<(Vec<(String, R)>, String)> {
     let Ok(limit) = usize::try_from(max_entries) else {
         return Err(Refusal::new(Code::InvalidArgument, "max_entries must not be negative"));
     };

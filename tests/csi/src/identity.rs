@@ -1,11 +1,11 @@
 //! The identity service, which the controller and every node serve.
 
 use crate::DRIVER;
+use crate::grpc::Methods;
 use crate::protocol::{
     BoolValue, Empty, GetPluginCapabilitiesResponse, GetPluginInfoResponse, Kind, PluginCapability, ProbeResponse,
     plugin,
 };
-use crate::rpc::Methods;
 
 #[must_use]
 pub fn methods(methods: Methods) -> Methods {

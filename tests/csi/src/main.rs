@@ -1,16 +1,16 @@
 //! `holdfast-csi`: the storage driver of the local test cluster. It can tear or damage VolumeSnapshots on request.
 
+mod btrfs_pool;
 mod controller;
-mod faults;
+mod grpc;
 mod identity;
 mod mounts;
 mod node;
-mod pool;
 mod protocol;
 mod provisioner;
-mod rpc;
+mod snapshot_faults;
 mod snapshots;
-mod torn;
+mod torn_copy;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,11 +20,11 @@ use clap::Parser;
 use kube::Client;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::btrfs_pool::Pool;
 use crate::controller::Controller;
-use crate::faults::ControlFile;
+use crate::grpc::{Methods, listen, serve};
 use crate::node::Node;
-use crate::pool::Pool;
-use crate::rpc::{Methods, listen, serve};
+use crate::snapshot_faults::ControlFile;
 
 /// The driver's name in Kubernetes.
 const DRIVER: &str = "csi.holdfast.dev";

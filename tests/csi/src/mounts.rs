@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::pool::run;
+use crate::btrfs_pool::run;
 
 /// The used columns of `/proc/self/mountinfo`: the device as `major:minor`, the mounted folder of its file system, and
 /// the mount point.

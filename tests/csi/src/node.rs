@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::btrfs_pool::{Pool, PooledVolume};
+use crate::grpc::{Code, Methods, Refusal, RpcResult};
 use crate::mounts;
-use crate::pool::{Pool, PooledVolume};
 use crate::protocol::{
     Empty, GetNodeInfoResponse, PluginInfo, PublishVolumeRequest, RegistrationStatus, ServiceCapabilities, Topology,
     UnpublishVolumeRequest,
 };
-use crate::rpc::{Answer, Code, Methods, Refusal};
 use crate::{DRIVER, ZONE_LABEL};
 
 #[derive(Debug)]
@@ -53,7 +53,7 @@ impl Node {
         }
     }
 
-    async fn publish(&self, request: PublishVolumeRequest) -> Answer<Empty> {
+    async fn publish(&self, request: PublishVolumeRequest) -> RpcResult<Empty> {
         let PublishVolumeRequest { volume_id, target_path, volume_capability, readonly } = request;
         let target = target_of(&volume_id, &target_path)?;
         if volume_capability.is_none_or(|capability| capability.block.is_some()) {
@@ -72,7 +72,7 @@ impl Node {
         Ok(Empty {})
     }
 
-    async fn unpublish(&self, request: UnpublishVolumeRequest) -> Answer<Empty> {
+    async fn unpublish(&self, request: UnpublishVolumeRequest) -> RpcResult<Empty> {
         let target = target_of(&request.volume_id, &request.target_path)?;
         mounts::release(&target).await?;
         tracing::info!(volume_id = request.volume_id, target = %target.display(), "unpublished");
@@ -80,7 +80,7 @@ impl Node {
     }
 }
 
-fn target_of(volume_id: &str, target: &str) -> Answer<PathBuf> {
+fn target_of(volume_id: &str, target: &str) -> RpcResult<PathBuf> {
     if volume_id.is_empty() || target.is_empty() {
         return Err(Refusal::new(Code::InvalidArgument, "volume_id and target_path must be given"));
     }

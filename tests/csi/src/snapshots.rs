@@ -7,21 +7,21 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use tokio::task::JoinHandle;
 
+use crate::btrfs_pool::{PooledSnapshot, PooledVolume, id_of, now_ns};
 use crate::controller::{Controller, page, require, to_the_end};
-use crate::faults::{Fault, Mode, SnapshotParameters, damage};
-use crate::pool::{PooledSnapshot, PooledVolume, id_of, now_ns};
+use crate::grpc::{Code, Refusal, RpcResult};
 use crate::protocol::{
     self, CreateSnapshotRequest, DeleteRequest, Empty, ListSnapshotsRequest, ListSnapshotsResponse, SnapshotEntry,
     Timestamp,
 };
-use crate::rpc::{Answer, Code, Refusal};
-use crate::torn::TornCopy;
+use crate::snapshot_faults::{Fault, Mode, SnapshotParameters, damage};
+use crate::torn_copy::TornCopy;
 
 /// How often a hanging call checks whether it may continue.
 const HANG_LOOK: Duration = Duration::from_millis(100);
 
 /// A torn copy that runs in the background.
-pub(crate) struct CopyUnderWay {
+pub(crate) struct CopyInFlight {
     cancelled: Arc<AtomicBool>,
     task: JoinHandle<()>,
 }
@@ -32,7 +32,7 @@ impl Controller {
     ///
     /// # Errors
     /// If the request is incomplete or cannot be met, or the fault [`Fault::Fail`] was requested.
-    pub async fn create_snapshot(self: Arc<Self>, request: CreateSnapshotRequest) -> Answer<SnapshotEntry> {
+    pub async fn create_snapshot(self: Arc<Self>, request: CreateSnapshotRequest) -> RpcResult<SnapshotEntry> {
         require(!request.name.is_empty(), "name must be given")?;
         require(!request.source_volume_id.is_empty(), "source_volume_id must be given")?;
         if let Some(there) = self.snapshot_of_that_name(&request)? {
@@ -51,7 +51,7 @@ impl Controller {
         to_the_end(async move { self.cut(request, parameters).await }).await
     }
 
-    fn snapshot_of_that_name(&self, request: &CreateSnapshotRequest) -> Answer<Option<SnapshotEntry>> {
+    fn snapshot_of_that_name(&self, request: &CreateSnapshotRequest) -> RpcResult<Option<SnapshotEntry>> {
         let id = id_of::<PooledSnapshot>(&request.name);
         match self.pool.find::<PooledSnapshot>(&id)? {
             Some(there) if there.source_volume != request.source_volume_id => {
@@ -67,7 +67,7 @@ impl Controller {
         self: &Arc<Self>,
         request: CreateSnapshotRequest,
         parameters: SnapshotParameters,
-    ) -> Answer<SnapshotEntry> {
+    ) -> RpcResult<SnapshotEntry> {
         let _alone = self.changes.lock().await;
         if let Some(there) = self.snapshot_of_that_name(&request)? {
             return Ok(there);
@@ -131,7 +131,7 @@ impl Controller {
         });
         let mut copies = self.copies.lock().unwrap_or_else(PoisonError::into_inner);
         copies.retain(|_, copy| !copy.task.is_finished());
-        copies.insert(id.to_owned(), CopyUnderWay { cancelled, task });
+        copies.insert(id.to_owned(), CopyInFlight { cancelled, task });
     }
 
     async fn copy(self: Arc<Self>, id: String, mut snapshot: PooledSnapshot, cancelled: Arc<AtomicBool>) -> Result<()> {
@@ -164,7 +164,7 @@ impl Controller {
     ///
     /// # Errors
     /// If something is left.
-    pub async fn delete_snapshot(self: Arc<Self>, request: DeleteRequest) -> Answer<Empty> {
+    pub async fn delete_snapshot(self: Arc<Self>, request: DeleteRequest) -> RpcResult<Empty> {
         require(!request.id.is_empty(), "snapshot_id must be given")?;
         to_the_end(async move {
             let _alone = self.changes.lock().await;
@@ -185,7 +185,7 @@ impl Controller {
     pub(crate) async fn list_snapshots(
         self: Arc<Self>,
         request: ListSnapshotsRequest,
-    ) -> Answer<ListSnapshotsResponse> {
+    ) -> RpcResult<ListSnapshotsResponse> {
         let wanted = |id: &str, snapshot: &PooledSnapshot| {
             (request.snapshot_id.is_empty() || request.snapshot_id == id)
                 && (request.source_volume_id.is_empty() || request.source_volume_id == snapshot.source_volume)

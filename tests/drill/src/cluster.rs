@@ -8,17 +8,17 @@ use holdfast_admin::AdminClient;
 use holdfast_e2e::kubernetes::{eventually, run};
 use holdfast_e2e::load::{Endpoints, fixed_endpoints};
 use holdfast_server::config::TlsFiles;
-use holdfast_server::security::authority::Authority;
+use holdfast_server::security::local_ca::LocalCa;
 use holdfast_server::security::tls::Certificates;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::member::{Files, Member, name};
+use crate::broker_process::{Files, Member, name};
 use crate::network::{DOMAIN, host};
 use crate::volume::Volume;
 
 /// Time limit for each step in which the cluster forms.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const CALL: Duration = Duration::from_secs(2);
 
 /// Where a cluster is. The two clusters that links join also have the management API.
@@ -45,7 +45,7 @@ impl Site {
 }
 
 #[derive(Clone, Copy)]
-pub struct Shape {
+pub struct ClusterConfig {
     pub site: Site,
     pub members: usize,
     pub disk_mib: u64,
@@ -57,8 +57,8 @@ pub struct Cluster {
     pub members: Vec<Member>,
     dir: PathBuf,
     broker: PathBuf,
-    pub shape: Shape,
-    authority: Authority,
+    pub shape: ClusterConfig,
+    ca: LocalCa,
     /// For calls of the admin API.
     pub admin: TlsFiles,
 }
@@ -68,11 +68,11 @@ impl Cluster {
     ///
     /// # Errors
     /// If something fails, or the cluster does not form in time.
-    pub async fn form(dir: &Path, broker: &Path, shape: Shape) -> Result<Self> {
-        let authority = Authority::load_or_create(&dir.join("certificates"))?;
+    pub async fn form(dir: &Path, broker: &Path, shape: ClusterConfig) -> Result<Self> {
+        let authority = LocalCa::load_or_create(&dir.join("certificates"))?;
         let admin = authority.issue("admin", &["admin.localhost"])?;
         let (dir, broker) = (dir.to_path_buf(), broker.to_path_buf());
-        let mut cluster = Self { members: Vec::new(), dir, broker, shape, authority, admin };
+        let mut cluster = Self { members: Vec::new(), dir, broker, shape, ca: authority, admin };
         for _ in 0..shape.members {
             cluster.add_member(shape.disk_mib).await?;
         }
@@ -80,7 +80,7 @@ impl Cluster {
             member.start()?;
         }
         cluster.bootstrap().await?;
-        cluster.ready(PATIENCE).await?;
+        cluster.ready(TIMEOUT).await?;
         Ok(cluster)
     }
 
@@ -91,7 +91,7 @@ impl Cluster {
     pub async fn form_west(&self) -> Result<Self> {
         let dir = self.dir.join("west");
         std::fs::create_dir_all(&dir)?;
-        Self::form(&dir, &self.broker, Shape { site: Site::West, ..self.shape }).await
+        Self::form(&dir, &self.broker, ClusterConfig { site: Site::West, ..self.shape }).await
     }
 
     /// Creates another member, without starting it or adding it to the cluster.
@@ -114,7 +114,7 @@ impl Cluster {
     pub fn renew_certificate(&self, number: usize) -> Result<TlsFiles> {
         // As in Kubernetes, all members share a wildcard name. Before a blank member knows the names of the others, it
         // accepts only certificates that are valid for its own host.
-        Ok(self.authority.issue(&name(self.shape.site.place(number)), &[&format!("*.{DOMAIN}")])?)
+        Ok(self.ca.issue(&name(self.shape.site.place(number)), &[&format!("*.{DOMAIN}")])?)
     }
 
     async fn bootstrap(&self) -> Result<()> {
@@ -127,10 +127,10 @@ impl Cluster {
             "defaultReplicationFactor": self.members.len().min(3),
         });
         for number in 0..self.members.len() {
-            eventually("every member answers", PATIENCE, || self.call(number, Method::GET, "/v1/health", None)).await?;
+            eventually("every member answers", TIMEOUT, || self.call(number, Method::GET, "/v1/health", None)).await?;
         }
         let bootstrap = || self.call(0, Method::POST, "/v1/bootstrap", Some(&body));
-        eventually("the cluster is founded", PATIENCE, bootstrap).await.map(|_| ())
+        eventually("the cluster is founded", TIMEOUT, bootstrap).await.map(|_| ())
     }
 
     /// Calls a member's admin API.
@@ -167,7 +167,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If no member knows it.
-    pub async fn group_of(&self, queue: &str) -> Result<Value> {
+    pub async fn raft_group_of(&self, queue: &str) -> Result<Value> {
         let queue = Value::from(format!("//{queue}"));
         let mut found = None;
         let running = self.members.iter().filter(|member| member.pid().is_some());
@@ -193,7 +193,7 @@ impl Cluster {
     /// If the queue has no leader for 20 s. A start or an election takes less.
     pub async fn leader_of(&self, queue: &str) -> Result<usize> {
         eventually("a leader", Duration::from_secs(20), || async {
-            let group = self.group_of(queue).await?;
+            let group = self.raft_group_of(queue).await?;
             let named = |member: &&Member| group["leader"] == member.name.as_str() && member.pid().is_some();
             self.members.iter().find(named).map(|member| member.number).context("the leader named does not run")
         })

@@ -2,19 +2,19 @@
 //! have their own networks and file systems. The drill breaks them while clients load them, and judges by what those
 //! clients were told ([`holdfast_e2e::ledger`]).
 //!
-//! Everything happens in namespaces that the kernel removes with the program, however it ends ([`seclusion`]).
+//! Everything happens in namespaces that the kernel removes with the program, however it ends ([`linux_namespaces`]).
 
-mod client;
+mod amqp_client;
+mod broker_process;
 mod cluster;
-mod damage;
-mod distance;
 mod faults;
-mod figures;
-mod member;
+mod journal_corruption;
+mod lightweight_client;
+mod linux_namespaces;
 mod network;
+mod network_latency;
+mod report;
 mod run;
-mod seclusion;
-mod visitor;
 mod volume;
 mod workload;
 
@@ -25,7 +25,7 @@ use anyhow::{Result, ensure};
 use clap::Parser;
 
 use crate::faults::FAULTS;
-use crate::figures::Row;
+use crate::report::Row;
 use crate::run::Settings;
 
 #[derive(Parser)]
@@ -91,13 +91,13 @@ fn carry_out(arguments: Arguments) -> Result<bool> {
         previous: arguments.previous.as_deref().map(std::path::absolute).transpose()?,
         dynamic: arguments.dynamic.as_deref().map(std::path::absolute).transpose()?,
         work: std::path::absolute(&arguments.work)?,
-        strikes: arguments.strikes,
+        fault_count: arguments.strikes,
         messages: arguments.messages,
     };
     let chosen = faults::choose(&arguments.faults, |program| settings.program(program).is_some())?;
     ensure!(settings.broker.is_file(), "there is no broker at {}; `make build` builds it", settings.broker.display());
     if !arguments.secluded {
-        return seclusion::enter();
+        return linux_namespaces::enter();
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
@@ -127,8 +127,8 @@ async fn drill(settings: &Settings, chosen: &[&'static faults::Fault], runs: u32
         }
         println!("   {}", row.summary());
         rows.push(row);
-        figures::write(&rows)?;
+        report::write(&rows)?;
     }
-    println!("\n{}", figures::table(&rows));
+    println!("\n{}", report::table(&rows));
     Ok(rows.iter().all(Row::passed))
 }

@@ -41,7 +41,7 @@ impl Host {
 
 /// The present faults of the network.
 #[derive(Default)]
-struct Trouble {
+struct NetworkFaults {
     /// All packets from the first place to the second are dropped.
     cuts: BTreeSet<(Host, Host)>,
     /// The percentage of packets from the first place to the second that are lost.
@@ -61,7 +61,7 @@ impl Default for Addresses {
 }
 
 pub struct Network {
-    trouble: Mutex<Trouble>,
+    problem: Mutex<NetworkFaults>,
     addresses: Mutex<Addresses>,
 }
 
@@ -123,7 +123,7 @@ impl Network {
             inside(member, &format!("ip addr add {}/24 dev eth0", Host::Member(member).address())).await?;
             inside(member, "ip link set eth0 up").await?;
         }
-        let network = Self { trouble: Mutex::default(), addresses: Mutex::default() };
+        let network = Self { problem: Mutex::default(), addresses: Mutex::default() };
         network.publish_names()?;
         run("mount", &["--bind", HOSTS_SOURCE, HOSTS], None).await?;
         Ok(network)
@@ -179,8 +179,8 @@ impl Network {
         Ok(())
     }
 
-    fn change(&self, change: impl FnOnce(&mut Trouble)) {
-        change(&mut self.trouble.lock().unwrap_or_else(PoisonError::into_inner));
+    fn change(&self, change: impl FnOnce(&mut NetworkFaults)) {
+        change(&mut self.problem.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     /// Drops everything from `from` to `to`, but not in the other direction.
@@ -188,7 +188,7 @@ impl Network {
     /// # Errors
     /// If `nft` fails.
     pub async fn cut_one_way(&self, from: Host, to: Host) -> Result<()> {
-        self.change(|trouble| _ = trouble.cuts.insert((from, to)));
+        self.change(|problem| _ = problem.cuts.insert((from, to)));
         self.apply(to).await
     }
 
@@ -206,7 +206,7 @@ impl Network {
     /// # Errors
     /// If `nft` fails.
     pub async fn lose(&self, from: Host, to: Host, percent: u8) -> Result<()> {
-        self.change(|trouble| _ = trouble.loss.insert((from, to), percent));
+        self.change(|problem| _ = problem.loss.insert((from, to), percent));
         self.apply(to).await
     }
 
@@ -235,9 +235,9 @@ impl Network {
     /// If `nft` fails.
     pub async fn heal(&self) -> Result<()> {
         let places: BTreeSet<Host> = {
-            let mut trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
-            let trouble = std::mem::take(&mut *trouble);
-            trouble.cuts.iter().map(|(_, to)| *to).chain(trouble.loss.keys().map(|(_, to)| *to)).collect()
+            let mut problem = self.problem.lock().unwrap_or_else(PoisonError::into_inner);
+            let problem = std::mem::take(&mut *problem);
+            problem.cuts.iter().map(|(_, to)| *to).chain(problem.loss.keys().map(|(_, to)| *to)).collect()
         };
         for place in places {
             self.apply(place).await?;
@@ -245,7 +245,7 @@ impl Network {
         Ok(())
     }
 
-    /// Undoes [`Network::limit_rate`] for all members, and removes what is left of a [`crate::distance::Distance`] that
+    /// Undoes [`Network::limit_rate`] for all members, and removes what is left of a [`crate::network_latency::NetworkLatency`] that
     /// was not ended.
     ///
     /// # Errors
@@ -265,8 +265,8 @@ impl Network {
     /// Renders the rules of one receiver, and loads them atomically.
     async fn apply(&self, at: Host) -> Result<()> {
         let rules = {
-            let trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
-            render(&trouble, at)
+            let problem = self.problem.lock().unwrap_or_else(PoisonError::into_inner);
+            render(&problem, at)
         };
         match at {
             Host::Clients => run("nft", &["-f", "-"], Some(&rules)).await.map(|_| ()),
@@ -278,13 +278,13 @@ impl Network {
     }
 }
 
-fn render(trouble: &Trouble, at: Host) -> String {
+fn render(problem: &NetworkFaults, at: Host) -> String {
     let mut rules = String::from("table inet drill {}\ndelete table inet drill\ntable inet drill {\n");
     rules.push_str("  chain arriving {\n    type filter hook input priority 0; policy accept;\n");
-    for (from, _) in trouble.cuts.iter().filter(|(_, to)| *to == at) {
+    for (from, _) in problem.cuts.iter().filter(|(_, to)| *to == at) {
         rules.push_str(&format!("    ip saddr {} drop\n", from.address()));
     }
-    for ((from, _), percent) in trouble.loss.iter().filter(|((_, to), _)| *to == at) {
+    for ((from, _), percent) in problem.loss.iter().filter(|((_, to), _)| *to == at) {
         rules.push_str(&format!("    ip saddr {} numgen random mod 100 < {percent} drop\n", from.address()));
     }
     rules.push_str("  }\n}\n");
@@ -297,12 +297,12 @@ mod tests {
 
     #[test]
     fn a_one_way_cut_adds_a_rule_only_at_the_receiver() {
-        let mut trouble = Trouble::default();
-        trouble.cuts.insert((Host::Member(0), Host::Member(2)));
-        trouble.loss.insert((Host::Clients, Host::Member(2)), 20);
-        let rules = render(&trouble, Host::Member(2));
+        let mut problem = NetworkFaults::default();
+        problem.cuts.insert((Host::Member(0), Host::Member(2)));
+        problem.loss.insert((Host::Clients, Host::Member(2)), 20);
+        let rules = render(&problem, Host::Member(2));
         assert!(rules.contains("ip saddr 198.18.77.11 drop\n"), "{rules}");
         assert!(rules.contains("ip saddr 198.18.77.1 numgen random mod 100 < 20 drop\n"), "{rules}");
-        assert!(!render(&trouble, Host::Member(0)).contains("drop"));
+        assert!(!render(&problem, Host::Member(0)).contains("drop"));
     }
 }

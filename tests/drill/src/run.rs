@@ -32,7 +32,7 @@ pub struct Settings {
     /// The folder for the runs' directories.
     pub work: PathBuf,
     /// Strikes in one run, if set.
-    pub strikes: Option<u32>,
+    pub fault_count: Option<u32>,
     /// Messages in a long queue, if set.
     pub messages: Option<u64>,
 }
@@ -57,7 +57,7 @@ pub struct Run {
     /// The build under test, and the one that the members began with.
     pub programs: (PathBuf, PathBuf),
     pub rng: StdRng,
-    strikes: Option<u32>,
+    fault_count: Option<u32>,
     messages: Option<u64>,
     record: Record,
 }
@@ -72,8 +72,8 @@ struct Record {
 }
 
 impl Run {
-    pub fn strikes(&self, default: u32) -> u32 {
-        self.strikes.unwrap_or(default)
+    pub fn fault_count(&self, default: u32) -> u32 {
+        self.fault_count.unwrap_or(default)
     }
 
     pub fn messages(&self, default: u64) -> u64 {
@@ -153,7 +153,7 @@ impl Run {
         let members = self.cluster.members.len().min(3);
         for queue in [LIVE, KEPT] {
             eventually(&format!("every replica of {queue} in sync"), RECOVERY, || async {
-                let group = self.cluster.group_of(queue).await?;
+                let group = self.cluster.raft_group_of(queue).await?;
                 let voters =
                     group["replicas"].as_array().map_or(0, |all| all.iter().filter(|r| r["voter"] == true).count());
                 anyhow::ensure!(voters == members && group["inSyncReplicas"] == members, "it is {group}");
@@ -183,7 +183,7 @@ impl Run {
     ///
     /// # Errors
     /// If this takes more than a minute.
-    pub async fn whole_again(&mut self) -> Result<()> {
+    pub async fn fully_recovered(&mut self) -> Result<()> {
         self.network.heal().await?;
         for number in 0..self.cluster.members.len() {
             self.network.plug(number, true).await?;
@@ -264,9 +264,10 @@ pub async fn run_once(settings: &Settings, network: &Arc<Network>, fault: &Fault
         let rng = StdRng::seed_from_u64(seed);
         let network = network.clone();
         let programs = (settings.broker.clone(), first.clone());
-        let (strikes, messages, record) = (settings.strikes, settings.messages, Record::default());
-        let mut run = Run { cluster, west: None, network, workload, programs, rng, strikes, messages, record };
-        let struck = strike(&mut run, fault).await;
+        let (strikes, messages, record) = (settings.fault_count, settings.messages, Record::default());
+        let mut run =
+            Run { cluster, west: None, network, workload, programs, rng, fault_count: strikes, messages, record };
+        let struck = inject_fault(&mut run, fault).await;
         judge(run, struck, &mut outcome).await;
         Ok(())
     };
@@ -282,7 +283,7 @@ pub async fn run_once(settings: &Settings, network: &Arc<Network>, fault: &Fault
     outcome
 }
 
-async fn strike(run: &mut Run, fault: &Fault) -> Result<()> {
+async fn inject_fault(run: &mut Run, fault: &Fault) -> Result<()> {
     run.workload.confirmed_after(Instant::now(), Producers::All, RECOVERY).await.context("before the fault")?;
     // Some messages should exist before the fault.
     tokio::time::sleep(Duration::from_secs(2)).await;
@@ -290,7 +291,7 @@ async fn strike(run: &mut Run, fault: &Fault) -> Result<()> {
 }
 
 async fn judge(mut run: Run, struck: Result<()>, outcome: &mut Outcome) {
-    let whole = run.whole_again().await.context("after the fault");
+    let whole = run.fully_recovered().await.context("after the fault");
     let Run { cluster, west, workload, network, record, .. } = run;
     let (findings, settled) = workload.finish().await;
     let _ = network.lift_rates().await;

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use futures::future::join_all;
 use holdfast_e2e::ledger::{Ledger, Verdict};
-use holdfast_e2e::load::{Consumer, Endpoints, Producer, Whereabouts, declare_durable_queue, wait_until_drained};
+use holdfast_e2e::load::{
+    Consumer, Endpoints, Producer, ProducerConnections, declare_durable_queue, wait_until_drained,
+};
 use serde::Serialize;
 use tokio::task::JoinHandle;
 
@@ -52,7 +54,7 @@ pub struct Stream {
     /// Everything that the brokers told the clients.
     pub ledger: Arc<Ledger>,
     queue: &'static str,
-    whereabouts: Arc<Whereabouts>,
+    connections: Arc<ProducerConnections>,
     stop: Arc<AtomicBool>,
     producers: Vec<JoinHandle<Result<()>>>,
     consumers: Vec<JoinHandle<()>>,
@@ -79,7 +81,7 @@ impl Stream {
         let mut stream = Self {
             ledger: Arc::default(),
             queue,
-            whereabouts: Arc::default(),
+            connections: Arc::default(),
             stop: Arc::default(),
             producers: Vec::new(),
             consumers: Vec::new(),
@@ -94,7 +96,7 @@ impl Stream {
                 rate: pace.rate.div_ceil(members as u64),
                 body_bytes: pace.body_bytes,
                 published: published.clone(),
-                whereabouts: stream.whereabouts.clone(),
+                connections: stream.connections.clone(),
             };
             let run =
                 producer.run_through(exchange, endpoints.clone(), stream.ledger.clone(), Instant::now() + LIFETIME);
@@ -114,7 +116,7 @@ impl Stream {
 
     /// Reconnects producers to the members that they prefer.
     pub fn return_to_preferred(&self) {
-        self.whereabouts.send_home();
+        self.connections.return_to_preferred();
     }
 
     /// The longest time for which a producer in `watch` got no confirm.
@@ -125,9 +127,9 @@ impl Stream {
 
     /// The producers that are not connected to any of the members in `struck`.
     fn spared(&self, struck: &[String]) -> Vec<u32> {
-        let mut spared = self.whereabouts.split("").1;
+        let mut spared = self.connections.split("").1;
         for uri in struck {
-            let there = self.whereabouts.split(uri).0;
+            let there = self.connections.split(uri).0;
             spared.retain(|producer| !there.contains(producer));
         }
         spared
@@ -135,7 +137,7 @@ impl Stream {
 
     /// Stops the producers, and waits until everything that they sent is confirmed.
     async fn settle(&mut self) -> Result<()> {
-        self.whereabouts.send_no_more();
+        self.connections.stop_sending();
         for mut producer in std::mem::take(&mut self.producers) {
             let settled = tokio::time::timeout(SETTLING, &mut producer).await;
             if settled.is_err() {

@@ -7,9 +7,9 @@ use std::sync::{Arc, OnceLock};
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
-use crate::forward::Forwards;
 use crate::kubernetes::{Kubernetes, Pod, run};
 use crate::load::Endpoints;
+use crate::port_forward::Forwards;
 
 /// Without TLS.
 pub const AMQP_PORT: u16 = 5672;

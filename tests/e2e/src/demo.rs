@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde::Serialize;
 
 use crate::brokers::Brokers;
-use crate::failover::{Failover, Load, Strike};
+use crate::failover::{Failover, Fault, Load};
 use crate::install::{self, Images, READY_WITHIN, Release};
 use crate::kubernetes::{Kubernetes, run};
 use crate::ledger::Verdict;
@@ -64,9 +64,9 @@ pub async fn run_demo(images: &Images, existing: bool) -> Result<()> {
     // The load lasts until it is stopped, so both leaders die under it however long a pod takes to return.
     let load = Load::start(&brokers, QUEUE, 3, RATE * LOAD_TIMEOUT.as_secs(), RATE, LOAD_TIMEOUT);
     // On an existing Kubernetes cluster, the process cannot be killed, so the pod is deleted both times.
-    let first = if existing { Strike::ForceDelete } else { Strike::Sigkill };
+    let first = if existing { Fault::ForceDelete } else { Fault::Sigkill };
     let mut failovers = Vec::new();
-    for how in [first, Strike::ForceDelete] {
+    for how in [first, Fault::ForceDelete] {
         wait_for_more_confirms(&load).await?;
         failovers.push(strike(&load, &brokers, how).await?);
     }
@@ -112,15 +112,15 @@ async fn wait_for_more_confirms(load: &Load) -> Result<()> {
     load.wait_for_confirmed(load.ledger.confirmed_count() + MESSAGES_PER_PHASE, Duration::from_secs(120)).await
 }
 
-async fn strike(load: &Load, brokers: &Brokers, strike: Strike) -> Result<Failover> {
+async fn strike(load: &Load, brokers: &Brokers, strike: Fault) -> Result<Failover> {
     let leader = brokers.leader_of(QUEUE).await?;
     let at = load.ledger.confirmed_count();
     let how = match strike {
-        Strike::Sigkill => "SIGKILL to the process of",
-        Strike::ForceDelete => "force-deleting the pod of",
+        Fault::Sigkill => "SIGKILL to the process of",
+        Fault::ForceDelete => "force-deleting the pod of",
     };
     say(&format!("message {at}: {how} the queue's leader, {} on node {}", leader.name, leader.node));
-    let failover = load.strike(brokers, QUEUE, strike).await?;
+    let failover = load.inject_fault(brokers, QUEUE, strike).await?;
     say(&format!(
         "{} leads now; longest gap between confirms: {} ms for clients on other members, {} ms for clients that lost their member",
         failover.leader_after, failover.gap_elsewhere_ms, failover.gap_on_struck_ms

@@ -11,11 +11,11 @@ use tokio::task::JoinSet;
 use crate::brokers::Brokers;
 use crate::kubernetes::{Pod, eventually};
 use crate::ledger::{Ledger, Verdict};
-use crate::load::{Consumer, Endpoints, Producer, Whereabouts, wait_until_drained};
+use crate::load::{Consumer, Endpoints, Producer, ProducerConnections, wait_until_drained};
 
 /// How a leader is ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub enum Strike {
+pub enum Fault {
     /// Sends SIGKILL to its process. The pod stays and restarts its container.
     Sigkill,
     /// Runs `kubectl delete pod --force --grace-period=0`.
@@ -25,7 +25,7 @@ pub enum Strike {
 /// The result of one strike.
 #[derive(Clone, Debug, Serialize)]
 pub struct Failover {
-    pub strike: Strike,
+    pub strike: Fault,
     pub leader_before: String,
     pub leader_after: String,
     /// The number of producers that were connected to the struck member.
@@ -47,7 +47,7 @@ pub struct Load {
     /// The number of messages sent so far by all producers.
     pub published: Arc<AtomicU64>,
     /// The members to which the producers are connected.
-    pub whereabouts: Arc<Whereabouts>,
+    pub connections: Arc<ProducerConnections>,
     stop: Arc<AtomicBool>,
     producers: JoinSet<Result<()>>,
     consumers: JoinSet<()>,
@@ -92,7 +92,7 @@ impl Load {
         let mut load = Self {
             ledger: Arc::default(),
             published: Arc::default(),
-            whereabouts: Arc::default(),
+            connections: Arc::default(),
             stop: Arc::default(),
             producers: JoinSet::new(),
             consumers: JoinSet::new(),
@@ -111,7 +111,7 @@ impl Load {
                 rate: rate / share,
                 body_bytes: 1024,
                 published: load.published.clone(),
-                whereabouts: load.whereabouts.clone(),
+                connections: load.connections.clone(),
             };
             load.producers.spawn(producer.run_through(exchange, endpoints.clone(), load.ledger.clone(), deadline));
         }
@@ -187,13 +187,13 @@ impl Load {
     ///
     /// # Errors
     /// If there is no leader, or the pod does not return.
-    pub async fn strike(&self, brokers: &Brokers, queue: &str, strike: Strike) -> Result<Failover> {
+    pub async fn inject_fault(&self, brokers: &Brokers, queue: &str, strike: Fault) -> Result<Failover> {
         let before = brokers.leader_of(queue).await?;
-        let (on_struck, elsewhere) = self.whereabouts.split(&brokers.uri(&before));
+        let (on_struck, elsewhere) = self.connections.split(&brokers.uri(&before));
         let at = Instant::now();
         match strike {
-            Strike::Sigkill => before.sigkill().await?,
-            Strike::ForceDelete => {
+            Fault::Sigkill => before.sigkill().await?,
+            Fault::ForceDelete => {
                 let args = ["delete", "pod", &before.name, "--force", "--grace-period=0", "--wait=false"];
                 brokers.kubernetes.kubectl(&args).await?;
             }
@@ -204,7 +204,7 @@ impl Load {
         let gap_on_struck_ms = millis(self.ledger.longest_confirm_gap(at, WATCH, &on_struck));
         let after = eventually("another leader", Duration::from_secs(20), || brokers.leader_of(queue)).await?;
         self.wait_for_return(brokers, &before).await?;
-        self.whereabouts.send_home();
+        self.connections.return_to_preferred();
         Ok(Failover {
             strike,
             clients_on_struck: on_struck.len(),
@@ -233,7 +233,7 @@ impl Load {
     /// # Errors
     /// If they are not confirmed in time.
     pub async fn finish_early(mut self) -> Result<Verdict> {
-        self.whereabouts.send_no_more();
+        self.connections.stop_sending();
         while let Some(producer) = self.producers.join_next().await {
             producer??;
         }

@@ -6,14 +6,14 @@ pub mod cases;
 pub mod clock;
 pub mod demo;
 pub mod failover;
-pub mod forward;
 pub mod install;
 pub mod kubernetes;
 pub mod pika;
 pub mod plugin;
+pub mod port_forward;
 pub mod prometheus;
 pub mod prometheus_operator;
 pub mod report;
 pub mod s3;
 
-pub use holdfast_load::{ledger, load, relay};
+pub use holdfast_load::{ledger, load, tcp_proxy};

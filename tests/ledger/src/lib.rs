@@ -13,11 +13,11 @@
 //! Once consumers have durably acknowledged a message as often as it was sent, any further delivery is a violation. An
 //! acknowledgement is durable once a later synchronous reply on its channel was read.
 
-mod holdings;
+mod unacked_deliveries;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdings::Holdings;
+use unacked_deliveries::UnackedDeliveries;
 
 /// Identifies a message by its producer and the producer's consecutive number, from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -101,7 +101,7 @@ pub struct Ledger {
     violations: Vec<String>,
     confirmed: u64,
     unsettled: u64,
-    holdings: Holdings,
+    holdings: UnackedDeliveries,
     has_no_order: bool,
     /// `None` unless somebody takes them.
     steps: Option<Vec<(MessageId, Step)>>,
@@ -240,8 +240,8 @@ impl Ledger {
 
     /// The highest number of times that a message was delivered again after a consumer returned it.
     #[must_use]
-    pub fn most_returns(&self) -> u32 {
-        self.holdings.most_returns()
+    pub fn max_returns(&self) -> u32 {
+        self.holdings.max_returns()
     }
 
     /// Whether a consumer has received the message.

@@ -1,6 +1,6 @@
 //! A new cluster that begins with an archive.
 
-use holdfast::broker_admin::{SourceTrouble, Until};
+use holdfast::broker_admin::{SourceProblem, Until};
 
 use super::*;
 
@@ -44,10 +44,10 @@ async fn a_new_cluster_begins_as_of_a_time_and_then_needs_its_source_no_more() {
 }
 
 #[tokio::test]
-async fn a_restore_follows_the_spec_until_the_cluster_is_founded() {
+async fn a_restore_follows_the_spec_until_the_cluster_is_bootstrapped() {
     let world = new(json!({ "bootstrap": recovery(json!({ "store": store(SOURCE), "point": 7 })) }));
     run(&world, 4).await;
-    world.brokers.change_source(FIRST, |source| source.trouble = Some(SourceTrouble::NeedsAllowPartial));
+    world.brokers.change_source(FIRST, |source| source.trouble = Some(SourceProblem::NeedsAllowPartial));
     run(&world, 1).await;
     assert_eq!(world.stalled().as_deref(), Some("NeedsAllowPartial"));
     let table = [
@@ -109,13 +109,13 @@ async fn a_mistyped_bucket_or_a_wrong_key_stalls_a_new_cluster_and_names_the_fie
     let world = new(json!({ "bootstrap": recovery(json!({ "store": store(SOURCE) })) }));
     run(&world, 4).await;
     let table = [
-        (SourceTrouble::StoreRefuses, "status 404 NoSuchBucket; create the bucket", "store.url"),
-        (SourceTrouble::WrongKey, "pages/1 cannot be decrypted", "encryption.secretName"),
+        (SourceProblem::StoreRefuses, "status 404 NoSuchBucket; create the bucket", "store.url"),
+        (SourceProblem::WrongKey, "pages/1 cannot be decrypted", "encryption.secretName"),
     ];
-    for (trouble, words, field) in table {
+    for (problem, words, field) in table {
         world
             .brokers
-            .change_source(FIRST, |source| (source.trouble, source.message) = (Some(trouble), Some(words.into())));
+            .change_source(FIRST, |source| (source.trouble, source.message) = (Some(problem), Some(words.into())));
         run(&world, 1).await;
         let said = world.message(ConditionType::Stalled);
         assert!(

@@ -1,6 +1,6 @@
 //! `spec.standby`: following, changes of a standby, and its promotion.
 
-use holdfast::broker_admin::{NamedQueues, SourceTrouble};
+use holdfast::broker_admin::{NamedQueues, SourceProblem};
 
 use super::*;
 
@@ -18,7 +18,7 @@ fn has_point(world: &World) {
 async fn run(world: &World, passes: usize) {
     for _ in 0..passes {
         super::run(world, 1).await;
-        for pod in fewer_members::names(world, PODS) {
+        for pod in scale_down::names(world, PODS) {
             let health = world.brokers.get(&pod).unwrap_or_default();
             let is_ready = health.ready || health.source.is_some_and(|source| source.point.is_some());
             let status = json!(if is_ready { "True" } else { "False" });
@@ -110,15 +110,15 @@ async fn a_new_operator_restarts_no_pod_of_a_standby() {
 async fn a_standby_says_why_it_does_not_follow() {
     let world = following(json!({ "standby": standby("Never"), "archive": { "store": store(OWN) } })).await;
     let table = [
-        (SourceTrouble::SourceSilent, "False SourceSilent", "SourceSilent", false),
-        (SourceTrouble::StoreRefuses, "False StoreRefuses", "StoreRefuses", false),
-        (SourceTrouble::NeedsUpgrade, "False NeedsUpgrade", "NeedsUpgrade", true),
-        (SourceTrouble::WrongKey, "False WrongKey", "WrongKey", true),
-        (SourceTrouble::ArchiveDamaged, "False ArchiveDamaged", "ArchiveDamaged", true),
-        (SourceTrouble::OwnArchiveUnusable, "True Following", "OwnArchiveUnusable", false),
+        (SourceProblem::SourceSilent, "False SourceSilent", "SourceSilent", false),
+        (SourceProblem::StoreRefuses, "False StoreRefuses", "StoreRefuses", false),
+        (SourceProblem::NeedsUpgrade, "False NeedsUpgrade", "NeedsUpgrade", true),
+        (SourceProblem::WrongKey, "False WrongKey", "WrongKey", true),
+        (SourceProblem::ArchiveDamaged, "False ArchiveDamaged", "ArchiveDamaged", true),
+        (SourceProblem::OwnArchiveUnusable, "True Following", "OwnArchiveUnusable", false),
     ];
-    for (trouble, following, reason, is_stalled) in table {
-        world.brokers.change_source(FIRST, |source| source.trouble = Some(trouble));
+    for (problem, following, reason, is_stalled) in table {
+        world.brokers.change_source(FIRST, |source| source.trouble = Some(problem));
         run(&world, 1).await;
         assert_is(&world, ConditionType::Following, following);
         assert_is(&world, ConditionType::Ready, &format!("False {reason}"));
@@ -201,7 +201,7 @@ async fn a_switchover_waits_for_the_hand_over() {
 #[tokio::test]
 async fn a_failover_that_waits_for_the_store_can_be_withdrawn_or_forced() {
     let world = following(json!({ "standby": standby("Never") })).await;
-    let store_is_away = || world.brokers.change_source(FIRST, |it| it.trouble = Some(SourceTrouble::StoreUnreachable));
+    let store_is_away = || world.brokers.change_source(FIRST, |it| it.trouble = Some(SourceProblem::StoreUnreachable));
     store_is_away();
     world.set_spec("standby", standby("Failover"));
     run(&world, 4).await;
@@ -308,10 +308,10 @@ async fn a_bad_image_on_another_member_holds_up_no_promotion() {
 async fn a_switchover_suggests_a_failover_only_if_the_primary_is_silent() {
     let world = following(json!({ "standby": standby("Never") })).await;
     world.set_spec("standby", standby("Switchover"));
-    for trouble in [None, Some(SourceTrouble::SourceSilent)] {
-        world.brokers.change_source(FIRST, |source| source.trouble = trouble);
+    for problem in [None, Some(SourceProblem::SourceSilent)] {
+        world.brokers.change_source(FIRST, |source| source.trouble = problem);
         run(&world, 1).await;
-        assert_eq!(json!(world.status().conditions).to_string().contains("Failover"), trouble.is_some());
+        assert_eq!(json!(world.status().conditions).to_string().contains("Failover"), problem.is_some());
     }
 }
 
@@ -326,15 +326,15 @@ async fn a_forced_failover_that_goes_well_asks_for_no_correction() {
         assert!(!json!(world.status().conditions).to_string().contains("spec.archive"));
     };
     goes_well().await;
-    for trouble in [SourceTrouble::StoreUnreachable, SourceTrouble::OwnArchiveUnusable] {
+    for problem in [SourceProblem::StoreUnreachable, SourceProblem::OwnArchiveUnusable] {
         let forced = Some(holdfast::broker_admin::Promotion::ForcedFailover);
         world.brokers.change_source(FIRST, |it| {
-            (it.stage, it.promotion, it.trouble) = (SourceStage::Founding, forced, Some(trouble))
+            (it.stage, it.promotion, it.trouble) = (SourceStage::Founding, forced, Some(problem))
         });
         goes_well().await;
     }
     let (pod, ended) = (format!("{PODS}{FIRST}"), json!({ "terminated": { "exitCode": 75 } }));
-    crate::obstacles::put_event(&world, &pod, "Warning", "Unhealthy", "Readiness probe failed");
+    crate::pod_start_blockers::put_event(&world, &pod, "Warning", "Unhealthy", "Readiness probe failed");
     for state in [ended.clone(), json!({ "waiting": { "reason": "CrashLoopBackOff" } })] {
         world.api.change(&pod, |pod| {
             pod["metadata"]["creationTimestamp"] = json!("2027-01-01T00:00:00Z");
@@ -348,10 +348,10 @@ async fn a_forced_failover_that_goes_well_asks_for_no_correction() {
 #[tokio::test]
 async fn quorum_is_not_reported_lost_while_a_promoted_cluster_starts() {
     let world = promoted("Failover").await;
-    let founded_at_ms = Some(world.seconds.load(Ordering::Relaxed) as u64 * 1000);
+    let bootstrapped_at_ms = Some(world.seconds.load(Ordering::Relaxed) as u64 * 1000);
     for member in MEMBERS {
         let mut health = Health { quorum: false, ready: false, ..world.brokers.get(member).expect("a broker") };
-        health.source.iter_mut().for_each(|source| source.founded_at_ms = founded_at_ms);
+        health.source.iter_mut().for_each(|source| source.founded_at_ms = bootstrapped_at_ms);
         world.brokers.set(member, health);
     }
     for expected in ["False Bootstrapping", "False QuorumLost"] {

@@ -6,7 +6,7 @@ use holdfast::{
 };
 
 use super::*;
-use crate::archiving::{URL, in_store, refusal, set_features, stand_aside, store, store_keeps, write_archive};
+use crate::archive_fixture::{URL, in_store, refusal, set_features, stand_aside, store, store_keeps, write_archive};
 
 async fn writing(mut template: Value) -> World {
     let world = World::new(json!({}));

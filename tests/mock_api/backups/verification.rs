@@ -126,7 +126,7 @@ async fn a_verification_cluster_is_not_protected_and_its_blank_volume_is_no_dama
     let made = world.api.get(&path).expect("a cluster").to_string();
     assert!(!made.contains("deletion-protection") && !made.contains("gone"), "{made}");
 
-    let blocked = crate::restore::classes::with_blank_volumes().await.status();
+    let blocked = crate::restore::storage_classes::with_blank_volumes().await.status();
     world.api.change(&path, |cluster| cluster["status"] = json!(blocked));
     step(&world).await;
     assert_eq!(status(&world).verification.map(|it| it.result), Some(VerificationResult::Failed));

@@ -3,8 +3,8 @@
 
 use super::{FakeBrokers, FakeState};
 use holdfast::broker_admin::{
-    ApplySourceRequest, ArchiveBackup, ArchiveStatus, HandOver, HandOverStage, Promotion, SourceOrder, SourceProgress,
-    SourceStage, SourceTrouble,
+    ApplySourceRequest, ArchiveBackup, ArchiveStatus, HandOver, HandOverStage, Promotion, SourceOrder, SourceProblem,
+    SourceProgress, SourceStage,
 };
 
 /// The status and the message of a refusal.
@@ -100,10 +100,10 @@ impl FakeState {
         }
         source.promotion = request.promotion;
         if request.promotion == Some(Promotion::Switchover) && !source.handed_over {
-            (source.stage, source.trouble) = (SourceStage::Founding, Some(SourceTrouble::WaitsForHandOver));
+            (source.stage, source.trouble) = (SourceStage::Founding, Some(SourceProblem::WaitsForHandOver));
             return Ok(());
         }
-        if source.trouble == Some(SourceTrouble::StoreUnreachable) && request.promotion == Some(Promotion::Failover) {
+        if source.trouble == Some(SourceProblem::StoreUnreachable) && request.promotion == Some(Promotion::Failover) {
             source.stage = SourceStage::Founding;
             return Ok(());
         }

@@ -6,12 +6,12 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{FakeBrokers, archive::Refusal};
-use holdfast::broker_admin::Managing;
+use holdfast::broker_admin::ManagementRequest;
 
 const MISSING: Refusal = (404, "Not Found");
 
 #[derive(Clone)]
-pub(super) struct Things {
+pub(super) struct BrokerObjects {
     /// By the path below `/api/`, such as `queues/%2F/orders`. That of a binding ends with its routing key.
     rows: BTreeMap<String, Value>,
     reads: Vec<String>,
@@ -19,7 +19,7 @@ pub(super) struct Things {
     late_message: Option<String>,
 }
 
-impl Default for Things {
+impl Default for BrokerObjects {
     fn default() -> Self {
         let vhost = json!({ "name": "/", "tags": [], "default_queue_type": "undefined" });
         Self { rows: [("vhosts/%2F".to_owned(), vhost)].into(), reads: Vec::new(), late_message: None }
@@ -28,12 +28,12 @@ impl Default for Things {
 
 impl FakeBrokers {
     /// By the path below `/api/`.
-    pub fn things(&self) -> BTreeMap<String, Value> {
+    pub fn broker_objects(&self) -> BTreeMap<String, Value> {
         self.lock().things.rows.clone()
     }
 
     /// Changes things as a person or a client would.
-    pub fn change_things(&self, change: impl FnOnce(&mut BTreeMap<String, Value>)) {
+    pub fn change_broker_objects(&self, change: impl FnOnce(&mut BTreeMap<String, Value>)) {
         change(&mut self.lock().things.rows);
     }
 
@@ -47,7 +47,7 @@ impl FakeBrokers {
     }
 }
 
-impl Things {
+impl BrokerObjects {
     pub fn read(&mut self, path: &str) -> Result<Value, Refusal> {
         let (path, _) = split(path);
         self.reads.push(path.to_owned());
@@ -64,7 +64,7 @@ impl Things {
         answer.ok_or(MISSING)
     }
 
-    pub fn write(&mut self, request: Managing) -> Result<Value, Refusal> {
+    pub fn write(&mut self, request: ManagementRequest) -> Result<Value, Refusal> {
         let (path, query) = split(request.path);
         let parts: Vec<&str> = path.split('/').collect();
         let is_last_moment = parts[0] == "closed-queues" || request.method == Method::DELETE;
@@ -97,7 +97,7 @@ impl Things {
         .map(|()| Value::Null)
     }
 
-    fn admit(&self, request: Managing, route: &str, vhost: &str) -> Result<(), Refusal> {
+    fn admit(&self, request: ManagementRequest, route: &str, vhost: &str) -> Result<(), Refusal> {
         let needs_session = request.path.starts_with("/api/") && ["queues", "exchanges", "bindings"].contains(&route);
         let Some(user) = request.user else {
             return if needs_session { Err((401, "Access refused.")) } else { Ok(()) };

@@ -1,7 +1,7 @@
 //! A restore from an archive: which store its Job reads, with what, and how it ends.
 
 use super::*;
-use crate::archiving::{store, write_archive};
+use crate::archive_fixture::{store, write_archive};
 
 const RESULT: &str = r#"{"backup":"point 77","queues":1,"messages":700,"seconds":2.5,"point":77,
     "pointTime":"2026-12-24T09:41:00Z","shortSeconds":7,"queuesBehind":["//orders"],"queuesBehindCount":1}"#;

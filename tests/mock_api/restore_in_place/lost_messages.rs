@@ -1,7 +1,7 @@
 //! The lost messages of a failover: one Job lists them, the next appends them, and nothing is ever removed.
 
 use super::*;
-use crate::archiving::{store, write_archive};
+use crate::archive_fixture::{store, write_archive};
 
 fn result(pending: i64) -> String {
     let queue = json!({ "kind": "Stream", "vhost": "/", "name": "events", "lost": 7, "pending": pending });

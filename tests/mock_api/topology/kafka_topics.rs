@@ -6,7 +6,7 @@ const OBJECT: &str = "SuperStream shop/t";
 
 pub(super) fn put(site: &Site, path: &str, mut row: Value) {
     row["vhost"] = json!("/");
-    site.brokers.change_things(|things| drop(things.insert(path.replace('#', "%23"), row)));
+    site.brokers.change_broker_objects(|things| drop(things.insert(path.replace('#', "%23"), row)));
 }
 
 pub(super) fn put_stream(site: &Site, name: &str) {
@@ -32,7 +32,7 @@ pub(super) fn put_partition(site: &Site, separator: char, number: u32) {
 
 pub(super) fn streams(site: &Site) -> Vec<String> {
     site.brokers
-        .things()
+        .broker_objects()
         .keys()
         .filter_map(|path| Some(path.strip_prefix("queues/%2F/")?.replace("%23", "#")))
         .collect()
@@ -59,16 +59,16 @@ async fn the_real_partitions_are_grown_configured_and_repaired() {
     let site = adopted().await;
     site.edit(OBJECT, "partitions", json!(3));
     site.follow().await;
-    let [first, added] = ["queues/%2F/t%230", "queues/%2F/t%232"].map(|path| site.thing(path));
+    let [first, added] = ["queues/%2F/t%230", "queues/%2F/t%232"].map(|path| site.broker_object(path));
     assert_eq!((&added["arguments"], &added["topic_config"]), (&first["arguments"], &first["topic_config"]));
 
     site.edit(OBJECT, "config", json!({ "retention.ms": 5 }));
-    site.brokers.change_things(|things| things.retain(|path, _| !path.contains("t.by-key")));
+    site.brokers.change_broker_objects(|things| things.retain(|path, _| !path.contains("t.by-key")));
     site.follow().await;
     site.expect(OBJECT, "Ready", "");
     assert_eq!(streams(&site), ["t#0", "t#1", "t#2"]);
-    assert_eq!(site.thing("queues/%2F/t%231")["topic_config"], json!({ "retention.ms": 5 }));
-    assert_eq!(site.thing("exchanges/%2F/t.by-key")["arguments"]["hash"], "murmur2");
+    assert_eq!(site.broker_object("queues/%2F/t%231")["topic_config"], json!({ "retention.ms": 5 }));
+    assert_eq!(site.broker_object("exchanges/%2F/t.by-key")["arguments"]["hash"], "murmur2");
     site.assert_rests().await;
 }
 
@@ -79,8 +79,8 @@ async fn a_topic_is_deleted_whole_or_not_at_all() {
         // a change, deleteIfEmpty, the object's state, the streams that are left
         (|_| (), true, "Ready", &[]),
         (|site| put_stream(site, "t-0"), false, "Ready", &["t-0"]),
-        (|site| site.set_thing("queues/%2F/t%231", "messages", json!(1)), true, "Ready", &["t#0", "t#1"]),
-        (|site| site.set_thing("queues/%2F/t%231", "messages", json!(1)), false, "Ready", &[]),
+        (|site| site.set_broker_object("queues/%2F/t%231", "messages", json!(1)), true, "Ready", &["t#0", "t#1"]),
+        (|site| site.set_broker_object("queues/%2F/t%231", "messages", json!(1)), false, "Ready", &[]),
         (|site| site.brokers.publish_after_count("queues/%2F/t%231"), true, "Ready", &["t#0", "t#1"]),
         (|site| put_partition(site, '-', 0), false, "Stalled CannotChange: topic", &["t#0", "t#1", "t-0"]),
         (|site| put_partition(site, '#', 2), true, "Stalled CannotChange: the spec lacks", &["t#0", "t#1", "t#2"]),

@@ -23,9 +23,12 @@ async fn quotas_stall_their_objects_until_the_brokers_have_them() {
     site.set_machine_version(11);
     site.follow().await;
     fields.iter().for_each(|(object, _)| site.expect(object, "Ready", ""));
-    assert_eq!(site.thing("vhost-limits/v")["value"], json!({ "max-stored-bytes": 10u64 << 30, "max-queues": 3 }));
-    assert_eq!(site.thing("users/shop.u")["limits"], json!({ "max-publish-bytes-per-second": 1_500_000 }));
-    assert_eq!(site.thing("vhost-limits/b")["value"], json!({ "max-publish-messages-per-second": 5 }));
+    assert_eq!(
+        site.broker_object("vhost-limits/v")["value"],
+        json!({ "max-stored-bytes": 10u64 << 30, "max-queues": 3 })
+    );
+    assert_eq!(site.broker_object("users/shop.u")["limits"], json!({ "max-publish-bytes-per-second": 1_500_000 }));
+    assert_eq!(site.broker_object("vhost-limits/b")["value"], json!({ "max-publish-messages-per-second": 5 }));
     site.assert_rests().await;
 }
 
@@ -43,7 +46,7 @@ async fn the_limits_of_teams_stall_a_cluster_of_old_brokers() {
 async fn the_virtual_hosts_of_a_team_follow_its_limits_with_or_without_an_object() {
     let site = Site::new().await;
     site.set_machine_version(11);
-    let limits = |vhost: &str| site.thing(&format!("vhost-limits/{vhost}"))["value"].clone();
+    let limits = |vhost: &str| site.broker_object(&format!("vhost-limits/{vhost}"))["value"].clone();
     limit_team(&site, json!({ "storedBytes": "1k", "queues": 5 }));
     site.apply("Vhost blue/b", json!({ "name": "b" }));
     for name in ["c", "g"] {

@@ -27,7 +27,7 @@ async fn a_service_account_is_a_user_of_its_namespace_without_a_password() {
     site.follow().await;
     site.follow().await;
     site.expect("Permission blue/app", "Ready", "");
-    let stored = || site.brokers.things().into_values().find(|it| it["name"] == USER);
+    let stored = || site.brokers.broker_objects().into_values().find(|it| it["name"] == USER);
     let user = stored().expect("the user");
     assert_eq!((&user["password_hash"], &user["tags"]), (&json!(""), &json!(["namespace:blue"])));
     let field = |key| site.secret("blue", "app-user-credentials", key);

@@ -35,8 +35,10 @@ async fn a_team_acts_as_a_policymaker_of_its_virtual_hosts_for_as_long_as_it_has
     assert!(site.secret("blue", "app-user-credentials", "uri").is_some_and(|uri| uri.ends_with("/b")));
     let as_team = "PUT /api/parameters/shovel/b/move as holdfast-topology-blue";
     assert!(site.brokers.calls().iter().any(|call| call.starts_with(as_team)));
-    assert_eq!(site.thing("users/holdfast-topology-blue")["tags"], json!(["policymaker", "holdfast-operator"]));
-    let its = || Vec::from_iter(site.brokers.things().into_keys().filter(|it| it.ends_with("/holdfast-topology-blue")));
+    assert_eq!(site.broker_object("users/holdfast-topology-blue")["tags"], json!(["policymaker", "holdfast-operator"]));
+    let its = || {
+        Vec::from_iter(site.brokers.broker_objects().into_keys().filter(|it| it.ends_with("/holdfast-topology-blue")))
+    };
     assert_eq!(its(), ["permissions/b/holdfast-topology-blue", "users/holdfast-topology-blue"]);
     site.assert_rests().await;
 
@@ -47,7 +49,7 @@ async fn a_team_acts_as_a_policymaker_of_its_virtual_hosts_for_as_long_as_it_has
     site.set_spec("topology", json!({ "namespaces": [] }));
     site.delete("Queue blue/q");
     site.follow().await;
-    assert!(its().is_empty() && site.state("Queue blue/q") == "gone" && !site.thing("queues/b/q").is_null());
+    assert!(its().is_empty() && site.state("Queue blue/q") == "gone" && !site.broker_object("queues/b/q").is_null());
 }
 
 #[tokio::test]
@@ -110,7 +112,7 @@ async fn a_permission_that_waits_for_a_name_does_not_get_the_user_of_another() {
     site.apply("User shop/late", json!({}));
     site.follow().await;
     site.expect("Permission blue/early", "Stalled NotAllowed", "");
-    assert!(site.thing("permissions/b/shop.late").is_null());
+    assert!(site.broker_object("permissions/b/shop.late").is_null());
 }
 
 #[tokio::test]
@@ -133,7 +135,7 @@ async fn a_name_that_a_team_took_first_gets_no_permissions_that_were_meant_for_a
         site.expect("User shop/billing", state, "blue");
         table.iter().for_each(|(object, _, state)| site.expect(object, state, ""));
     }
-    assert!(site.thing("permissions/%2F/billing").is_null());
+    assert!(site.broker_object("permissions/%2F/billing").is_null());
 }
 
 #[tokio::test]
@@ -143,7 +145,7 @@ async fn a_team_cannot_get_rid_of_the_limits_of_its_virtual_host() {
     site.apply("Vhost shop/b", json!({ "name": "b", "limits": { "queues": 3 } }));
     site.follow().await;
     site.expect("Vhost blue/b", "Stalled OlderObject", "Vhost shop/b is in the cluster's namespace");
-    assert_eq!(site.thing("vhost-limits/b")["value"]["max-queues"], 3);
+    assert_eq!(site.broker_object("vhost-limits/b")["value"]["max-queues"], 3);
 
     for is_limited in [true, false] {
         let site = start.restarted();
@@ -152,7 +154,10 @@ async fn a_team_cannot_get_rid_of_the_limits_of_its_virtual_host() {
         }
         site.delete("Vhost blue/b");
         site.follow().await;
-        assert_eq!((site.state("Vhost blue/b"), !site.thing("vhosts/b").is_null()), ("gone".into(), is_limited));
+        assert_eq!(
+            (site.state("Vhost blue/b"), !site.broker_object("vhosts/b").is_null()),
+            ("gone".into(), is_limited)
+        );
     }
 }
 
@@ -161,15 +166,15 @@ async fn a_teams_user_is_repaired_unless_it_has_got_more_than_the_team_has() {
     let site = teams().await;
     site.put_user("blue.app", &["administrator"]);
     site.follow().await;
-    assert_eq!(site.thing("users/blue.app")["tags"], json!(["management", "namespace:blue"]));
+    assert_eq!(site.broker_object("users/blue.app")["tags"], json!(["management", "namespace:blue"]));
     site.expect("Permission blue/app", "Ready", "");
 
     site.put_user("blue.app", &[]);
-    site.set_thing("permissions/g/blue.app", "user", json!("blue.app"));
-    site.set_thing("permissions/g/blue.app", "vhost", json!("g"));
+    site.set_broker_object("permissions/g/blue.app", "user", json!("blue.app"));
+    site.set_broker_object("permissions/g/blue.app", "vhost", json!("g"));
     site.follow().await;
     site.expect("User blue/app", "Stalled NotAllowed", "the tag namespace:blue");
-    assert_eq!(site.thing("users/blue.app")["password_hash"], "theirs");
+    assert_eq!(site.broker_object("users/blue.app")["password_hash"], "theirs");
 }
 
 #[tokio::test]

@@ -27,12 +27,12 @@ async fn with_topic() -> Site {
 #[tokio::test]
 async fn it_is_created_and_grown_in_one_request_each_and_never_shrinks() {
     let site = with_topic().await;
-    assert_eq!(site.thing(SECOND)["topic_config"], json!({ "cleanup.policy": "compact,delete" }));
+    assert_eq!(site.broker_object(SECOND)["topic_config"], json!({ "cleanup.policy": "compact,delete" }));
     site.edit(TOPIC, "partitions", json!(3));
     site.edit(TOPIC, "config", json!({ "retention.ms": 5 }));
     site.follow().await;
     site.expect(TOPIC, "Ready", "");
-    assert_eq!(site.thing("queues/%2F/t%232")["topic_config"], json!({ "retention.ms": "5" }));
+    assert_eq!(site.broker_object("queues/%2F/t%232")["topic_config"], json!({ "retention.ms": "5" }));
     let count = |part: &str| site.brokers.calls().iter().filter(|call| call.contains(part)).count();
     assert_eq!((count("/holdfast/topics/"), count("/api/queues"), count("/api/bindings")), (2, 0, 0));
     site.assert_rests().await;
@@ -42,11 +42,11 @@ async fn it_is_created_and_grown_in_one_request_each_and_never_shrinks() {
     site.expect(TOPIC, "Stalled CannotChange", "records would be lost: set partitions to 3");
     site.edit(TOPIC, "partitions", json!(3));
     for lost in ["t%231", "t%232", "t%23", "t.by-key"] {
-        site.brokers.change_things(|things| things.retain(|path, _| !path.contains(lost)));
+        site.brokers.change_broker_objects(|things| things.retain(|path, _| !path.contains(lost)));
         site.follow().await;
         site.expect(TOPIC, "Ready", "");
         assert_eq!(streams(&site), ["t#0", "t#1", "t#2"], "{lost}");
-        assert_eq!(site.thing(SECOND)["arguments"]["x-kafka-topic"], "t", "{lost}");
+        assert_eq!(site.broker_object(SECOND)["arguments"]["x-kafka-topic"], "t", "{lost}");
     }
 }
 
@@ -69,7 +69,7 @@ async fn it_never_gets_defaults_that_the_spec_has_replaced() {
             site.settle().await;
             site.follow().await;
         } else {
-            assert_eq!(site.thing("queues/%2F/new%230")["arguments"]["x-kafka-default-retention-ms"], -1);
+            assert_eq!(site.broker_object("queues/%2F/new%230")["arguments"]["x-kafka-default-retention-ms"], -1);
         }
         site.expect("Topic shop/new", "Ready", "");
     }
@@ -83,7 +83,7 @@ async fn replicas_change_in_place_also_together_with_partitions() {
         site.edit(TOPIC, "partitions", json!(partitions));
         site.follow().await;
         site.expect(TOPIC, "Ready", "");
-        assert_eq!(site.thing(SECOND)["arguments"]["x-kafka-replicas"], replicas);
+        assert_eq!(site.broker_object(SECOND)["arguments"]["x-kafka-replicas"], replicas);
         assert_eq!(streams(&site).len(), partitions);
     }
     site.assert_rests().await;
@@ -101,11 +101,11 @@ async fn it_waits_for_a_restore_of_its_name() {
 async fn it_adopts_a_clients_topic_and_leaves_alone_what_the_spec_omits() {
     let site = site().await;
     (0..2).for_each(|number| put_partition(&site, '#', number));
-    let before = site.thing(SECOND);
+    let before = site.broker_object(SECOND);
     site.apply(TOPIC, json!({ "name": "t" }));
     site.follow().await;
     site.expect(TOPIC, "Ready", "");
-    assert_eq!((site.thing(SECOND), site.count_of("Adopted")), (before, 1));
+    assert_eq!((site.broker_object(SECOND), site.count_of("Adopted")), (before, 1));
     site.delete(TOPIC);
     site.follow().await;
     assert_eq!(streams(&site), [""; 0]);
@@ -135,7 +135,11 @@ async fn it_takes_over_from_a_super_stream_that_is_pruned_last() {
         put_stream(&site, "t-3");
         for (messages, left) in [(1, 4), (0, 1)] {
             let site = site.restarted();
-            site.set_thing(&format!("queues/%2F/t{separator}2").replace('#', "%23"), "messages", json!(messages));
+            site.set_broker_object(
+                &format!("queues/%2F/t{separator}2").replace('#', "%23"),
+                "messages",
+                json!(messages),
+            );
             site.delete(TOPIC);
             site.follow().await;
             assert!(streams(&site).len() == left && site.has("queues/%2F/t-3"), "{:?}", streams(&site));
@@ -156,7 +160,7 @@ async fn it_says_why_it_cannot_take_over_routing_keys() {
 fn put_named_partition(site: &Site) {
     put_partition(site, '-', 7);
     for source in ["t", "t.by-key"] {
-        site.set_thing(
+        site.set_broker_object(
             &format!("bindings/%2F/e/{source}/q/t-7/7"),
             "arguments",
             json!({ "x-stream-partition-order": 0 }),
@@ -178,12 +182,12 @@ async fn what_cannot_become_the_topic_is_neither_changed_nor_deleted() {
     for (change, reason, words) in table {
         let site = start.restarted();
         change(&site);
-        let before = (streams(&site), site.thing("exchanges/%2F/t"));
+        let before = (streams(&site), site.broker_object("exchanges/%2F/t"));
         site.follow().await;
         site.expect(TOPIC, &format!("Stalled {reason}"), words);
         site.delete(TOPIC);
         site.follow().await;
-        assert_eq!((streams(&site), site.thing("exchanges/%2F/t")), before, "{words}");
+        assert_eq!((streams(&site), site.broker_object("exchanges/%2F/t")), before, "{words}");
     }
 }
 
@@ -194,8 +198,8 @@ async fn it_has_the_protection_of_a_queue() {
         // a change, deleteIfEmpty, the streams that are left
         (|_| (), true, &[]),
         (|site| put_stream(site, "t-0"), false, &["t-0"]),
-        (|site| site.set_thing(SECOND, "messages", json!(1)), true, whole),
-        (|site| site.set_thing(SECOND, "messages", json!(1)), false, &[]),
+        (|site| site.set_broker_object(SECOND, "messages", json!(1)), true, whole),
+        (|site| site.set_broker_object(SECOND, "messages", json!(1)), false, &[]),
         (|site| site.brokers.publish_after_count(SECOND), true, whole),
         (|site| site.edit(TOPIC, "deletionPolicy", json!("retain")), false, whole),
         (|site| site.apply("Topic shop/renamed", json!({ "name": "t" })), false, whole),

@@ -52,7 +52,7 @@ async fn users_and_links_follow_their_secrets_within_a_minute() {
     site.put_secret("shop", "uris", &[("uri", "amqp://u:n3w@far"), ("srcUri", "amqp://a"), ("destUri", "amqp://")]);
     site.follow().await;
     site.follow().await;
-    assert_eq!(site.thing("parameters/federation-upstream/v/up")["value"]["uri"], "amqp://u:n3w@far");
+    assert_eq!(site.broker_object("parameters/federation-upstream/v/up")["value"]["uri"], "amqp://u:n3w@far");
     assert_eq!((site.count_of("SecretChanged"), site.count_of("Repaired")), (3, 0));
 
     site.put_secret("shop", "login", &[("username", "bert"), ("password", "third")]);
@@ -62,13 +62,13 @@ async fn users_and_links_follow_their_secrets_within_a_minute() {
     let objects = site.api.below(GROUP).into_iter().map(|path| site.api.get(&path));
     let shown = format!("{:?} {:?}", objects.collect::<Vec<_>>(), site.api.notes());
     assert!(["n3w", "s3cret", "p@ss", "third"].iter().all(|password| !shown.contains(password)));
-    site.brokers.change_things(|things| drop(things.remove("users/anna")));
+    site.brokers.change_broker_objects(|things| drop(things.remove("users/anna")));
     site.follow().await;
     site.expect("User shop/own", "Ready", "bert");
     site.api.remove(&format!("{SECRETS}login"));
     site.delete("User shop/own");
     site.follow().await;
-    assert!(site.thing("users/anna").is_null() && site.thing("users/bert").is_null());
+    assert!(site.broker_object("users/anna").is_null() && site.broker_object("users/bert").is_null());
 }
 
 #[tokio::test]
@@ -144,9 +144,12 @@ async fn on_a_standby_only_imported_passwords_get_a_connection_secret() {
 #[tokio::test]
 async fn an_existing_user_gets_verifiers_when_the_cluster_begins_to_store_them() {
     let site = Site::with_application().await;
-    assert_eq!(site.thing("users/shop.app")["scram_verifiers"], Value::Null);
+    assert_eq!(site.broker_object("users/shop.app")["scram_verifiers"], Value::Null);
     crate::shovels::change_brokers(&site, |health| health.stores_verifiers = true);
     site.follow().await;
-    assert_eq!(site.thing("users/shop.app")["scram_verifiers"], json!([site.secret("shop", CONNECTION, "password")]));
+    assert_eq!(
+        site.broker_object("users/shop.app")["scram_verifiers"],
+        json!([site.secret("shop", CONNECTION, "password")])
+    );
     site.assert_rests().await;
 }

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-pub mod launch;
+pub mod broker_launcher;
 
 /// Reports that the calling test cannot run without `need`. The test then returns, and `tests/levels` counts it as
 /// skipped.

@@ -3,9 +3,9 @@
 use holdfast_access::{Gate, Identity, LoopbackUsers, Operation, Resource};
 use holdfast_queue::meta::{CANARY_VHOST, Limits, MetaMachine, NewUser};
 
-use crate::admin::{AccessReport, Caller, PermissionRecord, VhostReport, Which};
+use crate::admin::{AccessReport, Caller, NameSelector, PermissionRecord, VhostReport};
 
-pub(super) fn caller(user: &Identity, vhosts: &Which, metadata: Option<&MetaMachine>) -> Caller {
+pub(super) fn caller(user: &Identity, vhosts: &NameSelector, metadata: Option<&MetaMachine>) -> Caller {
     let Some(meta) = metadata else { return Caller::default() };
     let vhosts = vhosts.among(meta.user_vhosts().map(|(name, _)| name));
     let known = vhosts.into_iter().filter(|name| *name != CANARY_VHOST && meta.vhost(name).is_some());
@@ -21,11 +21,11 @@ pub(super) fn access_report(metadata: Option<&MetaMachine>) -> AccessReport {
     AccessReport {
         permissions: meta.all_permissions().map(|(vhost, user, patterns)| record(vhost, user, patterns)).collect(),
         topic_permissions: meta.topic_permissions().collect(),
-        ..without_permissions(meta, &Which::All, &Which::All)
+        ..without_permissions(meta, &NameSelector::All, &NameSelector::All)
     }
 }
 
-pub(super) fn access_of(users: &Which, vhosts: &Which, metadata: Option<&MetaMachine>) -> AccessReport {
+pub(super) fn access_of(users: &NameSelector, vhosts: &NameSelector, metadata: Option<&MetaMachine>) -> AccessReport {
     let Some(meta) = metadata else { return AccessReport::default() };
     let mut report = without_permissions(meta, users, vhosts);
     for VhostReport { name: vhost, .. } in &report.vhosts {
@@ -37,7 +37,7 @@ pub(super) fn access_of(users: &Which, vhosts: &Which, metadata: Option<&MetaMac
     report
 }
 
-fn without_permissions(meta: &MetaMachine, users: &Which, vhosts: &Which) -> AccessReport {
+fn without_permissions(meta: &MetaMachine, users: &NameSelector, vhosts: &NameSelector) -> AccessReport {
     let users = users.among(meta.users().map(|(name, _)| name));
     let vhosts = vhosts.among(meta.user_vhosts().map(|(name, _)| name));
     let vhosts =

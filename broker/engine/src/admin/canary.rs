@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::{QueueId, SessionId};
-use holdfast_queue::meta::{CANARY_TOPIC_PREFIX, CANARY_VHOST, MetaCommand, MetaMachine, QueueType, Standing};
+use holdfast_queue::meta::{CANARY_TOPIC_PREFIX, CANARY_VHOST, MemberLifecycle, MetaCommand, MetaMachine, QueueType};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::api::{AdminError, CanaryNeeds, CanaryReadiness};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::protocol::groups::group_of;
+use crate::peer_protocol::raft_group_ids::group_of;
 
 /// Removes the queue once the canary is turned off, also after a return to a release without canaries.
 const EXPIRES_MS: i64 = 300_000;
@@ -24,9 +24,9 @@ pub(super) fn canary_readiness(needs: CanaryNeeds, cluster: &Cluster, cx: &Cx) -
     let Some(meta) = cluster.metadata().filter(|_| cluster.readiness.was_ready()) else {
         return CanaryReadiness::Idle("the member is not ready");
     };
-    if cluster.is_at_rest(cx) {
+    if cluster.is_frozen(cx) {
         CanaryReadiness::Idle("the cluster serves no clients")
-    } else if meta.member(cluster.me()).is_none_or(|own| own.standing != Standing::Present) {
+    } else if meta.member(cluster.me()).is_none_or(|own| own.lifecycle != MemberLifecycle::Present) {
         CanaryReadiness::Idle("the member is leaving the cluster")
     } else if cluster.replicas.hosts().is_some_and(|host| host.is_draining()) {
         CanaryReadiness::Idle("the member is transferring its leaders")
@@ -57,7 +57,7 @@ fn canary_commands(needs: CanaryNeeds, meta: &MetaMachine, cluster: &Cluster, cx
     let (own, vhost) = (&cx.config.name, meta.vhost(CANARY_VHOST));
     let leads = |queue: &QueueId| group_of(meta, *queue).is_some_and(|group| cluster.leaders.leads(group));
     let runs = |name: &str| {
-        meta.members().any(|(_, it)| it.name == name && it.standing == Standing::Present && it.boot.is_some())
+        meta.members().any(|(_, it)| it.name == name && it.lifecycle == MemberLifecycle::Present && it.boot.is_some())
     };
     let wanted = wanted_queues(needs, own, meta.version());
     let is_useless = |name: &String, queue: &QueueId| match name.strip_prefix(CANARY_TOPIC_PREFIX).unwrap_or(name) {
@@ -74,7 +74,7 @@ fn canary_commands(needs: CanaryNeeds, meta: &MetaMachine, cluster: &Cluster, cx
         }
         commands.push(MetaCommand::PutVhost { name: CANARY_VHOST.into() });
         commands.push(MetaCommand::DeclareQueueElsewhere {
-            silent: cluster.roster().silent_members(),
+            silent: cluster.member_view().silent_members(),
             vhost: CANARY_VHOST.into(),
             name,
             auto_delete: false,

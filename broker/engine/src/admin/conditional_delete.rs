@@ -5,14 +5,14 @@ use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::MetaCommand;
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 
-use crate::admin::gathering::need_leader;
+use crate::admin::scatter_gather::need_leader;
 use crate::admin::{AdminError, AdminErrorKind};
 use crate::api::refused;
-use crate::cluster::gateway::Gateway;
+use crate::cluster::gateway_trait::Gateway;
+use crate::command_waiters::Waiter;
+use crate::io::AdminRequestId;
 use crate::member::Member;
-use crate::protocol::groups::group_of;
-use crate::seam::AdminRequestId;
-use crate::waiting::Waiter;
+use crate::peer_protocol::raft_group_ids::group_of;
 
 impl Member {
     pub(super) fn delete_queue_if(
@@ -30,7 +30,7 @@ impl Member {
             return Err(refused(AdminErrorKind::NotFound, error, "GET /v1/queues lists them"));
         };
         need_leader(meta, queue, &self.cluster.replicas, &self.cluster.leaders)?;
-        self.cluster.admin_requests.expect_answer(request, &self.cx);
+        self.cluster.admin_requests.expect_response(request, &self.cx);
         let command = QueueCommand::DeleteQueue { queue, if_unused, if_empty };
         self.clients.ask(group, command, Waiter::AdminDelete { request, queue }, &mut self.cluster);
         Ok(())

@@ -1,19 +1,19 @@
 //! Makes the changes of an import in a copy of the metadata, with the checks that the real ones get.
 
 use holdfast_queue::Machine;
-use holdfast_queue::meta::{Charged, MetaCommand, MetaMachine};
+use holdfast_queue::meta::{ChargedCommand, MetaCommand, MetaMachine};
 
-use crate::admin::access::{access_command, declaration};
+use crate::admin::management_requests::{access_command, declaration};
 use crate::admin::requests::{policy_command, refusal_of_metadata};
 use crate::admin::{AdminAction, AdminError, AdminErrorKind, ManagementAction, MetadataCopy};
 use crate::api::refused;
-use crate::cluster::admin_requests::link_command;
-use crate::cx::budgets::QueueLimit;
+use crate::cluster::pending_admin_requests::link_command;
+use crate::cx::memory_budgets::QueueLimit;
 use crate::member::Member;
 
 impl Member {
     pub(super) fn copy_metadata(&self) -> Box<MetadataCopy> {
-        let (most_queues, most_replicas) = match self.cx.config.budgets.queues {
+        let (max_queues, max_replicas) = match self.cx.config.budgets.queues {
             QueueLimit::Queues(most) => (most, u64::MAX),
             QueueLimit::Replicas(most) => (u64::MAX, most),
         };
@@ -21,8 +21,8 @@ impl Member {
         Box::new(MetadataCopy {
             meta,
             boot: self.cluster.local.boot(),
-            most_queues,
-            most_replicas,
+            max_queues,
+            max_replicas,
             budget: self.cx.config.budgets.topology(),
         })
     }
@@ -33,7 +33,7 @@ pub struct DryRun(pub MetadataCopy);
 impl DryRun {
     /// Carries out an action in the copy. What depends on the members' present use of memory is not checked.
     pub fn change(&mut self, action: AdminAction) -> Result<(), AdminError> {
-        let MetadataCopy { ref meta, boot, most_queues, most_replicas, budget } = self.0;
+        let MetadataCopy { ref meta, boot, max_queues, max_replicas, budget } = self.0;
         let command = match action {
             AdminAction::PutPolicy { kind, vhost, name, policy } => {
                 policy_command(meta.version(), kind, vhost, name, policy)?
@@ -46,13 +46,13 @@ impl DryRun {
         if let MetaCommand::DeclareQueue { vhost, name, durable: true, auto_delete: false, .. } = &command
             && meta.vhost(vhost).is_some_and(|vhost| !vhost.queues.contains_key(name))
             && let Some(why) =
-                QueueLimit::Queues(most_queues).reached(meta).or(QueueLimit::Replicas(most_replicas).reached(meta))
+                QueueLimit::Queues(max_queues).reached(meta).or(QueueLimit::Replicas(max_replicas).reached(meta))
         {
             return Err(refused(AdminErrorKind::BadRequest, why, ""));
         }
-        let charged = Charged { user: String::new(), subscriber: None, budget, command };
+        let charged = ChargedCommand { user: String::new(), subscriber: None, budget, command };
         meta.check_charged(&charged).map_err(|refusal| refused(AdminErrorKind::BadRequest, refusal.text, ""))?;
-        self.0.meta.try_out(charged.command).map_err(refusal_of_metadata)
+        self.0.meta.apply_unlogged(charged.command).map_err(refusal_of_metadata)
     }
 
     pub fn metadata(&self) -> &MetaMachine {

@@ -1,14 +1,14 @@
 //! Finds the queue or stream that a user of the management API names, and hands it out only with a [`Permit`].
 
 use holdfast_access::{Gate, Identity, Operation, Permit, Permitted, Resource};
-use holdfast_queue::ids::{GroupId, MemberId, QueueId, SessionId};
+use holdfast_queue::ids::{MemberId, QueueId, RaftGroupId, SessionId};
 use holdfast_queue::meta::MetaMachine;
 
-use crate::admin::gathering::need_leader;
+use crate::admin::scatter_gather::need_leader;
 use crate::api::{AdminError, AdminErrorKind, refused};
 use crate::member::Member;
-use crate::protocol::groups::group_of;
-use crate::protocol::streams::StreamId;
+use crate::peer_protocol::raft_group_ids::group_of;
+use crate::peer_protocol::stream_reads::StreamId;
 
 /// The queue or stream that a request names, and the user who makes the request.
 #[derive(Clone, Copy)]
@@ -21,13 +21,13 @@ pub(super) struct QueueAccess<'a> {
 /// A queue on which an operation is permitted.
 pub(super) struct LedQueue<'a> {
     pub(super) queue: QueueId,
-    pub(super) group: GroupId,
+    pub(super) group: RaftGroupId,
     pub(super) leader: MemberId,
     /// Keeps other modules from making one.
     _permit: Permit<'a>,
 }
 
-fn find(meta: &MetaMachine, vhost: &str, name: &str) -> Option<(QueueId, GroupId)> {
+fn find(meta: &MetaMachine, vhost: &str, name: &str) -> Option<(QueueId, RaftGroupId)> {
     let queue = *meta.vhost(vhost)?.queues.get(name)?;
     Some((queue, group_of(meta, queue)?))
 }

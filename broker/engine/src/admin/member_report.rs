@@ -3,37 +3,37 @@
 
 use holdfast_amqp_codec::ShortStr;
 use holdfast_queue::codec::Codec;
-use holdfast_queue::ids::{GroupId, QueueId, SessionId};
+use holdfast_queue::ids::{QueueId, RaftGroupId, SessionId};
 use holdfast_queue::queue::{Meter, QueueMachine, QueueStats};
 use holdfast_queue::time::Duration;
 use holdfast_session::{ConsumerView, HandshakeView};
 
 use crate::admin::queue_reports::members_behind;
-use crate::admin::stream_watch::{lag_ms, stream_room};
+use crate::admin::stream_monitor::{lag_ms, stream_disk_usage};
 use crate::admin::zone_risks::zone_risks;
 use crate::admin::{
-    ChannelReport, ClientDetails, ClientReport, ConsumerDetails, ConsumerReport, ExchangeFigures, Findings, Growth,
-    Inspection, MemberFigures, MoveReport, MoveState, OwnQueue, QueueFigures, QueueUsage, Rate, RepairReport,
+    ChannelReport, ClientDetails, ClientReport, ConsumerDetails, ConsumerReport, ExchangeStats, Growth, Inspection,
+    InspectionResult, LeaderQueueStats, MemberStats, MoveReport, MoveState, OwnQueue, QueueUsage, Rate, RepairReport,
     SessionReport, ZoneRisk,
 };
 use crate::amqp::arguments::arguments_of;
 use crate::clients::connections::endpoint::Endpoint;
-use crate::clients::connections::sessions::{Channel, Client};
+use crate::clients::connections::session_state::{Channel, Client};
 use crate::clients::consumers::ack_timeouts::AckTimeout;
-use crate::leaders::arrivals::OldMessage;
-use crate::leaders::heads::Head;
+use crate::leaders::head_timestamps::Head;
+use crate::leaders::oldest_message_age::OldMessage;
 use crate::member::Member;
-use crate::protocol::groups::group_of;
-use crate::protocol::report::{Question, ReportPart};
+use crate::peer_protocol::raft_group_ids::group_of;
+use crate::peer_protocol::stats_reports::{ReportPart, ReportQuery};
 
 /// The maximum size of the properties that a client sent about itself. Reports leave out larger properties.
-const MOST_PROPERTIES_BYTES: usize = 4 << 10;
+const MAX_PROPERTIES_BYTES: usize = 4 << 10;
 /// A part of a report ends after the item that brings it to this size.
 const PART_BYTES: usize = 256 << 10;
 
 impl Member {
     /// Answers a question about this member, in parts of limited size. Returns at least one part.
-    pub(crate) fn report(&mut self, question: &Question) -> Vec<ReportPart> {
+    pub(crate) fn report(&mut self, question: &ReportQuery) -> Vec<ReportPart> {
         let mut parts = vec![ReportPart::default()];
         let mut bytes = 0;
         let mut next = |parts: &mut Vec<ReportPart>, size: usize| {
@@ -44,13 +44,13 @@ impl Member {
             bytes += size;
         };
         match question {
-            Question::Queues | Question::Queue(_) | Question::SomeQueues(_) => {
-                for (queue, figures, usage) in self.queue_figures(question) {
+            ReportQuery::Queues | ReportQuery::Queue(_) | ReportQuery::SomeQueues(_) => {
+                for (queue, reported, usage) in self.queue_stats(question) {
                     let tags = [&usage.single_active_tag, &usage.exclusive_tag];
                     let names = usage.named_consumers().map(|(consumer, _)| 48 + consumer.name.len());
                     next(&mut parts, 48 + tags.into_iter().flatten().map(String::len).chain(names).sum::<usize>());
                     if let Some(part) = parts.last_mut() {
-                        part.queues.push((queue, figures));
+                        part.queues.push((queue, reported));
                         part.details.usages.push((queue, usage));
                     }
                 }
@@ -59,16 +59,16 @@ impl Member {
                     parts.last_mut().into_iter().for_each(|part| part.details.readers.push(readers));
                 }
             }
-            Question::Counters => parts[0].details.counters = Some(self.cx.counters()),
-            Question::Holdings => {
-                for held in self.holdings() {
+            ReportQuery::Counters => parts[0].details.counters = Some(self.cx.counters()),
+            ReportQuery::MemoryUsage => {
+                for held in self.memory_usage() {
                     next(&mut parts, 32 + held.vhost.len() + held.user.len());
                     if let Some(part) = parts.last_mut() {
-                        part.holdings.push(held);
+                        part.memory_usage.push(held);
                     }
                 }
             }
-            Question::Links => {
+            ReportQuery::Links => {
                 for link in self.own_links() {
                     next(&mut parts, link.to_bytes().len());
                     if let Some(part) = parts.last_mut() {
@@ -76,37 +76,37 @@ impl Member {
                     }
                 }
             }
-            Question::Exchanges => {
+            ReportQuery::Exchanges => {
                 let now_ms = self.cx.wall_ms;
                 for (vhost, name, traffic) in self.clients.publishers.exchanges.all() {
                     next(&mut parts, 32 + vhost.len() + name.len());
                     let (published, routed) = (Rate::of(&traffic.published, now_ms), Rate::of(&traffic.routed, now_ms));
-                    let figures = ((vhost.to_owned(), name.to_owned()), ExchangeFigures { published, routed });
-                    parts.last_mut().into_iter().for_each(|part| part.exchanges.push(figures.clone()));
+                    let reported = ((vhost.to_owned(), name.to_owned()), ExchangeStats { published, routed });
+                    parts.last_mut().into_iter().for_each(|part| part.exchanges.push(reported.clone()));
                 }
             }
-            Question::Reach { queue, messages } => {
+            ReportQuery::Reach { queue, messages } => {
                 parts[0].reach = self.leaders.reach(*queue, messages, &self.cluster);
             }
-            Question::Inspect { queue, what } => parts[0].findings = self.findings(*queue, *what),
-            Question::Sessions(sessions) => {
+            ReportQuery::Inspect { queue, what } => parts[0].findings = self.inspection_result(*queue, *what),
+            ReportQuery::Sessions(sessions) => {
                 parts[0].sessions = sessions.iter().filter_map(|id| Some((*id, self.session_report(*id)?))).collect();
             }
-            Question::Paths(end) => parts[0].paths = vec![self.message_paths(end)],
-            Question::History(queue) => parts[0].history = self.leaders.history_of(*queue, &self.cluster, &self.cx),
-            Question::Uses => parts[0].uses = self.clients.connections.uses(&self.cluster),
-            Question::Member => {
-                let (figures, risks) = self.member_figures();
-                (parts[0].members, parts[0].repairs) = (vec![figures], self.repairs());
+            ReportQuery::Paths(end) => parts[0].paths = vec![self.message_paths(end)],
+            ReportQuery::History(queue) => parts[0].history = self.leaders.history_of(*queue, &self.cluster, &self.cx),
+            ReportQuery::Uses => parts[0].uses = self.clients.connections.connection_counts(&self.cluster),
+            ReportQuery::Member => {
+                let (reported, risks) = self.member_stats();
+                (parts[0].members, parts[0].repairs) = (vec![reported], self.repairs());
                 for risk in risks {
                     next(&mut parts, 32 + risk.queue.len());
                     parts.last_mut().into_iter().for_each(|part| part.risks.push(risk.clone()));
                 }
             }
-            // `Leaders::show_messages` sends this answer, because it may have to read the messages from the disk.
-            Question::Messages { .. } => {}
-            Question::Clients | Question::Consumers(_) => {
-                let only = if let Question::Consumers(queue) = question { Some(*queue) } else { None };
+            // `Leaders::peek_messages` sends this answer, because it may have to read the messages from the disk.
+            ReportQuery::Messages { .. } => {}
+            ReportQuery::Clients | ReportQuery::Consumers(_) => {
+                let only = if let ReportQuery::Consumers(queue) = question { Some(*queue) } else { None };
                 for (_, machine, queue) in self.led_queues(only.as_ref().map(std::slice::from_ref)) {
                     let Some((active, _)) = machine.single_active_consumer(queue) else { continue };
                     next(&mut parts, 32);
@@ -117,8 +117,7 @@ impl Member {
                     client.session.is_open() && client.endpoint.caller.is_listed() && only.is_none_or(has_consumer)
                 };
                 let sessions = self.clients.connections.all().filter(|(_, client)| is_wanted(client));
-                let others =
-                    self.clients.connections.sessionless.values().filter(|raw| raw.is_open() && only.is_none());
+                let others = self.clients.connections.raw.values().filter(|raw| raw.is_open() && only.is_none());
                 let others = others.map(|raw| endpoint_report(raw.conn.0, &raw.endpoint, self.cx.wall_ms));
                 for report in sessions.map(|(conn, client)| client_report(conn.0, client, only, self)).chain(others) {
                     next(&mut parts, size_of_client(&report));
@@ -132,15 +131,15 @@ impl Member {
     }
 
     /// `None` unless this member leads the queue.
-    fn findings(&self, queue: QueueId, what: Inspection) -> Option<Findings> {
+    fn inspection_result(&self, queue: QueueId, what: Inspection) -> Option<InspectionResult> {
         let (group, machine, _) = self.led_queues(Some(&[queue])).pop()?;
         let now_ms = self.leaders.time_of(group, &self.cluster, &self.cx);
         Some(match what {
             Inspection::Unacked { after, count } => {
-                Findings::Unacked { page: machine.unacked(queue, after, count.into(), now_ms) }
+                InspectionResult::Unacked { page: machine.unacked(queue, after, count.into(), now_ms) }
             }
             Inspection::MessageGroups { count } => {
-                Findings::MessageGroups { report: machine.message_groups(queue, count.into(), now_ms) }
+                InspectionResult::MessageGroups { report: machine.message_groups(queue, count.into(), now_ms) }
             }
         })
     }
@@ -149,7 +148,7 @@ impl Member {
         let client = self.clients.connections.client_of(id).filter(|client| client.endpoint.caller.is_listed())?;
         let own_name = client.session.client_properties().and_then(|properties| properties.get("connection_name"));
         Some(SessionReport {
-            member: self.cluster.roster().name_or_number(self.cluster.me()),
+            member: self.cluster.member_view().name_or_number(self.cluster.me()),
             peer: client.endpoint.peer.clone(),
             user: client.endpoint.identity.name.clone(),
             own_name: own_name.and_then(|name| Some(ShortStr::truncated(name.as_text()?).to_string())),
@@ -157,7 +156,7 @@ impl Member {
     }
 
     /// The queues that this member leads or has alone, each with its group and machine. With `only`, those among these.
-    fn led_queues(&self, only: Option<&[QueueId]>) -> Vec<(GroupId, &QueueMachine, QueueId)> {
+    fn led_queues(&self, only: Option<&[QueueId]>) -> Vec<(RaftGroupId, &QueueMachine, QueueId)> {
         let own = self.cluster.local.transient_group();
         let machine_of = |group| self.leaders.queue_machine(group, &self.cluster);
         let Some(only) = only else {
@@ -175,33 +174,33 @@ impl Member {
 
     /// The queues that this member leads, and the streams that its clients read.
     pub(super) fn own_queues(&mut self) -> Vec<OwnQueue> {
-        let (led, mut read) = (self.queue_figures(&Question::Queues), self.readers_for(&Question::Queues));
-        let named = |queue: QueueId, figures, usage, is_only_read| {
+        let (led, mut read) = (self.queue_stats(&ReportQuery::Queues), self.readers_for(&ReportQuery::Queues));
+        let named = |queue: QueueId, reported, usage, is_only_read| {
             let info = self.cluster.metadata()?.queue(queue)?;
-            Some(OwnQueue { vhost: info.vhost.clone(), name: info.name.clone(), figures, usage, is_only_read })
+            Some(OwnQueue { vhost: info.vhost.clone(), name: info.name.clone(), stats: reported, usage, is_only_read })
         };
         let mut own = Vec::new();
-        for (queue, figures, usage) in led {
-            let figures = read.remove(&queue).map_or(figures, |readers| figures.with_readers(readers));
-            own.extend(named(queue, figures, usage, false));
+        for (queue, reported, usage) in led {
+            let reported = read.remove(&queue).map_or(reported, |readers| reported.with_readers(readers));
+            own.extend(named(queue, reported, usage, false));
         }
         for (queue, readers) in read {
-            own.extend(named(queue, QueueFigures::default().with_readers(readers), QueueUsage::default(), true));
+            own.extend(named(queue, LeaderQueueStats::default().with_readers(readers), QueueUsage::default(), true));
         }
         own
     }
 
-    fn queue_figures(&mut self, question: &Question) -> Vec<(QueueId, QueueFigures, QueueUsage)> {
-        let (mut figures, mut old, mut heads) = (Vec::new(), Vec::new(), Vec::new());
+    fn queue_stats(&mut self, question: &ReportQuery) -> Vec<(QueueId, LeaderQueueStats, QueueUsage)> {
+        let (mut reported, mut old, mut heads) = (Vec::new(), Vec::new(), Vec::new());
         for (group, machine, queue) in self.led_queues(question.queues()) {
             let Some(stats) = machine.stats(queue) else { continue };
             let now_ms = self.leaders.time_of(group, &self.cluster, &self.cx);
             let oldest = machine.oldest_index(queue);
             let arrived_ms = oldest.and_then(|index| machine.applied_ms(index));
             if let (Some(index), None) = (oldest, arrived_ms) {
-                old.push((figures.len(), OldMessage { group, queue, index }));
+                old.push((reported.len(), OldMessage { group, queue, index }));
             }
-            heads.extend(machine.head(queue).map(|at| (figures.len(), Head { group, queue, at })));
+            heads.extend(machine.head(queue).map(|at| (reported.len(), Head { group, queue, at })));
             let stream = machine.stream(queue);
             let consumers: Vec<_> = stream.iter().flat_map(|it| self.kafka.lags.consumers_of(queue, it)).collect();
             let lags_ms = stream.map(|it| consumers.iter().map(|named| lag_ms(it, named.offset, now_ms)).collect());
@@ -214,39 +213,39 @@ impl Member {
                 lags_ms: lags_ms.unwrap_or_default(),
                 paused_for_ms: machine.paused_since_ms(queue).map(|since_ms| now_ms.saturating_sub(since_ms)),
             };
-            figures.push((queue, figures_of(machine, queue, stats, arrived_ms, now_ms), usage));
+            reported.push((queue, stats_of(machine, queue, stats, arrived_ms, now_ms), usage));
         }
         let (places, old): (Vec<usize>, Vec<OldMessage>) = old.into_iter().unzip();
-        if *question == Question::Queues {
+        if *question == ReportQuery::Queues {
             self.leaders.forget_arrivals_except(&old);
         }
         self.leaders.look_up_arrivals(&old, &mut self.cluster, &mut self.cx);
         for (place, old) in places.into_iter().zip(old) {
             let arrived_ms = self.leaders.arrivals().of(old.queue);
             let now_ms = self.leaders.time_of(old.group, &self.cluster, &self.cx);
-            figures[place].1.oldest_age_ms = arrived_ms.map(|at_ms| now_ms.saturating_sub(at_ms));
+            reported[place].1.oldest_age_ms = arrived_ms.map(|at_ms| now_ms.saturating_sub(at_ms));
         }
         let (places, heads): (Vec<usize>, Vec<Head>) = heads.into_iter().unzip();
         let timestamps = self.leaders.head_timestamps(&heads, &mut self.cluster, &mut self.cx);
         for (place, timestamp) in places.into_iter().zip(timestamps) {
-            figures[place].2.head_timestamp = timestamp;
+            reported[place].2.head_timestamp = timestamp;
         }
-        figures
+        reported
     }
 }
 
-fn figures_of(
+fn stats_of(
     machine: &QueueMachine,
     queue: QueueId,
     stats: QueueStats,
     arrived_ms: Option<u64>,
     now_ms: u64,
-) -> QueueFigures {
+) -> LeaderQueueStats {
     let activity = machine.activity(queue).unwrap_or_default();
     let (ready_bytes, unacked_bytes) = machine.body_bytes(queue);
     let (ready, unacked) = machine.growth(queue, now_ms);
     let rate = |meter: Meter| Rate::of(&meter, now_ms);
-    QueueFigures {
+    LeaderQueueStats {
         ready: stats.ready,
         ready_bytes,
         unacked: stats.unacked,
@@ -278,13 +277,13 @@ impl Member {
         moves.into_iter().flatten().filter(goes_on).map(report).collect()
     }
 
-    fn member_figures(&self) -> (MemberFigures, Vec<ZoneRisk>) {
+    fn member_stats(&self) -> (MemberStats, Vec<ZoneRisk>) {
         let statuses = self.cluster.replicas.statuses();
-        let behind = members_behind(&statuses, self.cluster.roster()).into_iter();
+        let behind = members_behind(&statuses, self.cluster.member_view()).into_iter();
         let (memory, space) = (self.cluster.alarms.memory, self.cluster.alarms.space().unwrap_or_default());
         let slowest_write =
             self.cluster.replicas.hosts().map_or(Duration::ZERO, |it| it.slowest_write_time(self.cx.now));
-        let figures = MemberFigures {
+        let reported = MemberStats {
             leading: statuses.iter().filter(|(_, status)| status.me_leading).count() as u64,
             replicas: statuses.len() as u64,
             behind: behind.map(|(name, count)| (name, count as u64)).collect(),
@@ -298,16 +297,16 @@ impl Member {
             still_ms: (self.cx.still_ms.per_1000_s(self.cx.wall_ms) / 1000).min(1000),
             connections: self.clients.connections.endpoints().filter(|(_, it)| it.caller.is_listed()).count() as u64,
             dead_letters: self.leaders.dead_letters_waiting(&self.cluster),
-            streams: Some(stream_room(&self.cluster.replicas, &self.cluster.alarms)),
+            streams: Some(stream_disk_usage(&self.cluster.replicas, &self.cluster.alarms)),
         };
-        (figures, zone_risks(&statuses, self.cluster.roster()))
+        (reported, zone_risks(&statuses, self.cluster.member_view()))
     }
 }
 
 /// With `only`, the report has only the consumers of this queue, and their channels.
 fn client_report(conn: u64, client: &Client, only: Option<QueueId>, member: &Member) -> ClientReport {
     let (cluster, now_ms) = (&member.cluster, member.cx.wall_ms);
-    let properties = client.session.client_properties().filter(|it| it.as_bytes().len() <= MOST_PROPERTIES_BYTES);
+    let properties = client.session.client_properties().filter(|it| it.as_bytes().len() <= MAX_PROPERTIES_BYTES);
     let channels = client.channels.iter().filter(|(_, channel)| only.is_none_or(|queue| consumes(channel, queue)));
     let channels = channels.map(|(id, channel)| {
         let view = client.session.view_channel(*id).unwrap_or_default();

@@ -5,13 +5,13 @@ use holdfast_queue::queue::Meter;
 use holdfast_session::ChannelId;
 
 use crate::admin::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd, Rate};
-use crate::clients::connections::sessions::Client;
-use crate::clients::connections::traffic::{Deliveries, Publishes, QueueDeliveries};
+use crate::clients::connections::session_state::Client;
+use crate::clients::connections::traffic_stats::{DeliveryCounters, PublishCounters, QueueDeliveries};
+use crate::io::ConnId;
 use crate::member::Member;
-use crate::seam::ConnId;
 
 /// Maximum number of paths of each kind that a member reports. The busiest come first.
-const MOST_PATHS: usize = 200;
+const MAX_PATHS: usize = 200;
 
 impl Member {
     pub(super) fn message_paths(&self, end: &PathEnd) -> MessagePaths {
@@ -72,13 +72,13 @@ impl Member {
             let place = place_of(conn, *id, client);
             let name = |queue: &QueueId| self.queue_name(*queue, &client.endpoint.vhost);
             let (publishes, deliveries) = channel.traffic.parts();
-            if let Some(Publishes { exchanges, queues, .. }) = publishes {
+            if let Some(PublishCounters { exchanges, queues, .. }) = publishes {
                 let published = exchanges.iter().map(|(exchange, it)| (exchange.to_string(), self.rate(it)));
                 paths.published.extend(published.map(|(exchange, rate)| ((place.clone(), exchange), rate)));
                 let filled = queues.iter().filter_map(|(queue, it)| Some((name(queue)?, self.rate(it))));
                 paths.filled.extend(filled.map(|(queue, rate)| ((place.clone(), queue), rate)));
             }
-            if let Some(Deliveries { queues, .. }) = deliveries {
+            if let Some(DeliveryCounters { queues, .. }) = deliveries {
                 let delivered = queues.iter().filter_map(|(queue, it)| Some((name(queue)?, self.deliveries(it))));
                 paths.delivered.extend(delivered.map(|(queue, it)| ((place.clone(), queue), it)));
             }
@@ -129,5 +129,5 @@ fn busiest<T>(paths: &mut Vec<T>, rate: impl Fn(&T) -> Rate) {
         let Rate { total, per_1000_s } = rate(path);
         std::cmp::Reverse((per_1000_s, total))
     });
-    paths.truncate(MOST_PATHS);
+    paths.truncate(MAX_PATHS);
 }

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{GroupId, MemberId, QueueId, ReplicaId};
+use holdfast_queue::ids::{MemberId, QueueId, RaftGroupId, ReplicaId};
 use holdfast_queue::meta::{MetaCommand, MetaMachine, Placement, PolicyKind, QueueInfo};
-use holdfast_replica::GroupStatus;
+use holdfast_replica::RaftGroupStatus;
 
 use crate::admin::requests::CAUGHT_UP;
 use crate::admin::{AdminError, AdminErrorKind, PolicyReport, QueueReplica, QueueReport};
 use crate::api::refused;
 use crate::cluster::Cluster;
-use crate::cluster::admin_requests::need_metadata;
-use crate::cluster::membership::roster::Roster;
+use crate::cluster::membership::member_list::MemberView;
+use crate::cluster::pending_admin_requests::need_metadata;
 use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
 
@@ -31,7 +31,7 @@ pub(crate) fn queue_reports(limit: usize, cluster: &Cluster) -> Vec<QueueReport>
 }
 
 pub(super) fn queue_report(meta: &MetaMachine, queue: QueueId, info: &QueueInfo, cluster: &Cluster) -> QueueReport {
-    let name = |member: MemberId| cluster.roster().name_or_number(member);
+    let name = |member: MemberId| cluster.member_view().name_or_number(member);
     let mut report = QueueReport {
         vhost: info.vhost.clone(),
         name: info.name.clone(),
@@ -74,14 +74,18 @@ pub(super) fn queue_report(meta: &MetaMachine, queue: QueueId, info: &QueueInfo,
 }
 
 /// Tells whether a group that this member leads has fewer voters than it should, or a voter that does not answer.
-pub(crate) fn is_under_replicated(group: GroupId, status: &GroupStatus, metadata: Option<&MetaMachine>) -> bool {
+pub(crate) fn is_under_replicated(
+    group: RaftGroupId,
+    status: &RaftGroupStatus,
+    metadata: Option<&MetaMachine>,
+) -> bool {
     let voters = || status.peers.iter().filter(|peer| peer.voter);
     let expected = metadata.map_or(0, |meta| meta.voters_expected(group));
     voters().count() < expected || voters().any(|peer| !peer.live)
 }
 
 /// Counts by the metadata, so that queues without a leader are among them.
-pub(crate) fn queues_lacking_replicas(roster: Roster<'_>) -> u64 {
+pub(crate) fn queues_lacking_replicas(roster: MemberView<'_>) -> u64 {
     let Some(meta) = roster.metadata else { return 0 };
     let is_heard = |voter: &&ReplicaId| {
         voter.member == roster.me || roster.peers.get(voter.member).is_some_and(|peer| !peer.suspected)
@@ -94,7 +98,10 @@ pub(crate) fn queues_lacking_replicas(roster: Roster<'_>) -> u64 {
 
 /// Looks at the groups that this member leads. Returns each member whose voters are behind or do not answer, with
 /// the number of groups in which this is so.
-pub(crate) fn members_behind(statuses: &[(GroupId, GroupStatus)], roster: Roster<'_>) -> BTreeMap<String, usize> {
+pub(crate) fn members_behind(
+    statuses: &[(RaftGroupId, RaftGroupStatus)],
+    roster: MemberView<'_>,
+) -> BTreeMap<String, usize> {
     let mut behind = BTreeMap::new();
     for (_, status) in statuses.iter().filter(|(_, status)| status.me_leading) {
         for peer in status.peers.iter().filter(|peer| peer.voter && (!peer.live || peer.lag > CAUGHT_UP)) {
@@ -106,7 +113,7 @@ pub(crate) fn members_behind(statuses: &[(GroupId, GroupStatus)], roster: Roster
 }
 
 /// Tells whether the member's replica is in sync, or `None` if this member does not lead the group.
-fn is_synchronised(group: GroupId, member: MemberId, replicas: &Replicas, leaders: &KnownLeaders) -> Option<bool> {
+fn is_synchronised(group: RaftGroupId, member: MemberId, replicas: &Replicas, leaders: &KnownLeaders) -> Option<bool> {
     let host = replicas.hosts().filter(|_| leaders.leads(group))?;
     Some(host.is_in_sync(group, member))
 }

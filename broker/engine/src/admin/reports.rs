@@ -2,24 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{GroupId, MemberId, ReplicaId};
-use holdfast_queue::meta::{MetaMachine, Standing, UserInfo};
+use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_queue::meta::{MemberLifecycle, MetaMachine, UserInfo};
 use holdfast_queue::{AnyMachine, Machine};
-use holdfast_replica::{GroupStatus, PeerStatus, Role};
+use holdfast_replica::{PeerStatus, RaftGroupStatus, Role};
 
 use crate::admin::queue_reports::{is_under_replicated, members_behind};
 use crate::admin::requests::CAUGHT_UP;
-use crate::admin::zone_faults::{Risk, described, zone_faults};
+use crate::admin::zone_risk_text::{Risk, described, zone_faults};
 use crate::admin::{
-    Alarm, GroupCounts, GroupReport, Health, KnownMember, MemberState, NamedQueues, ReplicaReport, UserReport,
+    Alarm, GroupReport, Health, KnownMember, MemberState, NamedQueues, RaftGroupCounts, ReplicaReport, UserReport,
 };
 use crate::api::ZoneFault;
 use crate::api::alarms::Alarms;
 use crate::cluster::alarms::AlarmState;
+use crate::cluster::membership::member_list::MemberView;
 use crate::cluster::membership::readiness::Readiness;
-use crate::cluster::membership::roster::Roster;
 use crate::cluster::replicas::Replicas;
-use crate::cluster::volumes::{bytes_to_move, data_by_member};
+use crate::cluster::volume_usage::{bytes_to_move, data_by_member};
 use crate::cx::Cx;
 use crate::member::Member;
 
@@ -36,7 +36,7 @@ pub(super) fn user_reports(metadata: Option<&MetaMachine>) -> Vec<UserReport> {
     meta.users().map(report).collect()
 }
 
-pub(super) fn alarms_by_name(roster: Roster<'_>, alarms: &AlarmState, cx: &Cx) -> Vec<Alarm> {
+pub(super) fn alarms_by_name(roster: MemberView<'_>, alarms: &AlarmState, cx: &Cx) -> Vec<Alarm> {
     let me = roster.me;
     let name = |member| match member == me {
         true => cx.config.name.clone(),
@@ -52,10 +52,14 @@ pub(super) fn alarms_by_name(roster: Roster<'_>, alarms: &AlarmState, cx: &Cx) -
     alarmed.map(named).collect()
 }
 
-pub(super) fn group_counts(statuses: &[(GroupId, GroupStatus)], me: MemberId, replicas: &Replicas) -> GroupCounts {
-    let mut counts = GroupCounts { total: statuses.len() as u64, ..GroupCounts::default() };
+pub(super) fn group_counts(
+    statuses: &[(RaftGroupId, RaftGroupStatus)],
+    me: MemberId,
+    replicas: &Replicas,
+) -> RaftGroupCounts {
+    let mut counts = RaftGroupCounts { total: statuses.len() as u64, ..RaftGroupCounts::default() };
     let own = replicas.metadata().and_then(|meta| meta.member(me));
-    let is_leaving = own.is_some_and(|member| member.standing != Standing::Present);
+    let is_leaving = own.is_some_and(|member| member.lifecycle != MemberLifecycle::Present);
     for (group, status) in statuses {
         if is_leaving {
             counts.leaving_bytes += message_bytes(*group, replicas);
@@ -73,7 +77,7 @@ pub(super) fn group_counts(statuses: &[(GroupId, GroupStatus)], me: MemberId, re
 }
 
 /// Returns the size of the messages in this member's replica of a group, in bytes.
-fn message_bytes(group: GroupId, replicas: &Replicas) -> u64 {
+fn message_bytes(group: RaftGroupId, replicas: &Replicas) -> u64 {
     let machine = replicas.hosts().and_then(|host| host.machine(group)).and_then(AnyMachine::queue);
     let queues = machine.into_iter().flat_map(|machine| machine.queues());
     queues.map(|(_, stats)| stats.ready_bytes + stats.unacked_bytes).sum()
@@ -86,7 +90,7 @@ fn lacking_copies(metadata: Option<&MetaMachine>) -> Option<NamedQueues> {
     Some(NamedQueues { count: meta.queues_lacking_copies().count() as u64, names }).filter(|it| it.count > 0)
 }
 
-fn stuck_by_member(roster: Roster<'_>, replicas: &Replicas) -> BTreeMap<String, Vec<String>> {
+fn stuck_by_member(roster: MemberView<'_>, replicas: &Replicas) -> BTreeMap<String, Vec<String>> {
     let mut stuck: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let Some(host) = replicas.hosts() else { return stuck };
     for (group, member) in host.stuck_replicas() {
@@ -96,7 +100,7 @@ fn stuck_by_member(roster: Roster<'_>, replicas: &Replicas) -> BTreeMap<String, 
     stuck
 }
 
-pub(super) fn members_health(roster: Roster<'_>, readiness: &Readiness) -> Vec<KnownMember> {
+pub(super) fn members_health(roster: MemberView<'_>, readiness: &Readiness) -> Vec<KnownMember> {
     let Some(meta) = roster.metadata else { return Vec::new() };
     let expected = meta.cluster().map(|cluster| cluster.expected.as_slice()).unwrap_or_default();
     let mut seen = BTreeSet::new();
@@ -124,9 +128,9 @@ pub(super) fn members_health(roster: Roster<'_>, readiness: &Readiness) -> Vec<K
 /// For each group led here and each zone whose failure would stop it: the number of up-to-date voters that would be
 /// left, the number that is needed, and why too few would be left.
 pub(super) fn explained_zone_risks<'a>(
-    statuses: &[(GroupId, GroupStatus)],
-    roster: Roster<'a>,
-) -> Vec<(GroupId, &'a str, u64, u64, String)> {
+    statuses: &[(RaftGroupId, RaftGroupStatus)],
+    roster: MemberView<'a>,
+) -> Vec<(RaftGroupId, &'a str, u64, u64, String)> {
     let Some(meta) = roster.metadata else { return Vec::new() };
     let zone_of = |member: MemberId| meta.member(member).map_or("", |member| member.zone.as_str());
     let mut risks = Vec::new();
@@ -158,13 +162,13 @@ pub(super) fn explained_zone_risks<'a>(
 }
 
 /// Finds the groups led here that would stop if some zone failed.
-fn zone_faults_here(statuses: &[(GroupId, GroupStatus)], roster: Roster<'_>) -> Vec<ZoneFault> {
+fn zone_faults_here(statuses: &[(RaftGroupId, RaftGroupStatus)], roster: MemberView<'_>) -> Vec<ZoneFault> {
     let Some(meta) = roster.metadata else { return Vec::new() };
-    let queue = |group: GroupId| {
+    let queue = |group: RaftGroupId| {
         let info = meta.group(group)?.queues.first().and_then(|queue| meta.queue(*queue))?;
         Some((info.vhost.to_string(), info.name.to_string()))
     };
-    let risk = |(group, zone, _, _, why): (GroupId, &str, u64, u64, String)| Risk {
+    let risk = |(group, zone, _, _, why): (RaftGroupId, &str, u64, u64, String)| Risk {
         queue: queue(group),
         zone: zone.to_owned(),
         why,
@@ -172,7 +176,7 @@ fn zone_faults_here(statuses: &[(GroupId, GroupStatus)], roster: Roster<'_>) -> 
     zone_faults(explained_zone_risks(statuses, roster).into_iter().map(risk).collect())
 }
 
-pub(super) fn group_reports(limit: usize, roster: Roster<'_>, replicas: &Replicas) -> Vec<GroupReport> {
+pub(super) fn group_reports(limit: usize, roster: MemberView<'_>, replicas: &Replicas) -> Vec<GroupReport> {
     let Some(host) = replicas.hosts() else { return Vec::new() };
     let reports =
         host.groups().take(limit).filter_map(|group| Some(group_report(group, host.status(group)?, roster, replicas)));
@@ -180,9 +184,9 @@ pub(super) fn group_reports(limit: usize, roster: Roster<'_>, replicas: &Replica
 }
 
 pub(super) fn group_report(
-    group: GroupId,
-    status: GroupStatus,
-    roster: Roster<'_>,
+    group: RaftGroupId,
+    status: RaftGroupStatus,
+    roster: MemberView<'_>,
     replicas: &Replicas,
 ) -> GroupReport {
     let name = |member: MemberId| roster.name_or_number(member);
@@ -227,7 +231,7 @@ impl Member {
     /// The process adds what only it knows, such as its version and its disk.
     pub fn health(&self) -> Health {
         let statuses = self.cluster.replicas.statuses();
-        let zone_faults = zone_faults_here(&statuses, self.cluster.roster());
+        let zone_faults = zone_faults_here(&statuses, self.cluster.member_view());
         let blocker = match self.cluster.metadata() {
             _ if self.cluster.diverged.kept(&self.cluster.replicas).next().is_some() => {
                 Some("this member has diverged replicas".into())
@@ -236,7 +240,7 @@ impl Member {
             Some(_) => described(&zone_faults),
         };
         let own = self.cluster.local.identity().membership.as_ref();
-        let leader = self.cluster.leaders.leader_of(GroupId::META);
+        let leader = self.cluster.leaders.leader_of(RaftGroupId::META);
         Health {
             member_uuid: self.cluster.local.identity().uuid.to_string(),
             member_id: own.map(|own| own.member.0),
@@ -256,10 +260,10 @@ impl Member {
             },
             ready: self.cluster.readiness.was_ready(),
             catching_up: self.cluster.readiness.catch_up.progress,
-            metadata_leader: leader.and_then(|leader| self.cluster.roster().name_of(leader)),
+            metadata_leader: leader.and_then(|leader| self.cluster.member_view().name_of(leader)),
             quorum: self.cluster.lease_fresh(&self.cx),
             groups: group_counts(&statuses, self.cluster.me(), &self.cluster.replicas),
-            behind: members_behind(&statuses, self.cluster.roster())
+            behind: members_behind(&statuses, self.cluster.member_view())
                 .into_iter()
                 .map(|(name, groups)| (name, groups as u64))
                 .collect(),
@@ -273,24 +277,24 @@ impl Member {
             ))
             .filter(|names| !names.is_empty())
             .map(Into::into),
-            stuck: stuck_by_member(self.cluster.roster(), &self.cluster.replicas)
+            stuck: stuck_by_member(self.cluster.member_view(), &self.cluster.replicas)
                 .into_iter()
                 .map(|(member, names)| (member, names.into()))
                 .collect(),
             last_failover: self.admin.last_failover,
             failovers: self.admin.failovers,
-            members: members_health(self.cluster.roster(), &self.cluster.readiness),
+            members: members_health(self.cluster.member_view(), &self.cluster.readiness),
             data: data_by_member(&self.cluster),
             bytes_to_move: bytes_to_move(&self.cluster),
             slow_members: self.cluster.slow_members_by_name(),
-            alarms: alarms_by_name(self.cluster.roster(), &self.cluster.alarms, &self.cx),
+            alarms: alarms_by_name(self.cluster.member_view(), &self.cluster.alarms, &self.cx),
             blocked_connections: self.clients.connections.blocked_connections() as u64,
             lacking_copies: lacking_copies(self.cluster.metadata()),
             links_paused_by_restore: self.cluster.metadata().is_some_and(|meta| meta.links_paused_by_restore()),
             zone_fault_tolerant: blocker.is_none(),
             zone_fault_blocker: blocker,
             zone_faults,
-            archive: self.safekeeping.archive.status(&self.cluster, &self.cx),
+            archive: self.backup_recovery.archive.status(&self.cluster, &self.cx),
             ..Health::default()
         }
     }

@@ -2,38 +2,38 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_queue::ids::{MemberId, RaftGroupId};
 use holdfast_queue::meta::{
-    ApplyTo, MetaCommand, MetaMachine, MetaReply, NewMember, NewPolicy, NewUser, PolicyKind, Refusal, Standing,
+    ApplyTo, MemberLifecycle, MetaCommand, MetaMachine, MetaReply, NewMember, NewPolicy, NewUser, PolicyKind, Refusal,
     keys_not_honoured,
 };
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
-use crate::admin::access::streams_too_new;
 use crate::admin::canary::{canary_preparation, canary_readiness};
-use crate::admin::gathering::Gatherings;
+use crate::admin::management_requests::streams_too_new;
 use crate::admin::passwords;
 use crate::admin::queue_reports::{policy_reports, queue_deletion, queue_reports};
 use crate::admin::reports::{group_reports, members_health, user_reports};
-use crate::admin::stream_watch::RoomWarnings;
+use crate::admin::scatter_gather::PendingGathers;
+use crate::admin::stream_monitor::StreamDiskWarnings;
 use crate::admin::{
     AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, ExpectedMember, Failover, UserCredentials,
 };
 use crate::api::refused;
+use crate::backup_recovery::archive::coordinator::Coordinator;
+use crate::backup_recovery::archive::coordinator::admin_requests::no_archive;
+use crate::backup_recovery::in_place_restore::restore_id;
 use crate::cluster::Cluster;
-use crate::cluster::admin_requests::{AdminRequests, need_metadata};
-use crate::cluster::membership::local::LocalMember;
-use crate::cluster::membership::roster::Roster;
+use crate::cluster::membership::local_identity::LocalMember;
+use crate::cluster::membership::member_list::MemberView;
+use crate::cluster::pending_admin_requests::{AdminRequests, need_metadata};
 use crate::cluster::replicas::Replicas;
+use crate::command_waiters::Waiter;
 use crate::cx::Cx;
+use crate::io::AdminRequestId;
 use crate::member::Member;
-use crate::safekeeping::archive::coordinator::Coordinator;
-use crate::safekeeping::archive::coordinator::requests::no_archive;
-use crate::safekeeping::in_place::restore_id;
-use crate::seam::AdminRequestId;
 use crate::shovels::Shovels;
-use crate::waiting::Waiter;
 
 /// A voter that lacks at most this many entries counts as caught up.
 pub(crate) const CAUGHT_UP: u64 = 1_000;
@@ -43,8 +43,8 @@ pub(crate) const CAUGHT_UP: u64 = 1_000;
 pub(crate) struct AdminState {
     bootstrap: BTreeSet<AdminRequestId>,
     drains: BTreeMap<AdminRequestId, Instant>,
-    pub(super) gatherings: Gatherings,
-    room_warnings: RoomWarnings,
+    pub(super) gathers: PendingGathers,
+    stream_disk_warnings: StreamDiskWarnings,
     pub(crate) last_failover: Option<Failover>,
     pub(crate) failovers: u64,
 }
@@ -81,21 +81,21 @@ pub(super) fn refusal_of_metadata(refusal: Refusal) -> AdminError {
 /// Tells whether this member founded the cluster and has not created group 0 yet. After a forced recovery, member 1
 /// may also lack group 0, although other members have it. It does not count as the founder, because the recovery
 /// has set `meta_generation` in its identity to more than 0.
-fn is_founder_without_metadata(local: &LocalMember, replicas: &Replicas) -> bool {
-    let has_metadata = replicas.hosts().is_some_and(|host| host.key(GroupId::META).is_some());
+fn is_bootstrap_member_without_metadata(local: &LocalMember, replicas: &Replicas) -> bool {
+    let has_metadata = replicas.hosts().is_some_and(|host| host.key(RaftGroupId::META).is_some());
     let own = local.identity().membership.as_ref();
     !has_metadata && own.is_some_and(|own| own.member == MemberId(1) && own.meta_generation == 0)
 }
 
 /// Returns the member of this name, if it can leave now without a loss of majority in any group.
-fn member_to_remove(name: &str, roster: Roster<'_>) -> Result<MemberId, AdminError> {
+fn member_to_remove(name: &str, roster: MemberView<'_>) -> Result<MemberId, AdminError> {
     let Some(meta) = roster.metadata else {
         return Err(refused(AdminErrorKind::Unavailable, "this member has no metadata yet", "ask another member"));
     };
     // Of two members with this name, one has replaced the other. Select the new one, because the replaced one is
     // already leaving.
     let mut named = meta.members().filter(|(_, info)| info.name == name).collect::<Vec<_>>();
-    named.sort_by_key(|(_, info)| matches!(info.standing, Standing::Replaced { .. }));
+    named.sort_by_key(|(_, info)| matches!(info.lifecycle, MemberLifecycle::Replaced { .. }));
     let Some((id, _)) = named.first().copied() else {
         return Err(refused(AdminErrorKind::NotFound, format!("there is no member '{name}'"), ""));
     };
@@ -118,7 +118,7 @@ fn member_to_remove(name: &str, roster: Roster<'_>) -> Result<MemberId, AdminErr
     Ok(id)
 }
 
-fn transfer_leader(group: GroupId, to: &str, cluster: &mut Cluster) -> Result<(), AdminError> {
+fn transfer_leader(group: RaftGroupId, to: &str, cluster: &mut Cluster) -> Result<(), AdminError> {
     let member = cluster.metadata().and_then(|meta| meta.members().find(|(_, member)| member.name == to));
     let Some(member) = member.map(|(id, _)| id) else {
         return Err(refused(AdminErrorKind::NotFound, format!("there is no member '{to}'"), ""));
@@ -212,22 +212,22 @@ impl AdminState {
             cluster.network.peers.greeted().any(|(_, hello)| hello.cluster_id.as_deref() == Some(&cluster_id));
         if cluster.local.identity().membership.is_none() && made_elsewhere {
             // Another member was bootstrapped first. Wait for its invitation to this member, which is on the way.
-            cluster.admin_requests.expect_answer(request, cx);
+            cluster.admin_requests.expect_response(request, cx);
             self.bootstrap.insert(request);
             return Ok(None);
         }
         if cluster.local.identity().membership.is_none() {
             let addresses = members.iter().map(|member| member.address.clone());
             let peers = addresses.filter(|address| *address != cx.config.advertise_peer).collect();
-            cluster.found_cluster(cluster_id.clone(), peers, cx);
-        } else if is_founder_without_metadata(&cluster.local, &cluster.replicas)
-            && !cluster.local.cluster_is_there(&cluster.network.peers)
+            cluster.bootstrap_cluster(cluster_id.clone(), peers, cx);
+        } else if is_bootstrap_member_without_metadata(&cluster.local, &cluster.replicas)
+            && !cluster.local.has_connected_peer(&cluster.network.peers)
             && !cluster.is_metadata_lost()
         {
             // An earlier run of this member ended after it wrote the identity and before it created group 0.
             cluster.replicas.create_metadata(&cluster.local, cx);
         }
-        cluster.admin_requests.expect_answer(request, cx);
+        cluster.admin_requests.expect_response(request, cx);
         self.bootstrap.insert(request);
         if joined_elsewhere {
             return Ok(None); // The member has joined the cluster, and the metadata are on their way.
@@ -265,16 +265,19 @@ impl AdminState {
     /// Answers requests that took too long, and drains that have finished. Warns of streams that may fill the disk.
     pub(crate) fn tick_admin(&mut self, shovels: &mut Shovels, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
-        self.room_warnings.tick(cluster, cx);
+        self.stream_disk_warnings.tick(cluster, cx);
         self.answer_drains(cluster, cx);
-        self.end_gatherings(shovels, cluster, cx);
+        self.finish_gathers(shovels, cluster, cx);
         if !self.bootstrap.is_empty() && cluster.metadata().is_some() {
             self.bootstrap_answered(MetaReply::Done, cluster, cx);
         }
         for request in cluster.admin_requests.late(now) {
             self.bootstrap.remove(&request);
-            let but =
-                if cluster.questions.withdraw(request, &cluster.local) { "" } else { "; it may still be carried out" };
+            let but = if cluster.metadata_requests.withdraw(request, &cluster.local) {
+                ""
+            } else {
+                "; it may still be carried out"
+            };
             let error = format!("no quorum answered in time{but}");
             cluster.admin_requests.reply(
                 request,
@@ -298,7 +301,7 @@ impl AdminState {
     }
 
     /// Records a failover if this member has become leader of a group whose old leader is suspected.
-    pub(crate) fn record_failover(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(crate) fn record_failover(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
         let Some((before, _)) = cluster.leaders.announced(group) else { return };
         let Some(peer) = cluster.network.peers.get(before).filter(|peer| peer.suspected) else { return };
         let duration_ms = cx.now.since(peer.last_heard()).as_millis() as u64;
@@ -332,7 +335,7 @@ impl Member {
             AdminAction::Health => Ok(Some(AdminReply::Health(Box::new(self.health())))),
             AdminAction::Members => {
                 need_metadata(self.cluster.metadata())?;
-                Ok(Some(AdminReply::Members(members_health(self.cluster.roster(), &self.cluster.readiness))))
+                Ok(Some(AdminReply::Members(members_health(self.cluster.member_view(), &self.cluster.readiness))))
             }
             AdminAction::Users => {
                 need_metadata(self.cluster.metadata())?;
@@ -348,7 +351,7 @@ impl Member {
                 Ok(None)
             }
             AdminAction::Groups { limit } => {
-                Ok(Some(AdminReply::Groups(group_reports(limit, self.cluster.roster(), &self.cluster.replicas))))
+                Ok(Some(AdminReply::Groups(group_reports(limit, self.cluster.member_view(), &self.cluster.replicas))))
             }
             AdminAction::Bootstrap {
                 cluster_id,
@@ -388,7 +391,7 @@ impl Member {
             }
             AdminAction::DiscardDiverged => {
                 self.cluster.diverged.discard(self.cluster.local.me(), &mut self.cluster.replicas, &mut self.cx)?;
-                self.placement.defer_births();
+                self.placement.defer_replica_creation();
                 Ok(Some(AdminReply::Done))
             }
             AdminAction::PutUser(user) => {
@@ -441,16 +444,18 @@ impl Member {
                 Ok(None)
             }
             AdminAction::RemoveMember { name } => {
-                let member = member_to_remove(&name, self.cluster.roster())?;
+                let member = member_to_remove(&name, self.cluster.member_view())?;
                 self.placement.check_removal(member, &self.cluster, &self.cx)?;
                 self.cluster.ask_for_admin(request, Some(request), MetaCommand::RetireMember { member }, &self.cx)?;
                 Ok(None)
             }
-            AdminAction::Barrier(wanted) => {
-                self.safekeeping.backup.begin_barrier(request, wanted, &mut self.cluster, &mut self.cx).map(|()| None)
-            }
+            AdminAction::Barrier(wanted) => self
+                .backup_recovery
+                .backup
+                .begin_barrier(request, wanted, &mut self.cluster, &mut self.cx)
+                .map(|()| None),
             AdminAction::RecoverQueues { scope, plan_hash } => self
-                .safekeeping
+                .backup_recovery
                 .queue_recovery
                 .recover_queues(request, scope, plan_hash, &self.placement, &mut self.cluster, &mut self.cx)
                 .map(|()| None),
@@ -460,17 +465,17 @@ impl Member {
             }
             AdminAction::AppendLost { batch } => self.in_place().append_lost(request, batch),
             AdminAction::RestoreStep(step) => self.in_place().restore_step(request, *step),
-            AdminAction::ArchiveStatus => match self.safekeeping.archive.status(&self.cluster, &self.cx) {
+            AdminAction::ArchiveStatus => match self.backup_recovery.archive.status(&self.cluster, &self.cx) {
                 Some(status) => Ok(Some(AdminReply::Archive(Box::new(status)))),
                 None => Err(no_archive(AdminErrorKind::NotFound)),
             },
             AdminAction::ArchiveBackup { name, allow_partial } => {
-                let coordinator = &mut self.safekeeping.archive.coordinator;
+                let coordinator = &mut self.backup_recovery.archive.coordinator;
                 let backup = coordinator.back_up(name, allow_partial, &self.cluster, &self.cx)?;
                 Ok(Some(AdminReply::ArchiveBackup(Box::new(backup))))
             }
             AdminAction::ReleaseArchiveBackup { name } => {
-                self.safekeeping.archive.coordinator.release(request, name, &self.cluster, &self.cx)
+                self.backup_recovery.archive.coordinator.release(request, name, &self.cluster, &self.cx)
             }
             AdminAction::HandOver { id } => Coordinator::hand_over(request, id, &mut self.cluster, &self.cx),
             AdminAction::RestoreId { vhost, name } => restore_id(&vhost, &name, self.cluster.metadata()),
@@ -478,8 +483,8 @@ impl Member {
             AdminAction::Rebalance => match self.placement.rebalance_report(&self.cluster, &self.cx) {
                 Some(report) => Ok(Some(AdminReply::Rebalance(Box::new(report)))),
                 None => {
-                    let leader = self.cluster.leaders.leader_of(GroupId::META);
-                    let name = leader.and_then(|leader| self.cluster.roster().name_of(leader));
+                    let leader = self.cluster.leaders.leader_of(RaftGroupId::META);
+                    let name = leader.and_then(|leader| self.cluster.member_view().name_of(leader));
                     let hint = name.map_or("ask again soon".to_owned(), |name| format!("ask member '{name}'"));
                     let error = "this member does not lead the metadata, which coordinates moves";
                     Err(refused(AdminErrorKind::Unavailable, error, &hint))

@@ -5,11 +5,11 @@ use holdfast_queue::queue::{QueueCommand, QueueReply, StreamStart};
 
 use crate::admin::gate::QueueAccess;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, ManagementReply, StreamChange, refused};
-use crate::cluster::gateway::Gateway;
+use crate::cluster::gateway_trait::Gateway;
+use crate::command_waiters::Waiter;
+use crate::io::AdminRequestId;
 use crate::member::Member;
-use crate::protocol::streams::StreamId;
-use crate::seam::AdminRequestId;
-use crate::waiting::Waiter;
+use crate::peer_protocol::stream_reads::StreamId;
 
 impl Member {
     pub(super) fn change_stream(
@@ -32,7 +32,7 @@ impl Member {
             }
             StreamChange::DeleteOffset { name } => QueueCommand::ResetOffset { queue, name, to: None },
         };
-        self.cluster.admin_requests.expect_answer(request, &self.cx);
+        self.cluster.admin_requests.expect_response(request, &self.cx);
         self.clients.ask(group, command, Waiter::StreamChange(request), &mut self.cluster);
         Ok(())
     }

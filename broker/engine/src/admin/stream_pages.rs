@@ -5,8 +5,8 @@ use holdfast_queue::queue::StreamStart;
 
 use crate::admin::gate::QueueAccess;
 use crate::api::AdminError;
+use crate::io::AdminRequestId;
 use crate::member::Member;
-use crate::seam::AdminRequestId;
 
 impl Member {
     pub(super) fn read_stream_page(

@@ -4,17 +4,17 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::{Gate, Identity, Operation, Resource};
-use holdfast_kafka::topics::{Catalog, Shape, View, settings};
+use holdfast_kafka::topics::{Catalog, RequestedTopic, View, settings};
 use holdfast_queue::codec::Codec;
 use holdfast_queue::ids::MemberId;
 use holdfast_queue::meta::{MetaCommand, MetaMachine, NewSuperStream, TopicCommand, TopicSettings};
 use holdfast_queue::{Machine, MachineVersion};
 
-use crate::admin::access::{MOST_ARGUMENTS_BYTES, bad, missing, streams_too_new};
+use crate::admin::management_requests::{MAX_ARGUMENTS_BYTES, bad, missing, streams_too_new};
 use crate::admin::requests::refusal_of_metadata;
 use crate::admin::{AdminError, AdminErrorKind};
-use crate::api::{WantedTopic, refused};
-use crate::clients::topology::queue_limits::{charged, check_room_for_queue};
+use crate::api::{DesiredTopic, refused};
+use crate::clients::topology::declare_limits::{charged, check_capacity_for_queue};
 use crate::cluster::Cluster;
 use crate::cluster::alarms::AlarmState;
 use crate::cx::Cx;
@@ -42,7 +42,7 @@ fn checked_settings(mut values: BTreeMap<String, String>, meta: &MetaMachine) ->
 /// As for a Kafka client, the permission on the topic's name covers its parts.
 pub(super) fn put_topic(
     user: &Identity,
-    WantedTopic { vhost, name, defaults, partitions, replicas, config }: WantedTopic,
+    DesiredTopic { vhost, name, defaults, partitions, replicas, config }: DesiredTopic,
     cluster: &mut Cluster,
     cx: &mut Cx,
 ) -> Result<MetaCommand, AdminError> {
@@ -51,16 +51,16 @@ pub(super) fn put_topic(
     gate.admit(Operation::Declare, Resource::Name(&name))?;
     let defaults = &defaults.unwrap_or(cx.config.topic_defaults);
     let view = View { meta, vhost: &vhost, catalog: &Catalog::default(), gate, defaults };
-    let shape = Shape { partitions, replicas, settings: checked_settings(config, meta)? };
+    let shape = RequestedTopic { partitions, replicas, settings: checked_settings(config, meta)? };
     let planned = view.creation_or_change(&name, shape).map_err(|failure| {
         bad(failure.text.unwrap_or_else(|| format!("the user may not configure the partitions of topic '{name}'")))
     })?;
     let mut change = planned.into_inner();
     if let MetaCommand::Topics { command, silent } = &mut change {
-        *silent = cluster.roster().silent_members();
+        *silent = cluster.member_view().silent_members();
         match command {
-            TopicCommand::Create { new, .. } => check_room(new, 0, meta, &mut cluster.alarms, cx)?,
-            TopicCommand::Grow { to, from, .. } => check_room(to, *from as usize, meta, &mut cluster.alarms, cx)?,
+            TopicCommand::Create { new, .. } => check_capacity(new, 0, meta, &mut cluster.alarms, cx)?,
+            TopicCommand::Grow { to, from, .. } => check_capacity(to, *from as usize, meta, &mut cluster.alarms, cx)?,
             _ => {}
         }
     }
@@ -68,7 +68,7 @@ pub(super) fn put_topic(
 }
 
 /// Checks that the cluster has room for the partitions from number `from` on.
-fn check_room(
+fn check_capacity(
     new: &NewSuperStream,
     from: usize,
     meta: &MetaMachine,
@@ -80,7 +80,8 @@ fn check_room(
         return Err(refused(AdminErrorKind::BadRequest, format!("there is no room for {added} partitions"), &why));
     }
     for (_, name) in new.streams().skip(from) {
-        check_room_for_queue(&new.vhost, &name, true, Some(meta), alarms, cx).map_err(|refusal| bad(refusal.text))?;
+        check_capacity_for_queue(&new.vhost, &name, true, Some(meta), alarms, cx)
+            .map_err(|refusal| bad(refusal.text))?;
     }
     Ok(())
 }
@@ -110,8 +111,8 @@ pub(super) fn create_super_stream(
     gate.admit(Operation::Declare, Resource::Exchange(&new.name))?;
     meta.check_super_stream(&new).map_err(refusal_of_metadata)?;
     // Each partition gets a copy of the arguments.
-    if new.arguments.to_bytes().len() * new.count() > MOST_ARGUMENTS_BYTES * 8 {
-        return Err(bad(format!("the arguments of all partitions have more than {} bytes", MOST_ARGUMENTS_BYTES * 8)));
+    if new.arguments.to_bytes().len() * new.count() > MAX_ARGUMENTS_BYTES * 8 {
+        return Err(bad(format!("the arguments of all partitions have more than {} bytes", MAX_ARGUMENTS_BYTES * 8)));
     }
     for (name, _) in new.exchanges() {
         gate.admit(Operation::Declare, Resource::Exchange(&name))?;
@@ -121,7 +122,7 @@ pub(super) fn create_super_stream(
         gate.admit(Operation::Declare, Resource::Name(&name))?;
         gate.admit(Operation::BindTo, Resource::Name(&name))?;
     }
-    check_room(&new, 0, meta, alarms, cx)?;
+    check_capacity(&new, 0, meta, alarms, cx)?;
     charged(MetaCommand::CreateSuperStream { new, silent }, Some(user), metadata, alarms, cx)
         .map_err(|refusal| bad(refusal.text))
 }

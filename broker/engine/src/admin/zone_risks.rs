@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{GroupId, MemberId};
-use holdfast_replica::GroupStatus;
+use holdfast_queue::ids::{MemberId, RaftGroupId};
+use holdfast_replica::RaftGroupStatus;
 
 use crate::admin::ZoneRisk;
 use crate::admin::reports::explained_zone_risks;
-use crate::cluster::membership::roster::Roster;
+use crate::cluster::membership::member_list::MemberView;
 
 /// Finds the groups led here that would lose their quorum if a zone failed. Only voters that answer and are nearly
 /// up to date count.
-pub(super) fn zone_risks(statuses: &[(GroupId, GroupStatus)], roster: Roster<'_>) -> Vec<ZoneRisk> {
-    let risk = |(group, zone, left, needed, _): (GroupId, &str, u64, u64, String)| {
+pub(super) fn zone_risks(statuses: &[(RaftGroupId, RaftGroupStatus)], roster: MemberView<'_>) -> Vec<ZoneRisk> {
+    let risk = |(group, zone, left, needed, _): (RaftGroupId, &str, u64, u64, String)| {
         zone_risk(group, zone, left, needed, roster)
     };
     explained_zone_risks(statuses, roster).into_iter().map(risk).collect()
@@ -20,7 +20,7 @@ pub(super) fn zone_risks(statuses: &[(GroupId, GroupStatus)], roster: Roster<'_>
 
 /// Adds the groups whose leaders have reported no risk because they are dead, slow or not elected yet. These groups
 /// are found by the members that hold their voters. If both ways find a group, the smaller number of copies counts.
-pub(super) fn with_unreported_risks(reported: BTreeSet<ZoneRisk>, roster: Roster<'_>) -> Vec<ZoneRisk> {
+pub(super) fn with_unreported_risks(reported: BTreeSet<ZoneRisk>, roster: MemberView<'_>) -> Vec<ZoneRisk> {
     let mut all: BTreeMap<(String, String), ZoneRisk> = BTreeMap::new();
     for risk in reported.into_iter().chain(risks_by_members(roster)) {
         let known = all.entry((risk.zone.clone(), risk.queue.clone())).or_insert_with(|| risk.clone());
@@ -33,7 +33,7 @@ pub(super) fn with_unreported_risks(reported: BTreeSet<ZoneRisk>, roster: Roster
 
 /// Finds the groups of which too few voters would be left if a zone failed, and those that have too few already. A
 /// voter counts if its member answers.
-fn risks_by_members(roster: Roster<'_>) -> Vec<ZoneRisk> {
+fn risks_by_members(roster: MemberView<'_>) -> Vec<ZoneRisk> {
     let Some(meta) = roster.metadata else { return Vec::new() };
     let zone_of = |member: MemberId| meta.member(member).map_or("", |member| member.zone.as_str());
     let answers =
@@ -53,7 +53,7 @@ fn risks_by_members(roster: Roster<'_>) -> Vec<ZoneRisk> {
     risks
 }
 
-fn zone_risk(group: GroupId, zone: &str, left: u64, needed: u64, roster: Roster<'_>) -> ZoneRisk {
+fn zone_risk(group: RaftGroupId, zone: &str, left: u64, needed: u64, roster: MemberView<'_>) -> ZoneRisk {
     let queue = roster.queue_names(group).into_iter().next().unwrap_or_default();
     ZoneRisk { zone: zone.to_owned(), queue, left, needed }
 }

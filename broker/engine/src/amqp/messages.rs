@@ -25,13 +25,13 @@ pub(crate) fn property_of(properties: &Properties, name: &str) -> Option<Bytes> 
 
 /// The routing keys of the `CC` and `BCC` headers (RabbitMQ's sender-selected distribution).
 #[derive(Default)]
-pub(crate) struct Copies {
+pub(crate) struct CcRoutingKeys {
     pub(crate) keys: Vec<Bytes>,
     /// The headers without `BCC`, if the message had this header.
     pub(crate) rest: Option<FieldTable>,
 }
 
-impl Copies {
+impl CcRoutingKeys {
     /// As in RabbitMQ, `CC` and `BCC` headers that are not lists are refused.
     pub(crate) fn of(headers: &FieldTable) -> Result<Self, Refusal> {
         let mut keys = Vec::new();

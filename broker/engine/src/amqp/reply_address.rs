@@ -10,7 +10,7 @@ use holdfast_queue::ids::BootId;
 pub(crate) const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to";
 
 /// The most clients that get one message as their answer. Each gets a copy of its own.
-pub(crate) const MOST_REPLY_NAMES: usize = 16;
+pub(crate) const MAX_REPLY_NAMES: usize = 16;
 
 /// Where the answers to a request go: the gateway's boot, the client's connection and its channel. The key is partly
 /// random, so that nobody can guess the address, and also marks its virtual host: see [`reply_key`].

@@ -12,10 +12,10 @@ use holdfast_queue::meta::{
 };
 
 use crate::api::{QueueReport, StreamChange, StreamPage, StreamStart};
-use crate::figures::{
-    ArchiveStatus, ClientReport, ExchangeFigures, Findings, Held, Holding, Inspection, LinkReport, MemberCounters,
-    MemberFigures, MessagePaths, OwnLink, PathEnd, QueueFigures, QueueUsage, QuotaUse, RepairReport, Sample,
-    SessionReport, WaitingMessage, ZoneRisk,
+use crate::stats::{
+    ArchiveStatus, ClientReport, ExchangeStats, Inspection, InspectionResult, LeaderQueueStats, LinkReport,
+    MemberCounters, MemberStats, MemoryKind, MessagePaths, OwnLink, OwnerMemoryUsage, PathEnd, QueueUsage, QuotaUse,
+    RepairReport, Sample, SessionReport, WaitingMessage, ZoneRisk,
 };
 
 /// A request of the management API to the member that serves it.
@@ -24,21 +24,21 @@ pub enum ManagementAction {
     /// Returns these virtual hosts, as far as they exist, and whether the user may enter them.
     Caller {
         user: Identity,
-        vhosts: Which,
+        vhosts: NameSelector,
     },
     /// Returns all users, permissions and virtual hosts.
     Access,
     /// Returns these users and virtual hosts, as far as they exist, and the permissions of these users in these virtual
     /// hosts. The cost does not depend on how many others there are.
     AccessOf {
-        users: Which,
-        vhosts: Which,
+        users: NameSelector,
+        vhosts: NameSelector,
     },
     /// Asks all members who holds what.
     Holdings,
     /// Without a user, for the whole virtual host.
     FreeHoldings {
-        kind: Holding,
+        kind: MemoryKind,
         vhost: String,
         user: Option<String>,
     },
@@ -108,7 +108,7 @@ pub enum ManagementAction {
     /// import definitions.
     Declare {
         vhost: String,
-        what: Declared,
+        what: ImportedObject,
     },
     /// Creates a super stream, if `user` may declare and bind its parts.
     CreateSuperStream {
@@ -118,7 +118,7 @@ pub enum ManagementAction {
     /// Creates a Kafka topic or adds partitions, as a Kafka client of `user` would.
     PutTopic {
         user: Identity,
-        topic: WantedTopic,
+        topic: DesiredTopic,
     },
     /// Replaces a stream's settings as a Kafka topic. The caller has checked the user's permission.
     SetTopicConfig {
@@ -335,13 +335,13 @@ impl Vhosts {
 
 /// The users, or the virtual hosts, that a request is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Which {
+pub enum NameSelector {
     All,
     None,
     Named(String),
 }
 
-impl Which {
+impl NameSelector {
     pub fn named(name: &str) -> Self {
         Self::Named(name.to_owned())
     }
@@ -357,7 +357,7 @@ impl Which {
 
 /// An object of imported definitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Declared {
+pub enum ImportedObject {
     Exchange { name: String, kind: String, durable: bool, auto_delete: bool, internal: bool, arguments: Arguments },
     Queue { name: String, durable: bool, auto_delete: bool, arguments: Arguments },
     Binding(Binding),
@@ -369,14 +369,14 @@ pub struct MetadataCopy {
     pub(crate) meta: MetaMachine,
     pub(crate) boot: BootId,
     /// The limits of durable queues in the cluster, and of replicas on a member.
-    pub(crate) most_queues: u64,
-    pub(crate) most_replicas: u64,
+    pub(crate) max_queues: u64,
+    pub(crate) max_replicas: u64,
     pub(crate) budget: holdfast_queue::meta::TopologyBudget,
 }
 
 impl PartialEq for MetadataCopy {
     fn eq(&self, other: &Self) -> bool {
-        let parts = |it: &Self| (it.meta.snapshot(), it.boot, it.most_queues, it.most_replicas, it.budget);
+        let parts = |it: &Self| (it.meta.snapshot(), it.boot, it.max_queues, it.max_replicas, it.budget);
         parts(self) == parts(other)
     }
 }
@@ -390,7 +390,7 @@ pub enum ManagementReply {
     Access(AccessReport),
     May(bool),
     /// Each with the name of its member.
-    Holdings(Vec<(String, Held)>),
+    Holdings(Vec<(String, OwnerMemoryUsage)>),
     Exchanges(Vec<ExchangeDetail>),
     /// Each binding with its virtual host.
     Bindings(Vec<(String, Binding)>),
@@ -407,7 +407,7 @@ pub enum ManagementReply {
     OwnQueues(Vec<OwnQueue>),
     Members(MembersReport),
     Messages(Vec<WaitingMessage>),
-    Findings(Findings),
+    Findings(InspectionResult),
     Sessions(BTreeMap<SessionId, SessionReport>),
     StreamPage(StreamPage),
     /// The result of a [`StreamChange`].
@@ -439,7 +439,7 @@ pub struct GlobalParametersReport {
 pub struct OwnQueue {
     pub vhost: String,
     pub name: String,
-    pub figures: QueueFigures,
+    pub stats: LeaderQueueStats,
     pub usage: QueueUsage,
     /// It is a stream that another member leads. Of any stream, `figures` has the consumers and deliveries here.
     pub is_only_read: bool,
@@ -473,7 +473,7 @@ pub struct MembersReport {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberStatus {
     pub name: String,
-    pub figures: MemberFigures,
+    pub stats: MemberStats,
     /// When the figures were reported, in milliseconds since 1970, if the member has not answered this request.
     pub stale_since_ms: Option<u64>,
 }
@@ -522,7 +522,7 @@ pub struct ExchangeDetail {
     /// The name of the policy that applies to the exchange.
     pub policy: Option<String>,
     /// `None` if the members were not asked.
-    pub figures: Option<ExchangeFigures>,
+    pub stats: Option<ExchangeStats>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -533,7 +533,7 @@ pub struct QueueDetail {
     pub stream_rules: Option<StreamRules>,
     pub topic_settings: TopicSettings,
     /// `None` if the queue's leader was not asked, or has not answered for some minutes.
-    pub figures: Option<QueueFigures>,
+    pub stats: Option<LeaderQueueStats>,
     /// `None` without `figures`, and if the leader has reported no details.
     pub usage: Option<QueueUsage>,
     /// When the figures were reported, in milliseconds since 1970, if the leader has not answered this request.
@@ -547,7 +547,7 @@ pub struct VhostTotals {
     pub vhost: String,
     pub queues: usize,
     /// `None` if the queues' leaders were not asked.
-    pub figures: Option<QueueFigures>,
+    pub stats: Option<LeaderQueueStats>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -559,7 +559,7 @@ pub struct ClientsReport {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WantedTopic {
+pub struct DesiredTopic {
     pub vhost: String,
     pub name: String,
     /// For a new topic, in place of this member's.

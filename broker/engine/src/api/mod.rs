@@ -4,39 +4,39 @@
 //! | file | holds |
 //! |---|---|
 //! | `management` | the requests and replies of the management API |
-//! | `barrier` | the request for a backup's cut, and its result |
-//! | `queue_plan` | the plan for a forced recovery of queues |
+//! | `backup_barrier` | the request for a backup's cut, and its result |
+//! | `queue_recovery_plan` | the plan for a forced recovery of queues |
 //! | `stream_pages` | messages of a stream, as people see them |
 //! | `alarms` | the alarms of a member |
 
 pub(crate) mod alarms;
-pub(crate) mod barrier;
+pub(crate) mod backup_barrier;
 mod management;
-pub(crate) mod queue_plan;
+pub(crate) mod queue_recovery_plan;
 mod stream_pages;
 
 use holdfast_admin_types::LostProgress;
-use holdfast_queue::ids::GroupId;
-use holdfast_queue::in_place::RestoreStep;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{EffectivePolicy, NewPolicy, PolicyKind};
 use holdfast_queue::queue::LostBatch;
+use holdfast_queue::restore_steps::RestoreStep;
 
-use crate::figures::{ArchiveBackup, ArchiveStatus};
-use barrier::{BarrierReport, BarrierRequest};
-use queue_plan::{QueuePlan, QueueScope};
+use crate::stats::{ArchiveBackup, ArchiveStatus};
+use backup_barrier::{BarrierReport, BarrierRequest};
+use queue_recovery_plan::{QueuePlan, QueueScope};
 
 pub use holdfast_admin_types::{
-    Alarm, Failover, Group as GroupReport, GroupCounts, Health, KnownMember, MemberState, Move as MoveReport,
-    MoveState, QueueReplica, Rebalance as RebalanceReport, Replica as ReplicaReport, ZoneFault,
+    Alarm, Failover, Health, KnownMember, MemberState, Move as MoveReport, MoveState, QueueReplica, RaftGroupCounts,
+    RaftGroupInfo as GroupReport, Rebalance as RebalanceReport, Replica as ReplicaReport, ZoneFault,
 };
 pub use holdfast_queue::meta::ExpectedMember;
 pub use holdfast_queue::queue::StreamStart;
-pub use stream_pages::{ShownMessage, StreamChange, StreamPage};
+pub use stream_pages::{StreamChange, StreamPage, StreamPageMessage};
 
 pub use management::{
-    AccessReport, Caller, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport, ManagementAction,
-    ManagementReply, MemberStatus, MembersReport, MetadataCopy, OwnQueue, PermissionRecord, QueueDetail, QueueName,
-    VhostReport, VhostTotals, Vhosts, WantedTopic, Which,
+    AccessReport, Caller, ClientsReport, DesiredTopic, ExchangeDetail, GlobalParametersReport, ImportedObject,
+    ManagementAction, ManagementReply, MemberStatus, MembersReport, MetadataCopy, NameSelector, OwnQueue,
+    PermissionRecord, QueueDetail, QueueName, VhostReport, VhostTotals, Vhosts,
 };
 
 /// A user with a hashed password (PHC string).
@@ -70,7 +70,7 @@ pub enum AdminAction {
     /// `GET /v1/groups`.
     Groups { limit: usize },
     /// `POST /v1/groups/{id}/transfer`.
-    Transfer { group: GroupId, to: String },
+    Transfer { group: RaftGroupId, to: String },
     /// `POST /v1/drain-leaders`. Answered when this member leads no group any more, or at the deadline.
     DrainLeaders { deadline_ms: u64 },
     /// `POST /v1/diverged/discard`.
@@ -247,7 +247,7 @@ pub struct QueueReport {
     pub vhost: String,
     pub name: String,
     /// `None` for a transient queue.
-    pub group: Option<GroupId>,
+    pub group: Option<RaftGroupId>,
     /// The effective policy, if any policy matches the queue.
     pub policy: Option<EffectivePolicy>,
     /// The member that leads the queue, or that holds a transient queue.

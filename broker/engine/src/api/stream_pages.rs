@@ -4,7 +4,7 @@ use holdfast_queue::codec::Message;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StreamPage {
-    pub messages: Vec<ShownMessage>,
+    pub messages: Vec<StreamPageMessage>,
     /// The offset at which the next page begins.
     pub next: u64,
     /// The offset that the stream's next message gets.
@@ -12,7 +12,7 @@ pub struct StreamPage {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ShownMessage {
+pub struct StreamPageMessage {
     pub offset: u64,
     /// In milliseconds since 1970.
     pub arrived_ms: u64,

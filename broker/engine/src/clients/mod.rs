@@ -15,7 +15,7 @@
 //! | `adapters` | what only one protocol needs, such as [`MqttSessions`] | `Connections`, `Commands` |
 //! | `dispatch` | passes requests and effects to the others | all |
 //!
-//! Three jobs need several types at each step, and borrow them as one: [`Consuming`], [`Committer`] and [`Deleter`].
+//! Three jobs need several types at each step, and borrow them as one: [`ConsumerContext`], [`Committer`] and [`Deleter`].
 
 pub(crate) mod adapters;
 pub(crate) mod commands;
@@ -32,13 +32,13 @@ pub(crate) mod topology;
 use adapters::mqtt::MqttSessions;
 use commands::Commands;
 pub(crate) use connections::Connections;
-use consumers::{Consumers, Consuming};
-use dispatch::hang_ups::HangUps;
+use consumers::{ConsumerContext, Consumers};
+use dispatch::abrupt_disconnects::HangUps;
 use logins::Logins;
 use publishers::Publishers;
 use publishers::transactions::Committer;
 use streams::Streams;
-use topology::deletions::{Deleter, Deletions};
+use topology::queue_deletion::{Deleter, Deletions};
 
 #[derive(Default)]
 pub(crate) struct Clients {
@@ -47,7 +47,7 @@ pub(crate) struct Clients {
     pub(crate) commands: Commands,
     pub(crate) publishers: Publishers,
     pub(crate) consumers: Consumers,
-    pub(crate) local_replicas: consumers::local_replicas::LocalReplicas,
+    pub(crate) local_replicas: consumers::local_replica_reads::LocalPayloadCache,
     pub(crate) streams: Streams,
     pub(crate) mqtt: MqttSessions,
     deletions: Deletions,
@@ -55,13 +55,13 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    pub(crate) fn consuming(&mut self) -> Consuming<'_> {
+    pub(crate) fn consumer_context(&mut self) -> ConsumerContext<'_> {
         self.committer().consuming
     }
 
     fn committer(&mut self) -> Committer<'_> {
         let Self { connections, commands, publishers, consumers, streams, .. } = self;
-        Committer { publishers, consuming: Consuming { connections, commands, consumers, streams } }
+        Committer { publishers, consuming: ConsumerContext { connections, commands, consumers, streams } }
     }
 
     fn deleter(&mut self) -> Deleter<'_> {

@@ -3,26 +3,26 @@
 //!
 //! As in RabbitMQ, a connection is blocked at its first publish after the alarm began. Clients can therefore still log
 //! in, acknowledge, purge and delete. If some virtual hosts have caused a memory alarm, only their connections are
-//! blocked ([`super::causes`]). A disk alarm blocks only those that publish to that disk ([`super::full_disks`]).
+//! blocked ([`super::alarm_causes`]). A disk alarm blocks only those that publish to that disk ([`super::full_disks`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_journal::{Space, Upkeep};
-use holdfast_queue::holdings::Ledger;
+use holdfast_journal::{MaintenanceReport, Space};
 use holdfast_queue::ids::MemberId;
+use holdfast_queue::memory_accounts::MemoryAccounts;
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;
-use crate::cluster::causes::{Blocked, Causes};
+use crate::cluster::alarm_causes::{BlockedVhosts, Causes};
 use crate::cluster::network::Network;
+use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::network::peers::Peers;
-use crate::cluster::network::to_self::ToSelf;
-use crate::cluster::replicas::hosts::Hosts;
+use crate::cluster::replicas::sharded_hosts::Hosts;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
-use crate::seam::{Memory, Severity};
+use crate::io::{Memory, Severity};
 
 /// A memory alarm ends only when the memory in use is 1/20 below the watermark. Otherwise, it might begin and end many
 /// times in a row.
@@ -35,7 +35,7 @@ const CAUSES_LAST: Duration = Duration::from_secs(3);
 const RECHECK_BLOCKED_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-struct Told {
+struct ReportedCauses {
     causes: Causes,
     at: Instant,
 }
@@ -53,12 +53,12 @@ pub(crate) struct AlarmState {
     pub(crate) refused_at: Option<Instant>,
     space: Option<Space>,
     /// Of this member too.
-    causes: BTreeMap<MemberId, Told>,
+    causes: BTreeMap<MemberId, ReportedCauses>,
     /// Who has caused this member's present memory alarm.
     causing: BTreeSet<String>,
     find_causes_at: Instant,
     /// By the memory alarms in `cluster`.
-    blocked: Blocked,
+    blocked: BlockedVhosts,
     /// The members with a disk alarm.
     full_disks: Vec<MemberId>,
     recheck_blocked_at: Instant,
@@ -124,10 +124,16 @@ impl AlarmState {
     }
 
     /// Both ledgers have one owner for each virtual host.
-    pub(crate) fn find_causes(&mut self, all: &Ledger, transient: &Ledger, network: &mut Network, cx: &mut Cx) {
+    pub(crate) fn find_causes(
+        &mut self,
+        all: &MemoryAccounts,
+        transient: &MemoryAccounts,
+        network: &mut Network,
+        cx: &mut Cx,
+    ) {
         self.find_causes_at = cx.now + FIND_CAUSES_EVERY;
         let known = self.causing.len();
-        let memory = Blocked::by_memory(all, self.memory, &mut self.causing);
+        let memory = BlockedVhosts::by_memory(all, self.memory, &mut self.causing);
         if self.causing.len() > known {
             let names = Vec::from_iter(&self.causing);
             cx.event(
@@ -136,17 +142,17 @@ impl AlarmState {
             );
         }
         let causes = Causes {
-            memory: if self.memory_runs_out().is_some() { Blocked::All } else { memory },
-            transient: Blocked::by_transient_queues(transient, cx.config.budgets.transient_bytes as u64),
+            memory: if self.memory_runs_out().is_some() { BlockedVhosts::All } else { memory },
+            transient: BlockedVhosts::by_transient_queues(transient, cx.config.budgets.transient_bytes as u64),
         };
         for member in network.peers.iter().map(|(member, _)| member).collect::<Vec<_>>() {
             network.send(member, PeerMessage::AlarmCauses(causes.clone()), cx);
         }
-        self.causes_told(network.me(), causes, cx.now);
+        self.causes_reported(network.me(), causes, cx.now);
     }
 
-    pub(crate) fn causes_told(&mut self, by: MemberId, causes: Causes, at: Instant) {
-        self.causes.insert(by, Told { causes, at });
+    pub(crate) fn causes_reported(&mut self, by: MemberId, causes: Causes, at: Instant) {
+        self.causes.insert(by, ReportedCauses { causes, at });
     }
 
     /// The alarms of this member, and of all members that are not suspected.
@@ -175,32 +181,32 @@ impl AlarmState {
             cx.event(severity, format!("the transient queues of this member {text}"));
         }
         self.causes.retain(|_, told| cx.now.since(told.at) < CAUSES_LAST);
-        let (mut all, mut blocked, mut full_disks) = (Alarms::default(), Blocked::NOBODY, Vec::new());
+        let (mut all, mut blocked, mut full_disks) = (Alarms::default(), BlockedVhosts::NOBODY, Vec::new());
         for (member, alarms) in self.alarmed_members(network.me(), &network.peers) {
             all = all.and(alarms);
             full_disks.extend(alarms.disk.then_some(member));
             if alarms.memory {
-                blocked = blocked.and(self.causes.get(&member).map_or(&Blocked::All, |told| &told.causes.memory));
+                blocked = blocked.and(self.causes.get(&member).map_or(&BlockedVhosts::All, |told| &told.causes.memory));
             }
         }
         let is_due = all.disk && cx.now >= self.recheck_blocked_at;
         if self.cluster.any() && (self.blocked != blocked || self.full_disks != full_disks || is_due) {
             self.recheck_blocked_at = cx.now + RECHECK_BLOCKED_EVERY;
-            network.tell_self(ToSelf::AlarmsOver);
+            network.send_to_self(ToSelf::AlarmsOver);
         }
         (self.cluster, self.blocked, self.full_disks) = (all, blocked, full_disks);
     }
 }
 
 impl Cluster {
-    pub(crate) fn journal_upkeep(&mut self, upkeep: Upkeep, cx: &mut Cx) {
-        for finding in &upkeep.findings {
+    pub(crate) fn journal_maintenance(&mut self, maintenance: MaintenanceReport, cx: &mut Cx) {
+        for finding in &maintenance.findings {
             cx.event(Severity::Error, format!("the journal is damaged: {finding}"));
         }
         if let Some(host) = self.replicas.hosts_mut() {
-            host.handle_upkeep(&upkeep, cx.now);
+            host.handle_maintenance(&maintenance, cx.now);
         }
-        if let Some(space) = upkeep.space {
+        if let Some(space) = maintenance.space {
             let low_before = self.alarms.space.is_some_and(|before| before.low);
             if space.low != low_before {
                 let text = match space.low {

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_queue::ids::{GroupId, Incarnation, MemberId};
+use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId};
 use holdfast_queue::queue::QueueEffect;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{impossible, invariant, planted_bug};
@@ -15,7 +15,7 @@ use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
-use crate::protocol::barrier::{GroupCut, Led};
+use crate::peer_protocol::backup_barrier::{LedRaftGroupPlace, RaftGroupCut};
 
 /// The effect barrier opens by itself after this time, in case the coordinator has failed. The coordinator gives up a
 /// little earlier.
@@ -28,9 +28,9 @@ const OVER: usize = 16;
 struct Closed {
     until: Instant,
     /// The place in each group's log, recorded once the leadership is proven.
-    places: BTreeMap<GroupId, GroupCut>,
+    places: BTreeMap<RaftGroupId, RaftGroupCut>,
     /// The groups in the metadata at the recorded place in group 0's log.
-    groups: Vec<GroupId>,
+    groups: Vec<RaftGroupId>,
 }
 
 /// The effect barrier is closed for an attempt at a point, until a round calls [`EffectBarrier::end_pause`] at or after
@@ -44,7 +44,7 @@ struct Pause {
 }
 
 /// A pause that has ended.
-pub(crate) struct Paused {
+pub(crate) struct EndedPause {
     pub took: Duration,
     /// The messages that have waited for it, in order, with their senders.
     pub kept: Vec<(MemberId, PeerMessage)>,
@@ -59,7 +59,7 @@ pub(crate) struct EffectBarrier {
     over: VecDeque<u64>,
     pause: Option<Pause>,
     /// The effects that are held back, in order, each with the index of its log entry.
-    held: BTreeMap<GroupId, VecDeque<(u64, QueueEffect)>>,
+    held: BTreeMap<RaftGroupId, VecDeque<(u64, QueueEffect)>>,
 }
 
 impl EffectBarrier {
@@ -89,9 +89,9 @@ impl EffectBarrier {
         self.pause.as_ref().map(|pause| pause.until)
     }
 
-    pub fn end_pause(&mut self, now: Instant) -> Option<Paused> {
+    pub fn end_pause(&mut self, now: Instant) -> Option<EndedPause> {
         let Pause { since, kept, .. } = self.pause.take_if(|pause| pause.until <= now)?;
-        Some(Paused { took: now.since(since), kept })
+        Some(EndedPause { took: now.since(since), kept })
     }
 
     /// Tells whether a member's envelopes must wait for the end of a pause. A member that was not asked has no closed
@@ -115,25 +115,25 @@ impl EffectBarrier {
 
     /// Tells whether an effect of this group must be held back. After the effect barrier has opened, an effect must
     /// still wait for earlier ones of its group.
-    pub fn holds_back(&self, group: GroupId, now: Instant) -> bool {
+    pub fn holds_back(&self, group: RaftGroupId, now: Instant) -> bool {
         self.is_closed(now) || (!self.held.is_empty() && self.held.contains_key(&group))
     }
 
-    pub fn hold_back(&mut self, group: GroupId, index: u64, effect: QueueEffect) {
+    pub fn hold_back(&mut self, group: RaftGroupId, index: u64, effect: QueueEffect) {
         self.held.entry(group).or_default().push_back((index, effect));
     }
 
-    pub fn waiting(&self) -> Vec<GroupId> {
+    pub fn waiting(&self) -> Vec<RaftGroupId> {
         self.held.keys().copied().collect()
     }
 
-    pub fn take_held(&mut self, group: GroupId) -> VecDeque<(u64, QueueEffect)> {
+    pub fn take_held(&mut self, group: RaftGroupId) -> VecDeque<(u64, QueueEffect)> {
         self.held.remove(&group).unwrap_or_default()
     }
 
     /// Drops the held effects of a group that has a new leader or term. The leader sends them again from the group's
     /// state.
-    pub fn forget(&mut self, group: GroupId) {
+    pub fn forget(&mut self, group: RaftGroupId) {
         self.held.remove(&group);
     }
 
@@ -188,10 +188,10 @@ impl EffectBarrier {
         replicas: &Replicas,
         leaders: &KnownLeaders,
         cx: &Cx,
-    ) -> (Vec<Led>, Vec<GroupId>) {
+    ) -> (Vec<LedRaftGroupPlace>, Vec<RaftGroupId>) {
         let mut led = places_now(replicas, leaders, cx);
-        let shown: Vec<GroupId> = match replicas.metadata() {
-            Some(meta) => meta.groups().map(|(group, _)| group).filter(|group| *group != GroupId::META).collect(),
+        let shown: Vec<RaftGroupId> = match replicas.metadata() {
+            Some(meta) => meta.groups().map(|(group, _)| group).filter(|group| *group != RaftGroupId::META).collect(),
             None => Vec::new(),
         };
         let Some(closed) = self.closed.as_mut() else {
@@ -210,14 +210,14 @@ impl EffectBarrier {
                 }
                 _ if one.proven => {
                     closed.places.insert(group, one.place);
-                    if group == GroupId::META {
+                    if group == RaftGroupId::META {
                         closed.groups.clone_from(&shown);
                     }
                 }
                 _ => {}
             }
         }
-        let leads_metadata = led.iter().any(|one| one.place.group == GroupId::META);
+        let leads_metadata = led.iter().any(|one| one.place.group == RaftGroupId::META);
         let groups = if leads_metadata { closed.groups.clone() } else { Vec::new() };
         (led, groups)
     }
@@ -232,17 +232,17 @@ pub(crate) enum Engagement {
 }
 
 /// The present place in the log of each group led here, and whether the leadership is proven.
-pub(crate) fn places_now(replicas: &Replicas, leaders: &KnownLeaders, cx: &Cx) -> Vec<Led> {
+pub(crate) fn places_now(replicas: &Replicas, leaders: &KnownLeaders, cx: &Cx) -> Vec<LedRaftGroupPlace> {
     let Some(host) = replicas.hosts() else { return Vec::new() };
     let led = leaders.own_terms().filter_map(|(group, term)| {
         let key = host.key(*group)?;
         let (counter, nonce) = (key.incarnation.counter, key.incarnation.nonce);
         let incarnation = Incarnation { counter, nonce };
-        let place = GroupCut { group: *group, incarnation, term: *term, index: host.commit(*group) };
+        let place = RaftGroupCut { group: *group, incarnation, term: *term, index: host.commit(*group) };
         // The barrier also needs the list of groups at group 0's place. This member has that list only if it has
         // applied group 0 up to the commit index.
-        let is_whole = *group != GroupId::META || host.applied(*group) == place.index;
-        Some(Led { place, proven: is_whole && host.may_emit(*group, cx.now) })
+        let is_whole = *group != RaftGroupId::META || host.applied(*group) == place.index;
+        Some(LedRaftGroupPlace { place, proven: is_whole && host.may_emit(*group, cx.now) })
     });
     led.collect()
 }

@@ -12,82 +12,82 @@
 //! | `metadata` | leases, commands to the metadata, and the duties of their leader |
 //! | `network` | peer connections, heartbeats, suspicion, relays; the peer protocol |
 //! | `time` | the time that the members agree on |
-//! | `slowness` | which members are much slower than their peers |
-//! | `volumes` | the members' free space, and the sizes of their replicas |
-//! | `alarms`, `causes` | memory and disk alarms of this and other members |
-//! | `full_disks` | which messages wait for a disk alarm |
+//! | `slow_members` | which members are much slower than their peers |
+//! | `volume_usage` | the members' free space, and the sizes of their replicas |
+//! | `alarms`, `alarm_causes` | memory and disk alarms of this and other members |
+//! | `disk_alarm_scope` | which messages wait for a disk alarm |
 //! | `effect_barrier` | holds back the effects of the groups led here for a backup, or for a point of the archive |
-//! | `service` | whether clients are served: not once the archive is handed over or claimed |
-//! | `admin_requests` | the admin requests that wait for an answer |
-//! | `sequence` | numbered commands to a leader, repeated until confirmed |
-//! | `gateway` | how parts other than `clients` send commands to the groups of queues |
+//! | `serving_state` | whether clients are served: not once the archive is handed over or claimed |
+//! | `pending_admin_requests` | the admin requests that wait for an answer |
+//! | `command_sequence` | numbered commands to a leader, repeated until confirmed |
+//! | `gateway_trait` | how parts other than `clients` send commands to the groups of queues |
 
-pub(crate) mod admin_requests;
+mod alarm_causes;
 pub(crate) mod alarms;
-mod causes;
+pub(crate) mod command_sequence;
+pub(crate) mod disk_alarm_scope;
 pub(crate) mod effect_barrier;
-pub(crate) mod full_disks;
-pub(crate) mod gateway;
+pub(crate) mod gateway_trait;
 pub(crate) mod membership;
 pub(crate) mod metadata;
 pub(crate) mod network;
+pub(crate) mod pending_admin_requests;
 pub(crate) mod replicas;
-pub(crate) mod sequence;
-pub(crate) mod service;
-mod slowness;
+pub(crate) mod serving_state;
+mod slow_members;
 pub(crate) mod time;
-pub(crate) mod volumes;
+pub(crate) mod volume_usage;
 
 use holdfast_journal::AnyReader;
 use holdfast_queue::ids::{BootId, MemberId};
 use holdfast_queue::meta::{MetaCommand, MetaMachine};
 use holdfast_queue::time::Instant;
 
-use crate::cluster::admin_requests::AdminRequests;
 use crate::cluster::alarms::AlarmState;
 use crate::cluster::effect_barrier::EffectBarrier;
 use crate::cluster::identity::Identity;
 use crate::cluster::membership::admissions::Admissions;
-use crate::cluster::membership::join::Joining;
-use crate::cluster::membership::local::{AfterIdentity, LocalMember};
+use crate::cluster::membership::join::JoinState;
+use crate::cluster::membership::local_identity::{AfterIdentity, LocalMember};
+use crate::cluster::membership::member_list::MemberView;
 use crate::cluster::membership::readiness::Readiness;
-use crate::cluster::membership::roster::Roster;
 use crate::cluster::metadata::freshness::Freshness;
-use crate::cluster::metadata::leading::MetaLeader;
-use crate::cluster::metadata::questions::Questions;
+use crate::cluster::metadata::leader::MetaLeader;
+use crate::cluster::metadata::requests::MetadataRequests;
 use crate::cluster::network::Network;
-use crate::cluster::network::second_process::SecondProcesses;
+use crate::cluster::network::duplicate_fencing::DuplicateProcesses;
+use crate::cluster::pending_admin_requests::AdminRequests;
 use crate::cluster::replicas::Replicas;
-use crate::cluster::replicas::diverged::Diverged;
+use crate::cluster::replicas::divergence::DivergedReplicas;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
-use crate::cluster::service::Service;
-use crate::cluster::slowness::Slowness;
-use crate::cluster::time::Timekeeping;
-use crate::cluster::volumes::Volumes;
+use crate::cluster::serving_state::ServingState;
+use crate::cluster::slow_members::SlowMemberDetector;
+use crate::cluster::time::ClockMonitor;
+use crate::cluster::volume_usage::Volumes;
+use crate::command_waiters::Waiter;
 use crate::cx::Cx;
-use crate::waiting::Waiter;
 
 pub use holdfast_manifests::identity;
 
 pub(crate) struct Cluster {
     pub(crate) local: LocalMember,
-    pub(crate) joining: Joining,
+    pub(crate) joining: JoinState,
     admissions: Admissions,
     pub(crate) readiness: Readiness,
     pub(crate) replicas: Replicas,
     pub(crate) leaders: KnownLeaders,
-    pub(crate) diverged: Diverged,
+    pub(crate) diverged: DivergedReplicas,
     pub(crate) freshness: Freshness,
     pub(crate) meta_leader: MetaLeader,
-    pub(crate) questions: Questions,
+    pub(crate) metadata_requests: MetadataRequests,
     pub(crate) network: Network,
-    pub(crate) second: SecondProcesses,
-    pub(crate) time: Timekeeping,
-    pub(crate) slowness: Slowness,
+    pub(crate) duplicates: DuplicateProcesses,
+    pub(crate) time: ClockMonitor,
+    pub(crate) slowness: SlowMemberDetector,
     pub(crate) volumes: Volumes,
     pub(crate) alarms: AlarmState,
     pub(crate) effect_barrier: EffectBarrier,
-    pub(crate) service: Service,
+    pub(crate) service: ServingState,
     pub(crate) admin_requests: AdminRequests,
 }
 
@@ -98,23 +98,23 @@ impl Cluster {
         let network = Network::new(local.me());
         Self {
             local,
-            joining: Joining::new(now),
+            joining: JoinState::new(now),
             admissions: Admissions::default(),
             readiness: Readiness::default(),
             replicas: Replicas::new(reader),
             leaders: KnownLeaders::default(),
-            diverged: Diverged::default(),
+            diverged: DivergedReplicas::default(),
             freshness: Freshness::new(boot),
             meta_leader: MetaLeader::new(boot),
-            questions: Questions::default(),
+            metadata_requests: MetadataRequests::default(),
             network,
-            second: SecondProcesses::new(sequence, now),
-            time: Timekeeping::default(),
-            slowness: Slowness::default(),
+            duplicates: DuplicateProcesses::new(sequence, now),
+            time: ClockMonitor::default(),
+            slowness: SlowMemberDetector::default(),
             volumes: Volumes::default(),
             alarms: AlarmState::default(),
             effect_barrier: EffectBarrier::default(),
-            service: Service::default(),
+            service: ServingState::default(),
             admin_requests: AdminRequests::default(),
         }
     }
@@ -134,13 +134,13 @@ impl Cluster {
         self.freshness.lease_fresh(cx)
     }
 
-    pub(crate) fn roster(&self) -> Roster<'_> {
-        Roster { me: self.me(), metadata: self.metadata(), peers: &self.network.peers }
+    pub(crate) fn member_view(&self) -> MemberView<'_> {
+        MemberView { me: self.me(), metadata: self.metadata(), peers: &self.network.peers }
     }
 
-    /// See [`Questions::ask`].
+    /// See [`MetadataRequests::ask`].
     pub(crate) fn ask_metadata(&mut self, command: MetaCommand, waiter: Waiter) {
-        self.questions.ask(command, waiter, &mut self.network);
+        self.metadata_requests.ask(command, waiter, &mut self.network);
     }
 
     pub(crate) fn write_identity(&mut self, after: AfterIdentity, cx: &mut Cx) {

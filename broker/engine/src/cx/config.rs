@@ -6,9 +6,9 @@ use holdfast_queue::time::Duration;
 use holdfast_replica::HostConfig;
 use serde::{Deserialize, Serialize};
 
-use crate::cx::budgets::Budgets;
-use crate::seam::audit::AuditLevel;
-use crate::seam::certificates::CertificateUsers;
+use crate::cx::memory_budgets::Budgets;
+use crate::io::audit::AuditLevel;
+use crate::io::certificate_login::CertificateUsers;
 
 #[derive(Clone, Debug)]
 pub struct MemberConfig {
@@ -56,7 +56,7 @@ pub struct MemberConfig {
     pub offers_scram: bool,
     /// The memory budgets of all connections together.
     pub budgets: Budgets,
-    /// The number of workers that share the groups, from 1 to [`crate::MOST_WORKERS`].
+    /// The number of workers that share the groups, from 1 to [`crate::MAX_WORKERS`].
     pub workers: usize,
     pub audit: AuditLevel,
     /// How long a queue with the policy `ha-promote-on-failure: always` waits for its lost majority before it continues

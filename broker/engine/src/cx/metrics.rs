@@ -1,7 +1,7 @@
 use holdfast_admin_types::SlowCause;
 use holdfast_replica::LogTotals;
 
-use crate::figures::{LagSums, LinkSums, ProducerStats, StreamRoom};
+use crate::stats::{LagSummary, LinkTotals, ProducerStats, StreamDiskUsage};
 
 /// Counters since the member's start, and figures of its present state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,8 +25,8 @@ pub struct Metrics {
     pub routed: u64,
     /// Unroutable messages that were dropped because they were not mandatory.
     pub dropped: u64,
-    pub sizes: Sizes,
-    pub savings: Savings,
+    pub sizes: MessageSizeHistogram,
+    pub savings: TrafficSavings,
     pub channels_closed: u64,
     pub connections_opened: u64,
     pub connections_closed: u64,
@@ -71,11 +71,11 @@ pub struct Metrics {
     pub failovers: u64,
     pub journal_damages: u64,
     /// Log entries that the disk had lost and that peers sent again.
-    pub journal_mended: u64,
+    pub journal_repaired: u64,
     /// Old messages that leaders here have proposed again, to free their log entries.
     pub repacked_bytes: u64,
     /// Replicas that were repaired from their peers.
-    pub replicas_mended: u64,
+    pub replicas_repaired: u64,
     /// Replicas whose code panicked and that restarted from their disk.
     pub replicas_panicked: u64,
     /// Replicas that were quarantined. Each is copied anew as a whole.
@@ -141,9 +141,9 @@ pub struct Metrics {
     pub archive_queues_behind: u64,
     /// The gaps in the archive that this member has found as its coordinator.
     pub archive_gaps: u64,
-    pub links: LinkSums,
-    pub stream_room: StreamRoom,
-    pub stream_lags: LagSums,
+    pub links: LinkTotals,
+    pub stream_disk_usage: StreamDiskUsage,
+    pub stream_lags: LagSummary,
     pub kafka_producers: ProducerStats,
 }
 
@@ -160,7 +160,7 @@ pub struct Deliveries {
 
 /// What did not have to travel between members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Savings {
+pub struct TrafficSavings {
     /// Messages for consumers here that came from a follower here.
     pub local_delivery_bytes: u64,
     /// How often this member had to ask the leader for such a message after all.
@@ -173,14 +173,14 @@ pub struct Savings {
 
 /// Message sizes, counted in RabbitMQ's classes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Sizes {
+pub struct MessageSizeHistogram {
     /// The number of messages in each class. [`Self::LIMITS`] has the largest size of each class but the last, which
     /// has no limit.
     pub counts: [u64; Self::LIMITS.len() + 1],
     pub bytes: u64,
 }
 
-impl Sizes {
+impl MessageSizeHistogram {
     pub const LIMITS: [u64; 8] = [100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 50_000_000, 100_000_000];
 
     pub fn count(&mut self, bytes: u64) {

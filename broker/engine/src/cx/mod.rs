@@ -1,9 +1,9 @@
 //! The context of all handlers: the time, the configuration and budgets, the outputs, counters and random numbers.
 
-pub(crate) mod budgets;
 pub(crate) mod config;
+mod counter_rates;
+pub(crate) mod memory_budgets;
 pub(crate) mod metrics;
-mod rates;
 pub(crate) mod rng;
 mod stream_traffic;
 
@@ -13,13 +13,13 @@ use holdfast_journal::Batch;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::queue::Meter;
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_replica::Window;
+use holdfast_replica::ConcurrencyWindow;
 
-use crate::seam::{Event, Output, Severity};
-use crate::subject::Subject;
+use crate::io::{Event, Output, Severity};
+use crate::log_subject::Subject;
 use config::MemberConfig;
+use counter_rates::CounterRates;
 use metrics::Metrics;
-use rates::Rates;
 use rng::Rng;
 use stream_traffic::StreamTraffic;
 
@@ -37,16 +37,16 @@ pub(crate) struct Cx {
     pub(crate) rng: Rng,
     pub(crate) outputs: VecDeque<Output>,
     pub(crate) metrics: Metrics,
-    rates: Rates,
+    rates: CounterRates,
     pub(crate) stream_traffic: BTreeMap<QueueId, StreamTraffic>,
     pub(crate) started: Instant,
     /// For how many milliseconds this member did not do what was due, because its process got no processor time or was
     /// busy with one thing.
     pub(crate) still_ms: Meter,
     /// How much a round may take on. It shrinks while ticks are late.
-    pub(crate) window: Window,
+    pub(crate) window: ConcurrencyWindow,
     /// How many logins may be under way, and how many idle groups may be woken for one purpose.
-    pub(crate) turns: Window,
+    pub(crate) concurrency: ConcurrencyWindow,
     /// The journal was told that it may use the files of dead segments again.
     pub(crate) reuses_segments: bool,
 }
@@ -55,8 +55,8 @@ impl Cx {
     pub(crate) fn new(config: MemberConfig, seed: u64, now: Instant, wall_ms: u64) -> Self {
         let (outputs, metrics) = (VecDeque::new(), Metrics::default());
         Self {
-            window: Window::new(config.replication.window),
-            turns: Window::new(config.replication.window),
+            window: ConcurrencyWindow::new(config.replication.window),
+            concurrency: ConcurrencyWindow::new(config.replication.window),
             config,
             now,
             wall_ms,
@@ -64,7 +64,7 @@ impl Cx {
             rng: Rng::new(seed),
             outputs,
             metrics,
-            rates: Rates::default(),
+            rates: CounterRates::default(),
             stream_traffic: BTreeMap::new(),
             started: now,
             still_ms: Meter::default(),

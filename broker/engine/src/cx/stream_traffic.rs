@@ -2,7 +2,7 @@
 
 use holdfast_queue::queue::Meter;
 
-use crate::figures::{Rate, ReaderCounts, Sample};
+use crate::stats::{Rate, ReaderCounts, Sample};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StreamTraffic {

@@ -21,8 +21,8 @@ pub(super) enum CloseReason {
     RequestTooLarge,
     #[error("{0}")]
     MalformedRequest(String),
-    #[error("the waiting requests of all clients exceed {most_mib} MiB: send smaller ones")]
-    WaitingRequests { most_mib: u64 },
+    #[error("the waiting requests of all clients exceed {max_mib} MiB: send smaller ones")]
+    WaitingRequests { max_mib: u64 },
     #[error("its user's clients have left too many responses unread")]
     UnreadResponses,
     #[error("too many of its batches were rejected")]

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::audit;
-use holdfast_kafka::codec::MOST_ELEMENTS;
-use holdfast_kafka::frames::{Frames, MOST_BYTES, MOST_BYTES_BEFORE_LOGIN};
+use holdfast_kafka::codec::MAX_ELEMENTS;
+use holdfast_kafka::frames::{Frames, MAX_BYTES, MAX_BYTES_BEFORE_LOGIN};
 use holdfast_kafka::groups::groups_of;
 use holdfast_kafka::messages::{InitProducerIdResponse, ProduceRequest};
 use holdfast_kafka::records::CheckedProduce;
@@ -17,37 +17,37 @@ use holdfast_queue::meta::MetaReply;
 use holdfast_queue::queue::QueueReply;
 use holdfast_queue::time::{Duration, Instant};
 
-use super::arrival::{Arrival, Gap};
-use super::awaited_offsets::AwaitedOffsets;
+use super::arrival_time::{ArrivalTime, ReadGap};
 use super::close_reason::CloseReason;
-use super::describing::Describing;
-use super::evictions::Unread;
+use super::connection_eviction::UnreadBacklog;
+use super::coordinator_forwarding::{ForwardedRequest, pattern_of};
+use super::describe_log_dirs::PendingDescribeLogDirs;
+use super::describe_producers::PendingDescribeProducers;
 use super::fetch::{Fetch, Readers};
-use super::forwarded::{Forwarded, pattern_of};
-use super::introduction::Introduction;
-use super::listing::Listing;
+use super::idempotent_ordering::RefusedBatches;
+use super::limit_warnings::Warning;
+use super::list_offsets::PendingListOffsets;
 use super::login::Login;
-use super::refused::Refused;
-use super::rehearsals;
-use super::room::Charge;
-use super::serving::{Serving, Shared, User};
-use super::sizes::Sizes;
-use super::throttling;
-use super::topics::AboutTopics;
-use super::verifying::Verifying;
-use super::warnings::Warning;
-use super::writes::Writes;
+use super::partition_writes::Writes;
+use super::preflight;
+use super::produce_throttling;
+use super::request_context::{KafkaShared, RequestContext, User};
+use super::topic_requests::PendingTopicRequest;
+use super::transaction_verification::PendingVerification;
+use super::txn_coordinator_lookup::TxnCoordinatorLookup;
+use super::txn_offsets_timeout::AwaitedOffsets;
+use super::user_budgets::Charge;
 use crate::clients::Clients;
-use crate::clients::connections::sessionless::Notice;
-use crate::seam::kafka::{ClientJob, Job, KafkaJob, Work};
-use crate::seam::listeners::ListenerClient;
-use crate::seam::{ConnId, Output, Severity};
+use crate::clients::connections::raw_connections::RawConnectionEvent;
+use crate::io::kafka_jobs::{ClientJob, Job, KafkaJob, Work};
+use crate::io::listeners::ListenerClient;
+use crate::io::{ConnId, Output, Severity};
 
 /// No further request is read while a connection has this much under way, or its client has this much to read.
-const MOST_REQUESTS: usize = 256;
-const MOST_CHECKS: usize = 8;
-const MOST_REQUEST_BYTES: usize = 16 << 20;
-const MOST_BACKLOG_BYTES: u64 = 1 << 20;
+const MAX_REQUESTS: usize = 256;
+const MAX_CHECKS: usize = 8;
+const MAX_REQUEST_BYTES: usize = 16 << 20;
+const MAX_BACKLOG_BYTES: u64 = 1 << 20;
 /// About what a decoded element of a request takes, with its part of the response.
 pub(super) const ELEMENT_BYTES: usize = 128;
 /// About what a reader's place, a cursor or an open question takes.
@@ -67,16 +67,16 @@ enum State {
     /// A Produce request that another thread checks, with its number.
     Checking(u64),
     Checked(CheckedProduce),
-    Verifying(Box<Verifying>),
+    Verifying(Box<PendingVerification>),
     Producing(Writes),
     Trimming(Writes),
     Fetching(Fetch),
-    Listing(Listing),
-    Sizes(Sizes),
-    AboutTopics(Box<AboutTopics>),
-    Forwarded(Box<Forwarded>),
-    Introducing(Box<Introduction>),
-    Describing(Describing),
+    Listing(PendingListOffsets),
+    Sizes(PendingDescribeLogDirs),
+    AboutTopics(Box<PendingTopicRequest>),
+    Forwarded(Box<ForwardedRequest>),
+    Introducing(Box<TxnCoordinatorLookup>),
+    Describing(PendingDescribeProducers),
     /// The response to ListTransactions, whose ids another thread matches.
     Selecting(Box<Response>),
     Ready(Box<Response>),
@@ -93,14 +93,14 @@ struct Slot {
 pub(super) struct Connection {
     login: Login,
     frames: Frames,
-    arrival: Arrival,
+    arrival: ArrivalTime,
     slots: VecDeque<Slot>,
     /// How many jobs it has given to other threads. They drop these when `interest` is gone.
     jobs: u64,
     interest: Arc<()>,
     pub charge: Charge,
-    pub unread: Option<Unread>,
-    refused: Refused,
+    pub unread: Option<UnreadBacklog>,
+    refused: RefusedBatches,
     readers: Readers,
     offsets: AwaitedOffsets,
     /// The pattern to which this consumer subscribes.
@@ -128,26 +128,26 @@ impl Slot {
     }
 }
 
-pub(super) fn send(frame: Pieces, serving: &mut Serving<'_>) {
+pub(super) fn send(frame: Pieces, serving: &mut RequestContext<'_>) {
     let connections = &mut serving.clients.connections;
-    if let Some(raw) = connections.sessionless.get_mut(serving.conn) {
+    if let Some(raw) = connections.raw.get_mut(serving.conn) {
         connections.flow.delivered(frame.len() as u64, &serving.cx.config.budgets);
         frame.into_iter().for_each(|piece| raw.send(piece, serving.cx));
     }
 }
 
 /// A request with many elements has had its turn when it was decoded.
-fn needs_turn(header: &Header, request: &Request, last_pattern: Option<&String>) -> bool {
+fn needs_scheduling(header: &Header, request: &Request, last_pattern: Option<&String>) -> bool {
     header.elements <= FEW_ELEMENTS && (!request.is_proportionate() || pattern_of(request, last_pattern).is_some())
 }
 
 /// Many requests may have begun while there was room, and waited for another member. Their responses cannot wait.
-fn count_response(bytes: usize, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
+fn count_response(bytes: usize, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
     if bytes <= SMALL_RESPONSE_BYTES {
         return Ok(());
     }
     serving.count_work(bytes / RESPONSE_BYTES_PER_ELEMENT);
-    if serving.shared.room.output.admits(serving.user.holder.owner(), 2 * serving.cx.config.budgets.backlog_bytes) {
+    if serving.shared.budgets.output.admits(serving.user.holder.owner(), 2 * serving.cx.config.budgets.backlog_bytes) {
         return Ok(());
     }
     serving.warn(&Warning::UnreadResponses);
@@ -164,13 +164,13 @@ impl Connection {
         Self {
             login: Login::new(client, now),
             frames: Frames::default(),
-            arrival: Arrival::default(),
+            arrival: ArrivalTime::default(),
             slots: VecDeque::new(),
             jobs: 0,
             interest: Arc::default(),
             charge: Charge::default(),
             unread: None,
-            refused: Refused::default(),
+            refused: RefusedBatches::default(),
             readers: Readers::default(),
             offsets: AwaitedOffsets::default(),
             pattern: None,
@@ -184,9 +184,9 @@ impl Connection {
     }
 
     /// Called when the whole member has stood still.
-    pub(super) fn missed(&mut self, gap: Gap) {
-        self.arrival.note(gap);
-        self.readers.doubt();
+    pub(super) fn record_stall(&mut self, gap: ReadGap) {
+        self.arrival.record(gap);
+        self.readers.recheck_offsets();
     }
 
     pub(super) fn receive(&mut self, bytes: Bytes, now: Instant) {
@@ -199,9 +199,9 @@ impl Connection {
     }
 
     /// Charges its user with what it holds now.
-    pub(super) fn recharge(&mut self, conn: ConnId, shared: &mut Shared, clients: &Clients, now: Instant) {
+    pub(super) fn recharge(&mut self, conn: ConnId, shared: &mut KafkaShared, clients: &Clients, now: Instant) {
         let requests = self.frames.buffered_bytes() + self.slots.iter().map(Slot::input_bytes).sum::<usize>();
-        let places = self.readers.count() + clients.streams.cursors_of(conn) + shared.questions.count_of(conn);
+        let places = self.readers.count() + clients.streams.cursors_of(conn) + shared.queries.count_of(conn);
         let input =
             requests + places * PLACE_BYTES + self.refused.bytes() + self.pattern.as_ref().map_or(0, String::len);
         let input = input + self.login.user.identity.delegation().map_or(0, |it| it.bytes());
@@ -210,22 +210,22 @@ impl Connection {
             _ => 0,
         };
         let backlog = clients.connections.endpoint(conn).map_or(0, |endpoint| endpoint.backlog());
-        let unread = self.unread.unwrap_or(Unread { since: now, read_at: now, bytes: 0 });
-        self.unread = (backlog > 0).then_some(Unread { bytes: unread.bytes.max(backlog), ..unread });
+        let unread = self.unread.unwrap_or(UnreadBacklog { since: now, read_at: now, bytes: 0 });
+        self.unread = (backlog > 0).then_some(UnreadBacklog { bytes: unread.bytes.max(backlog), ..unread });
         let output = gathered + self.unread.map_or(0, |unread| unread.bytes);
         let charge = Charge { holder: self.login.user.holder.clone(), input: input as u64, output };
-        shared.room.recharge(&mut self.charge, charge);
+        shared.budgets.recharge(&mut self.charge, charge);
     }
 
     pub(super) fn is_logging_in(&self) -> bool {
-        self.login.is_under_way() && !self.is_closing
+        self.login.is_in_progress() && !self.is_closing
     }
 
     pub(super) fn has_work(&self) -> bool {
         !self.slots.is_empty() || self.frames.has_frame()
     }
 
-    pub(super) fn can_rest(&self) -> bool {
+    pub(super) fn can_idle(&self) -> bool {
         self.login.is_done() && !self.has_work() && self.frames.buffered_bytes() == 0 && !self.offsets.are_pending()
     }
 
@@ -241,7 +241,7 @@ impl Connection {
         self.gone_at.is_some_and(|at| !self.has_work() || !self.login.is_done() || now.since(at) >= LINGER)
     }
 
-    fn hand_out(&mut self, work: Work, serving: &mut Serving<'_>) -> u64 {
+    fn hand_out(&mut self, work: Work, serving: &mut RequestContext<'_>) -> u64 {
         self.jobs += 1;
         let (holder, interest) = (serving.user.holder.clone(), Arc::downgrade(&self.interest));
         let job =
@@ -293,16 +293,16 @@ impl Connection {
     }
 
     /// Does all that can be done now.
-    pub(super) fn pump(&mut self, notice: Option<Notice>, serving: &mut Serving<'_>) {
+    pub(super) fn pump(&mut self, notice: Option<RawConnectionEvent>, serving: &mut RequestContext<'_>) {
         if let Err(why) = self.go_on(notice, serving) {
             self.close(&why, serving);
         }
         self.recharge(serving.conn, serving.shared, serving.clients, serving.cx.now);
     }
 
-    pub(super) fn close(&mut self, why: &CloseReason, serving: &mut Serving<'_>) {
+    pub(super) fn close(&mut self, why: &CloseReason, serving: &mut RequestContext<'_>) {
         (self.frames, self.slots, self.interest, self.refused, self.readers, self.pattern) = Default::default();
-        serving.shared.questions.forget_those_of(serving.conn);
+        serving.shared.queries.forget_those_of(serving.conn);
         serving.clients.streams.end_cursors_of(serving.conn);
         if !std::mem::replace(&mut self.is_closing, true) && self.gone_at.is_none() {
             serving.close(&why.to_string());
@@ -313,13 +313,17 @@ impl Connection {
         }
     }
 
-    fn go_on(&mut self, notice: Option<Notice>, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
+    fn go_on(
+        &mut self,
+        notice: Option<RawConnectionEvent>,
+        serving: &mut RequestContext<'_>,
+    ) -> Result<(), CloseReason> {
         match notice {
-            Some(Notice::Closed) => self.gone_at = Some(serving.cx.now),
-            Some(Notice::Close(why)) => return Err(CloseReason::Dismissed(why)),
+            Some(RawConnectionEvent::Closed) => self.gone_at = Some(serving.cx.now),
+            Some(RawConnectionEvent::Close(why)) => return Err(CloseReason::Dismissed(why)),
             _ if self.is_closing => return Ok(()),
-            Some(Notice::Authenticated(is_accepted)) => self.login.authenticated(is_accepted, serving)?,
-            Some(Notice::Opened(result)) => self.login.opened(result, serving)?,
+            Some(RawConnectionEvent::Authenticated(is_accepted)) => self.login.authenticated(is_accepted, serving)?,
+            Some(RawConnectionEvent::Opened(result)) => self.login.opened(result, serving)?,
             None => {}
         }
         if serving.cluster.takes_requests(serving.cx) {
@@ -335,7 +339,7 @@ impl Connection {
         if !self.has_work() && self.offsets.are_late(serving.cx.now) {
             return Err(CloseReason::OffsetsAwaited);
         }
-        let most = if self.login.is_done() { MOST_BYTES } else { MOST_BYTES_BEFORE_LOGIN };
+        let most = if self.login.is_done() { MAX_BYTES } else { MAX_BYTES_BEFORE_LOGIN };
         let is_reading = !self.frames.has_frame() && self.frames.next_size() <= Some(most);
         self.arrival.set_reading(is_reading, serving.cx.now);
         let endpoint = serving.clients.connections.endpoint_mut(serving.conn);
@@ -343,29 +347,29 @@ impl Connection {
         Ok(())
     }
 
-    fn has_room(&self, serving: &Serving<'_>) -> bool {
+    fn has_capacity(&self, serving: &RequestContext<'_>) -> bool {
         let may_follow = |last: &Slot| {
             last.state.is_produce()
-                && !serving.clients.connections.flow.is_over()
+                && !serving.clients.connections.flow.is_over_budget()
                 && !serving.clients.publishers.quotas.has_ticket(serving.conn)
-                && self.slots.len() < MOST_REQUESTS
-                && self.slots.iter().filter(|slot| matches!(slot.state, State::Checking(_))).count() < MOST_CHECKS
-                && self.slots.iter().map(|slot| slot.bytes).sum::<usize>() < MOST_REQUEST_BYTES
+                && self.slots.len() < MAX_REQUESTS
+                && self.slots.iter().filter(|slot| matches!(slot.state, State::Checking(_))).count() < MAX_CHECKS
+                && self.slots.iter().map(|slot| slot.bytes).sum::<usize>() < MAX_REQUEST_BYTES
         };
-        let may_fall_behind = || serving.shared.room.admits_output(&serving.user.holder, &serving.cx.config.budgets);
+        let may_fall_behind = || serving.shared.budgets.admits_output(&serving.user.holder, &serving.cx.config.budgets);
         let backlog = serving.backlog();
-        !self.login.is_under_way()
-            && (backlog == 0 || (backlog < MOST_BACKLOG_BYTES && may_fall_behind()))
+        !self.login.is_in_progress()
+            && (backlog == 0 || (backlog < MAX_BACKLOG_BYTES && may_fall_behind()))
             && self.slots.back().is_none_or(may_follow)
     }
 
-    fn read_request(&mut self, serving: &mut Serving<'_>) -> Result<bool, CloseReason> {
-        let Some(size) = self.frames.next_size().filter(|_| self.has_room(serving)) else { return Ok(false) };
-        if size > MOST_BYTES {
+    fn read_request(&mut self, serving: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
+        let Some(size) = self.frames.next_size().filter(|_| self.has_capacity(serving)) else { return Ok(false) };
+        if size > MAX_BYTES {
             let why = CloseReason::RequestTooLarge;
             return Err(if self.login.expects_sasl() { serving.deny_login(&why.to_string()) } else { why });
         }
-        if size > MOST_BYTES_BEFORE_LOGIN && !self.login.is_done() {
+        if size > MAX_BYTES_BEFORE_LOGIN && !self.login.is_done() {
             return self.login.without_sasl(serving).map(|()| false);
         }
         let Some(frame) = self.frames.pop() else { return Ok(false) };
@@ -377,13 +381,13 @@ impl Connection {
         Ok(true)
     }
 
-    fn decode(&mut self, frame: Bytes, arrived_ms: u64, serving: &mut Serving<'_>) -> Result<Slot, CloseReason> {
+    fn decode(&mut self, frame: Bytes, arrived_ms: u64, serving: &mut RequestContext<'_>) -> Result<Slot, CloseReason> {
         let size = frame.len();
         let decoded = match Request::decode_if_small(frame.clone(), FEW_ELEMENTS) {
             Some(decoded) => decoded,
             None if self.login.is_done() && serving.may_work() => {
                 let decoded = Request::decode(frame.clone());
-                serving.count_work(decoded.as_ref().map_or(size.min(MOST_ELEMENTS), |(header, _)| header.elements));
+                serving.count_work(decoded.as_ref().map_or(size.min(MAX_ELEMENTS), |(header, _)| header.elements));
                 decoded
             }
             None => {
@@ -398,7 +402,7 @@ impl Connection {
         };
         let bytes = size + header.elements * ELEMENT_BYTES;
         let state = match request {
-            Request::Produce(_) if self.login.is_done() && rehearsals::may_start_early(&request, serving) => {
+            Request::Produce(_) if self.login.is_done() && preflight::may_start_early(&request, serving) => {
                 self.start(&header, request, arrived_ms, serving)
             }
             _ => State::Waiting(request.into()),
@@ -406,12 +410,12 @@ impl Connection {
         Ok(Slot { header, bytes, arrived_ms, state })
     }
 
-    fn verify_transactions(&mut self, serving: &mut Serving<'_>) {
+    fn verify_transactions(&mut self, serving: &mut RequestContext<'_>) {
         for Slot { header, state, .. } in &mut self.slots {
             if let State::Checked(request) = state
                 && request.transactional_id.is_some()
             {
-                let verifying = Verifying::of(std::mem::take(request), header.version, serving);
+                let verifying = PendingVerification::of(std::mem::take(request), header.version, serving);
                 // The client of a closed connection has gone on elsewhere, perhaps with its next transaction.
                 *state =
                     State::Verifying(if self.gone_at.is_none() { verifying.asking(serving) } else { verifying }.into());
@@ -425,17 +429,17 @@ impl Connection {
     }
 
     /// Sends the batches that are checked, in the order of their requests.
-    fn start_producing(&mut self, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
+    fn start_producing(&mut self, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
         for slot in self.slots.iter_mut().skip_while(|slot| matches!(slot.state, State::Producing(_))) {
             let State::Checked(request) = &mut slot.state else { break };
-            let Some(throttle_ms) = throttling::admit(request, serving) else { break };
+            let Some(throttle_ms) = produce_throttling::admit(request, serving) else { break };
             slot.state =
                 State::Producing(Writes::produce(std::mem::take(request), throttle_ms, &mut self.refused, serving));
         }
         self.refused.check_size()
     }
 
-    fn start(&mut self, header: &Header, request: Request, arrived_ms: u64, serving: &mut Serving<'_>) -> State {
+    fn start(&mut self, header: &Header, request: Request, arrived_ms: u64, serving: &mut RequestContext<'_>) -> State {
         match request {
             Request::InitProducerId(_) if groups_of(&request).is_none() => {
                 State::Ready(Response::InitProducerId(producer_id(serving.cx.rng.next_u64())).into())
@@ -448,39 +452,43 @@ impl Connection {
                 }
             }
             Request::DeleteRecords(request) => State::Trimming(Writes::trim(request, serving)),
-            Request::DescribeLogDirs(request) => State::Sizes(Sizes::begin(request, serving)),
+            Request::DescribeLogDirs(request) => State::Sizes(PendingDescribeLogDirs::begin(request, serving)),
             Request::Fetch(request) => State::Fetching(Fetch::begin(request, &mut self.readers, serving)),
-            Request::ListOffsets(request) => State::Listing(Listing::begin(request, serving)),
-            Request::DescribeProducers(request) => State::Describing(Describing::begin(request, serving)),
+            Request::ListOffsets(request) => State::Listing(PendingListOffsets::begin(request, serving)),
+            Request::DescribeProducers(request) => State::Describing(PendingDescribeProducers::begin(request, serving)),
             _ if groups_of(&request).is_some() => {
-                let mut forwarded = Forwarded::begin(request, arrived_ms, &self.login.client.peer, serving);
+                let mut forwarded = ForwardedRequest::begin(request, arrived_ms, &self.login.client.peer, serving);
                 if let Some(matching) = forwarded.begin_matching(self.pattern.as_ref(), serving) {
                     self.hand_out(Work::Match(matching), serving);
                 }
                 State::Forwarded(forwarded.into())
             }
-            _ => State::AboutTopics(AboutTopics::new(request).into()),
+            _ => State::AboutTopics(PendingTopicRequest::new(request).into()),
         }
     }
 
     /// Starts or finishes the first request. Returns false if it has to wait.
-    fn advance_first(&mut self, serving: &mut Serving<'_>) -> Result<bool, CloseReason> {
+    fn advance_first(&mut self, serving: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
         let Some(Slot { header, state, bytes, arrived_ms }) = self.slots.front_mut() else { return Ok(false) };
         let response = match state {
-            State::Encoded(_) if self.login.is_under_way() => None,
+            State::Encoded(_) if self.login.is_in_progress() => None,
             State::Encoded(_) if !self.login.is_done() => self.login.without_sasl(serving).map(|()| None)?,
-            State::Encoded(_) if !serving.has_turn() => None,
+            State::Encoded(_) if !serving.may_work_or_enqueue() => None,
             State::Encoded(_) => return self.decode_first(serving),
             State::Waiting(request) => match &**request {
-                _ if self.login.is_under_way() => None,
+                _ if self.login.is_in_progress() => None,
                 Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => {
                     self.login.sasl(header, request, serving)?;
                     return Ok(self.slots.pop_front().is_some());
                 }
                 Request::ApiVersions(_) => Some(header.api_versions(serving.version())),
                 _ if !self.login.is_done() => self.login.without_sasl(serving).map(|()| None)?,
-                request if needs_turn(header, request, self.pattern.as_ref()) && !serving.has_turn() => None,
-                request if !rehearsals::may_start(request, self.pattern.as_ref(), serving) => None,
+                request
+                    if needs_scheduling(header, request, self.pattern.as_ref()) && !serving.may_work_or_enqueue() =>
+                {
+                    None
+                }
+                request if !preflight::may_start(request, self.pattern.as_ref(), serving) => None,
                 _ => return Ok(self.start_first(serving)),
             },
             State::Checking(_) | State::Checked(_) | State::Verifying(_) | State::Selecting(_) => None,
@@ -494,7 +502,7 @@ impl Connection {
             State::Sizes(sizes) => sizes.poll(serving),
             State::Listing(listing) => listing.poll(serving),
             State::AboutTopics(about)
-                if !rehearsals::may_respond(header, &about.request, &self.login.client.address, serving) =>
+                if !preflight::may_respond(header, &about.request, &self.login.client.address, serving) =>
             {
                 None
             }
@@ -510,7 +518,7 @@ impl Connection {
         };
         let Some(mut response) = response else { return Ok(false) };
         if let State::Forwarded(forwarded) = state {
-            if rehearsals::must_repeat(&forwarded.request, serving) {
+            if preflight::must_repeat(&forwarded.request, serving) {
                 *state = State::Waiting(forwarded.request.clone().into());
                 return Ok(false);
             }
@@ -524,7 +532,7 @@ impl Connection {
         if let State::AboutTopics(about) = state
             && self.frames.buffered_bytes() == 0
             && let Some(introduction) =
-                Introduction::begin(&about.request, &response, *arrived_ms, &self.login.client.peer, serving)
+                TxnCoordinatorLookup::begin(&about.request, &response, *arrived_ms, &self.login.client.peer, serving)
         {
             *state = State::Introducing(introduction.into());
             return Ok(true);
@@ -534,7 +542,7 @@ impl Connection {
             State::Forwarded(forwarded) => audit::of_call(&forwarded.request, &response),
             _ => audit::of_response(&response),
         });
-        self.offsets.note(&response, serving.cx.now);
+        self.offsets.record(&response, serving.cx.now);
         let frame = response.encode(header);
         if !matches!(response, Response::Fetch(_)) {
             count_response(frame.len(), serving)?;
@@ -543,7 +551,7 @@ impl Connection {
         Ok(self.slots.pop_front().is_some())
     }
 
-    fn decode_first(&mut self, serving: &mut Serving<'_>) -> Result<bool, CloseReason> {
+    fn decode_first(&mut self, serving: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
         let Some(Slot { arrived_ms, state: State::Encoded(frame), .. }) = self.slots.pop_front() else {
             return Ok(false);
         };
@@ -552,7 +560,7 @@ impl Connection {
         Ok(true)
     }
 
-    fn start_first(&mut self, serving: &mut Serving<'_>) -> bool {
+    fn start_first(&mut self, serving: &mut RequestContext<'_>) -> bool {
         let Some(Slot { header, bytes, arrived_ms, state: State::Waiting(request) }) = self.slots.pop_front() else {
             return false;
         };

@@ -9,18 +9,18 @@ use holdfast_kafka::Code;
 use holdfast_kafka::api::Response;
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::{FetchRequest, FetchResponse, Fetched, OfTopic, ToFetch, ToList, map_partitions};
-use holdfast_kafka::records::amqp::AsRecord;
+use holdfast_kafka::records::amqp_conversion::AsRecord;
 use holdfast_kafka::records::{Builder, Compression};
 use holdfast_queue::time::{Duration, Instant};
 
-use super::serving::Serving;
-use crate::clients::streams::whole::{CURSOR_KEPT_FOR, Cached, Peeked};
-use crate::protocol::kafka::Question;
-use crate::protocol::streams::{Isolation, StreamId};
+use super::request_context::RequestContext;
+use crate::clients::streams::kafka_readers::{CURSOR_KEPT_FOR, CachedRecord, PeekResult};
+use crate::peer_protocol::kafka::KafkaQuery;
+use crate::peer_protocol::stream_reads::{Isolation, StreamId};
 
-const MOST_WAIT_MS: i32 = 20_000;
+const MAX_WAIT_MS: i32 = 20_000;
 /// A client has one fetch under way for all its partitions, so a response must keep it busy until the next arrives.
-const MOST_BYTES: u64 = 4 << 20;
+const MAX_BYTES: u64 = 4 << 20;
 /// Whatever the client's own limit, an empty response waits this long for the leader and the disk.
 const READ_WITHIN: Duration = Duration::from_secs(1);
 /// The size of a batch that is made of AMQP messages.
@@ -59,7 +59,7 @@ struct Part {
     index: i32,
     stream: Result<StreamId, Code>,
     /// How many more bytes the client takes of it.
-    room: usize,
+    budget: usize,
     batches: Vec<Placed>,
     records: u64,
 }
@@ -93,7 +93,7 @@ impl Readers {
     }
 
     /// Asks the leaders again, since records may have been deleted without this member.
-    pub(super) fn doubt(&mut self) {
+    pub(super) fn recheck_offsets(&mut self) {
         self.all.values_mut().for_each(|reader| reader.check = Check::Due);
     }
 
@@ -122,9 +122,9 @@ impl Readers {
 }
 
 impl Reader {
-    fn verify(&mut self, stream: StreamId, serving: &mut Serving<'_>) {
+    fn verify(&mut self, stream: StreamId, serving: &mut RequestContext<'_>) {
         if let Check::Asked(number) = self.check {
-            self.check = match serving.shared.questions.poll(number).map(|finding| finding.bounds()) {
+            self.check = match serving.shared.queries.poll(number).map(|finding| finding.bounds()) {
                 Poll::Pending => return,
                 Poll::Ready(Some((bounds, end))) => {
                     serving.clients.streams.place_cursor(
@@ -147,7 +147,7 @@ impl Reader {
             self.check = Check::OutOfRange;
         }
         if self.check == Check::Due {
-            self.check = Check::Asked(serving.ask_leader(stream, Question::Bounds { timestamp: ToList::LATEST }));
+            self.check = Check::Asked(serving.ask_leader(stream, KafkaQuery::Bounds { timestamp: ToList::LATEST }));
         }
     }
 
@@ -163,10 +163,10 @@ impl Reader {
 }
 
 /// One batch of the AMQP messages with consecutive offsets at the start, and their number.
-fn convert(messages: &[Cached], topic: &str, most_bytes: usize) -> (bytes::Bytes, usize) {
+fn convert(messages: &[CachedRecord], topic: &str, max_bytes: usize) -> (bytes::Bytes, usize) {
     let mut batch = Builder::default();
-    for (offset, Cached { record, .. }) in (messages[0].record.offset..).zip(messages) {
-        let is_full = batch.bytes() > 0 && batch.bytes() + record.message.body.len() > most_bytes;
+    for (offset, CachedRecord { record, .. }) in (messages[0].record.offset..).zip(messages) {
+        let is_full = batch.bytes() > 0 && batch.bytes() + record.message.body.len() > max_bytes;
         if is_full || record.offset != offset || record.message.batch().is_some() {
             break;
         }
@@ -179,12 +179,19 @@ fn convert(messages: &[Cached], topic: &str, most_bytes: usize) -> (bytes::Bytes
 impl Part {
     /// Takes batches from the start of `messages`. Returns false if the next one does not fit. The first one of a
     /// response always does. Empty ones are skipped, since some clients never get past a response without records.
-    fn take(&mut self, topic: &str, mut messages: &[Cached], to: u64, reader: &mut Reader, size: &mut Size) -> bool {
-        while let Some(Cached { record, .. }) = messages.first() {
+    fn take(
+        &mut self,
+        topic: &str,
+        mut messages: &[CachedRecord],
+        to: u64,
+        reader: &mut Reader,
+        size: &mut Size,
+    ) -> bool {
+        while let Some(CachedRecord { record, .. }) = messages.first() {
             if !reader.skip_to(record.offset) {
                 return true;
             }
-            let (room, header) = (self.room.min(size.most.saturating_sub(size.bytes)), record.message.batch());
+            let (room, header) = (self.budget.min(size.most.saturating_sub(size.bytes)), record.message.batch());
             let (batch, count) = match header {
                 Some(_) => (record.message.body.clone(), 1),
                 None => convert(messages, topic, CONVERTED_BYTES.min(room / 2)),
@@ -195,7 +202,7 @@ impl Part {
                 if batch.len() > room && size.bytes > 0 {
                     return false;
                 }
-                (self.room, size.bytes) = (self.room.saturating_sub(batch.len()), size.bytes + batch.len());
+                (self.budget, size.bytes) = (self.budget.saturating_sub(batch.len()), size.bytes + batch.len());
                 (self.records, reader.offset) = (self.records + records - u64::from(record.message.is_marker()), end);
                 self.batches.push(Placed { offset: record.offset, batch });
             }
@@ -205,13 +212,19 @@ impl Part {
         true
     }
 
-    fn gather(&mut self, topic: &str, readers: &mut Readers, size: &mut Size, serving: &mut Serving<'_>) -> Progress {
+    fn gather(
+        &mut self,
+        topic: &str,
+        readers: &mut Readers,
+        size: &mut Size,
+        serving: &mut RequestContext<'_>,
+    ) -> Progress {
         let Some((stream, reader)) = self.stream.ok().and_then(|it| Some((it, readers.all.get_mut(&it)?))) else {
             return Progress::Complete;
         };
         loop {
             reader.verify(stream, serving);
-            let Serving { conn, clients, cluster, cx, .. } = serving;
+            let RequestContext { conn, clients, cluster, cx, .. } = serving;
             match reader.check {
                 Check::InRange => {}
                 Check::OutOfRange => return Progress::Complete,
@@ -219,9 +232,9 @@ impl Part {
             }
             let before = size.bytes;
             let has_room = match clients.streams.peek(*conn, stream, reader.next, reader.isolation, cluster, cx) {
-                Peeked::AtEnd => return Progress::AtEnd,
-                Peeked::Coming => return Progress::Coming,
-                Peeked::Here { messages, to } => self.take(topic, messages, to, reader, size),
+                PeekResult::AtEnd => return Progress::AtEnd,
+                PeekResult::Coming => return Progress::Coming,
+                PeekResult::Here { messages, to } => self.take(topic, messages, to, reader, size),
             };
             clients.streams.charge((size.bytes - before) / 4);
             if !has_room {
@@ -230,7 +243,7 @@ impl Part {
         }
     }
 
-    fn finish(mut self, readers: &Readers, serving: &mut Serving<'_>) -> Fetched {
+    fn finish(mut self, readers: &Readers, serving: &mut RequestContext<'_>) -> Fetched {
         let failed = |code| Fetched { index: self.index, code, ..Default::default() };
         let (stream, reader) = match self.stream {
             Ok(stream) => (stream, &readers.all[&stream]),
@@ -264,7 +277,7 @@ impl Part {
 }
 
 impl Fetch {
-    pub(super) fn begin(mut request: FetchRequest, readers: &mut Readers, serving: &mut Serving<'_>) -> Fetch {
+    pub(super) fn begin(mut request: FetchRequest, readers: &mut Readers, serving: &mut RequestContext<'_>) -> Fetch {
         let (now, isolation) = (serving.cx.now, Isolation::of_level(request.isolation));
         readers.requests += 1;
         readers.all.retain(|_, reader| now.since(reader.used) < CURSOR_KEPT_FOR);
@@ -278,17 +291,17 @@ impl Fetch {
         let topics = map_partitions(request.topics, |topic, ToFetch { index, offset, max_bytes, .. }| {
             let stream =
                 serving.partition::<FetchRequest>(topic, index).and_then(|it| readers.seek(it, offset, isolation, now));
-            Part { index, stream, room: max_bytes.max(0) as usize, batches: Vec::new(), records: 0 }
+            Part { index, stream, budget: max_bytes.max(0) as usize, batches: Vec::new(), records: 0 }
         });
         let room =
-            serving.clients.connections.flow.client_share(&serving.cx.config.budgets).clamp(1, MOST_BYTES) as usize;
+            serving.clients.connections.flow.client_share(&serving.cx.config.budgets).clamp(1, MAX_BYTES) as usize;
         Fetch {
             code,
             topics,
             size: Size { bytes: 0, most: room.min(request.max_bytes.max(0) as usize) },
             min_bytes: request.min_bytes.max(0) as usize,
             began: now,
-            until: now + Duration::from_millis(request.max_wait_ms.clamp(0, MOST_WAIT_MS) as u64),
+            until: now + Duration::from_millis(request.max_wait_ms.clamp(0, MAX_WAIT_MS) as u64),
         }
     }
 
@@ -300,11 +313,11 @@ impl Fetch {
         now >= self.until
     }
 
-    pub(super) fn poll(&mut self, readers: &mut Readers, serving: &mut Serving<'_>) -> Option<Response> {
+    pub(super) fn poll(&mut self, readers: &mut Readers, serving: &mut RequestContext<'_>) -> Option<Response> {
         if serving.backlog() > 0 {
             return None;
         }
-        if !serving.has_turn() {
+        if !serving.may_work_or_enqueue() {
             // What is gathered counts as unread, so it does not wait for more.
             return (self.size.bytes > 0).then(|| self.finish(readers, serving));
         }
@@ -324,7 +337,7 @@ impl Fetch {
         is_ready.then(|| self.finish(readers, serving))
     }
 
-    fn finish(&mut self, readers: &Readers, serving: &mut Serving<'_>) -> Response {
+    fn finish(&mut self, readers: &Readers, serving: &mut RequestContext<'_>) -> Response {
         let topics = map_partitions(std::mem::take(&mut self.topics), |_, part| part.finish(readers, serving));
         Response::Fetch(FetchResponse { code: self.code, topics, ..Default::default() })
     }

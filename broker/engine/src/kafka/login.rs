@@ -16,14 +16,14 @@ use holdfast_session::Refusal;
 
 use super::close_reason::CloseReason;
 use super::connection::send;
-use super::serving::{Serving, User};
+use super::request_context::{RequestContext, User};
 use crate::clients::Clients;
-use crate::clients::gate::inquiries;
-use crate::clients::logins::devices::candidates;
-use crate::clients::logins::proof::{Applicant, Proof};
-use crate::cluster::service;
-use crate::seam::kafka::Holder;
-use crate::seam::listeners::ListenerClient;
+use crate::clients::gate::http_authorization;
+use crate::clients::logins::credentials::{LoginCredential, PresentedLogin};
+use crate::clients::logins::mqtt_login::candidates;
+use crate::cluster::serving_state;
+use crate::io::kafka_jobs::Holder;
+use crate::io::listeners::ListenerClient;
 
 const WITHIN: Duration = Duration::from_secs(10);
 const REFUSED: &str = "Authentication failed: invalid credentials";
@@ -35,7 +35,7 @@ enum Step {
         mechanism: sasl::Mechanism,
         is_bare: bool,
     },
-    UnderWay(Awaited),
+    InProgress(Awaited),
     Done,
 }
 
@@ -67,7 +67,7 @@ struct Scram {
 }
 
 impl Awaited {
-    fn send(&self, message: &str, lifetime_ms: u64, serving: &mut Serving<'_>) {
+    fn send(&self, message: &str, lifetime_ms: u64, serving: &mut RequestContext<'_>) {
         match self {
             Self::Nothing => {}
             Self::BareFrame => {
@@ -103,8 +103,8 @@ impl Login {
         matches!(self.step, Step::Done)
     }
 
-    pub(super) fn is_under_way(&self) -> bool {
-        matches!(self.step, Step::UnderWay(_))
+    pub(super) fn is_in_progress(&self) -> bool {
+        matches!(self.step, Step::InProgress(_))
     }
 
     pub(super) fn expects_sasl(&self) -> bool {
@@ -120,11 +120,11 @@ impl Login {
     }
 
     /// Checks that the connection may be served, and gives `serving` its present user.
-    pub(super) fn check(&mut self, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
+    pub(super) fn check(&mut self, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
         if serving.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::KAFKA) {
             return Err(CloseReason::UpgradeUnfinished);
         }
-        if let Some(why) = service::why_closed(serving.cluster.metadata()) {
+        if let Some(why) = serving_state::why_closed(serving.cluster.metadata()) {
             return Err(CloseReason::Unavailable(why));
         }
         self.enter(serving)?;
@@ -136,31 +136,35 @@ impl Login {
             _ if !self.is_late(serving.cx.now) => Ok(()),
             // Clients open connections before they need them.
             Step::Fresh => self.without_sasl(serving),
-            Step::UnderWay(_) => Err(CloseReason::LoginTimedOut(serving.cx.config.login_timeout)),
+            Step::InProgress(_) => Err(CloseReason::LoginTimedOut(serving.cx.config.login_timeout)),
             _ => Err(CloseReason::LoginTimedOut(WITHIN)),
         }
     }
 
-    pub(super) fn without_sasl(&mut self, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
+    pub(super) fn without_sasl(&mut self, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
         let listener = &self.client.listener;
         let certified = self.client.tls_subject.as_ref().and_then(|it| it.name_in(serving.cluster.metadata()));
         let (name, proof) = match (&self.step, certified, listener.anonymous_user.as_deref()) {
-            (Step::Fresh, Some(user), _) => (user, Proof::Certificate),
-            (Step::Fresh, None, Some(user)) => {
-                (user, listener.anonymous_password.clone().map_or(Proof::Anonymous, |it| Proof::Password(it.into())))
-            }
+            (Step::Fresh, Some(user), _) => (user, LoginCredential::Certificate),
+            (Step::Fresh, None, Some(user)) => (
+                user,
+                listener
+                    .anonymous_password
+                    .clone()
+                    .map_or(LoginCredential::Anonymous, |it| LoginCredential::Password(it.into())),
+            ),
             _ => {
                 return Err(serving.deny_login(
                     "it has not logged in: give it security.protocol=SASL_PLAINTEXT or SASL_SSL, and a user",
                 ));
             }
         };
-        self.begin(Awaited::Nothing, Applicant { name: name.to_owned(), proof }, serving);
+        self.begin(Awaited::Nothing, PresentedLogin { name: name.to_owned(), credential: proof }, serving);
         Ok(())
     }
 
-    fn begin(&mut self, awaited: Awaited, applicant: Applicant, serving: &mut Serving<'_>) {
-        (self.step, self.until) = (Step::UnderWay(awaited), serving.cx.now + serving.cx.config.login_timeout);
+    fn begin(&mut self, awaited: Awaited, applicant: PresentedLogin, serving: &mut RequestContext<'_>) {
+        (self.step, self.until) = (Step::InProgress(awaited), serving.cx.now + serving.cx.config.login_timeout);
         let Clients { logins, connections, .. } = serving.clients;
         logins.authenticate(serving.conn, applicant, connections, serving.cluster, serving.cx);
     }
@@ -170,7 +174,7 @@ impl Login {
         &mut self,
         header: &Header,
         request: &Request,
-        serving: &mut Serving<'_>,
+        serving: &mut RequestContext<'_>,
     ) -> Result<(), CloseReason> {
         let asked = match request {
             Request::SaslAuthenticate(request) => return self.authenticate(Some(header), &request.message, serving),
@@ -193,7 +197,7 @@ impl Login {
         &mut self,
         header: Option<&Header>,
         message: &Bytes,
-        serving: &mut Serving<'_>,
+        serving: &mut RequestContext<'_>,
     ) -> Result<(), CloseReason> {
         let Step::Agreed { mechanism, .. } = self.step else {
             return Err(serving.deny_login("it has sent no SASL handshake"));
@@ -210,14 +214,14 @@ impl Login {
                 None
             }
             _ => mechanism.credentials(message).map(|sasl::Credentials { vhost, user, login_name, secret }| {
-                let proof = Proof::Password(secret);
+                let proof = LoginCredential::Password(secret);
                 let name =
                     self.read_name(vhost.as_deref(), &user, &login_name, candidates(&proof, serving.cx), serving);
-                Applicant { name, proof }
+                PresentedLogin { name, credential: proof }
             }),
         };
         let Some(applicant) = applicant else {
-            self.step = Step::UnderWay(awaited);
+            self.step = Step::InProgress(awaited);
             return self.refuse(serving.deny_login("Authentication failed: the SASL message is malformed"), serving);
         };
         self.begin(awaited, applicant, serving);
@@ -231,7 +235,7 @@ impl Login {
         user: &str,
         sent: &str,
         candidates: Candidates,
-        serving: &Serving<'_>,
+        serving: &RequestContext<'_>,
     ) -> String {
         let default_vhost = &self.client.listener.default_vhost;
         let usual = LoginName { vhost: vhost.unwrap_or(default_vhost), user };
@@ -242,7 +246,7 @@ impl Login {
     }
 
     /// `None` if the client's first message is malformed.
-    fn challenge(&mut self, algorithm: Algorithm, message: &[u8], serving: &mut Serving<'_>) -> Option<Scram> {
+    fn challenge(&mut self, algorithm: Algorithm, message: &[u8], serving: &mut RequestContext<'_>) -> Option<Scram> {
         let (first, meta) = (ClientFirst::parse(message)?, serving.cluster.metadata()?);
         let (vhost, user) = sasl::vhost_and_user(&first.name);
         let user = self.read_name(vhost, user, &first.name, Candidates::Undisclosed, serving);
@@ -253,13 +257,25 @@ impl Login {
         Some(Scram { user, challenge })
     }
 
-    fn verify(&mut self, Scram { user, challenge }: Scram, message: &[u8], serving: &Serving<'_>) -> Applicant {
+    fn verify(
+        &mut self,
+        Scram { user, challenge }: Scram,
+        message: &[u8],
+        serving: &RequestContext<'_>,
+    ) -> PresentedLogin {
         let result = challenge.verify(message, serving.cluster.metadata().and_then(|meta| meta.user(&user)));
         let refusal = |why| LoginRefusal::because(format!("{}: {why}", challenge.algorithm.name()));
-        Applicant { name: user, proof: Proof::Scram(result.map(|last| self.last_message = last).map_err(refusal)) }
+        PresentedLogin {
+            name: user,
+            credential: LoginCredential::Scram(result.map(|last| self.last_message = last).map_err(refusal)),
+        }
     }
 
-    pub(super) fn authenticated(&mut self, is_accepted: bool, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
+    pub(super) fn authenticated(
+        &mut self,
+        is_accepted: bool,
+        serving: &mut RequestContext<'_>,
+    ) -> Result<(), CloseReason> {
         let Some(endpoint) = serving.clients.connections.endpoint(serving.conn).filter(|_| is_accepted) else {
             return self.refuse(CloseReason::LoginDenied(REFUSED.to_owned()), serving);
         };
@@ -267,11 +283,11 @@ impl Login {
         self.enter(serving)
     }
 
-    fn enter(&mut self, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
+    fn enter(&mut self, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
         let Some(new) = self.entering.clone() else { return Ok(()) };
         if let (Some(delegation), Some(meta)) = (new.delegation(), serving.cluster.metadata()) {
             let gate = Gate::new(meta, &new, &self.vhost);
-            if !inquiries::rehearse(serving.conn, delegation, serving.cx, |_| drop(gate.enter())) {
+            if !http_authorization::preflight(serving.conn, delegation, serving.cx, |_| drop(gate.enter())) {
                 return Ok(());
             }
         }
@@ -291,7 +307,7 @@ impl Login {
         }
     }
 
-    fn may_enter(&self, serving: &Serving<'_>) -> bool {
+    fn may_enter(&self, serving: &RequestContext<'_>) -> bool {
         let meta = serving.cluster.metadata().filter(|meta| meta.vhost(&self.vhost).is_some());
         meta.is_some_and(|meta| {
             Gate::new(meta, &self.user.identity, &self.vhost).enter().is_ok()
@@ -299,7 +315,11 @@ impl Login {
         })
     }
 
-    pub(super) fn opened(&mut self, result: Result<(), Refusal>, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
+    pub(super) fn opened(
+        &mut self,
+        result: Result<(), Refusal>,
+        serving: &mut RequestContext<'_>,
+    ) -> Result<(), CloseReason> {
         if let Err(Refusal { text, .. }) = result {
             // Clients give up after a failed authentication, but must retry at a limit or during a switchover.
             return if self.may_enter(serving) {
@@ -313,14 +333,14 @@ impl Login {
         self.user.audit = serving.audit_template();
         let lifetime_ms =
             self.user.identity.expires_ms.map_or(0, |at_ms| at_ms.saturating_sub(serving.cx.wall_ms).max(1));
-        if let Step::UnderWay(awaited) = std::mem::replace(&mut self.step, Step::Done) {
+        if let Step::InProgress(awaited) = std::mem::replace(&mut self.step, Step::Done) {
             awaited.send(&std::mem::take(&mut self.last_message), lifetime_ms, serving);
         }
         Ok(())
     }
 
-    fn refuse(&self, why: CloseReason, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
-        if let Step::UnderWay(Awaited::Response(header)) = &self.step {
+    fn refuse(&self, why: CloseReason, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
+        if let Step::InProgress(Awaited::Response(header)) = &self.step {
             let (code, text) = (Code::SASL_AUTHENTICATION_FAILED, Some(why.to_string()));
             let response = SaslAuthenticateResponse { code, text, ..Default::default() };
             send(Response::SaslAuthenticate(response).encode(header), serving);

@@ -5,62 +5,62 @@
 //! |---|---|
 //! | `connection`, `login` | a connection's requests and responses, in order; SASL and logins without it |
 //! | `permissions` | which permission each request needs on its partitions |
-//! | `rehearsals` | what the HTTP back end must decide before a request |
+//! | `preflight` | what the HTTP back end must decide before a request |
 //! | `close_reason` | why this member closes a connection |
-//! | `arrival` | when a request has reached this member |
-//! | `serving` | what a request may use |
-//! | `writes`, `sent` | Produce and DeleteRecords; the commands that are under way |
-//! | `verifying`, `markers`, `orphans` | transactions: their batches; their ends; those that no coordinator knows |
-//! | `awaited_offsets` | a producer that is stuck before it sends its offsets |
-//! | `introduction` | a producer that has reconnected during a transaction |
-//! | `describing` | DescribeProducers |
-//! | `throttling` | quotas |
-//! | `fetch`, `listing`, `sizes` | Fetch; ListOffsets; DescribeLogDirs |
-//! | `topics` | the requests that read or change the metadata |
-//! | `forwarded`, `questions` | the requests for the coordinator; what a gateway asks leaders |
-//! | `leading`, `coordinator` | a leader's answers; the coordinators that run here |
-//! | `lags` | the offsets of groups, at the leaders of their partitions |
-//! | `refused`, `producers` | the order of idempotent producers' batches; when idle producers are forgotten |
-//! | `room`, `evictions` | what connections hold, and whose turn it is; which of them are closed at a limit |
-//! | `inbox` | the requests that wait for a coordinator |
-//! | `usage`, `holdings`, `warnings` | what producers and groups take on all members; for administrators; for the log |
-//! | `tally`, `debts` | a ledger that may overshoot; work that is paced for each user |
+//! | `arrival_time` | when a request has reached this member |
+//! | `request_context` | what a request may use |
+//! | `partition_writes`, `in_flight_commands` | Produce and DeleteRecords; the commands that are under way |
+//! | `transaction_verification`, `transaction_markers`, `hanging_transactions` | transactions: their batches; their ends; those that no coordinator knows |
+//! | `txn_offsets_timeout` | a producer that is stuck before it sends its offsets |
+//! | `txn_coordinator_lookup` | a producer that has reconnected during a transaction |
+//! | `describe_producers` | DescribeProducers |
+//! | `produce_throttling` | quotas |
+//! | `fetch`, `list_offsets`, `describe_log_dirs` | Fetch; ListOffsets; DescribeLogDirs |
+//! | `topic_requests` | the requests that read or change the metadata |
+//! | `coordinator_forwarding`, `pending_queries` | the requests for the coordinator; what a gateway asks leaders |
+//! | `leader_responses`, `coordinator` | a leader's answers; the coordinators that run here |
+//! | `consumer_lag` | the offsets of groups, at the leaders of their partitions |
+//! | `idempotent_ordering`, `producer_expiry` | the order of idempotent producers' batches; when idle producers are forgotten |
+//! | `user_budgets`, `connection_eviction` | what connections hold, and whose turn it is; which of them are closed at a limit |
+//! | `coordinator_inbox` | the requests that wait for a coordinator |
+//! | `cluster_memory_usage`, `memory_usage`, `limit_warnings` | what producers and groups take on all members; for administrators; for the log |
+//! | `soft_memory_limit`, `work_throttle` | a ledger that may overshoot; work that is paced for each user |
 
-mod arrival;
-mod awaited_offsets;
+mod arrival_time;
 mod close_reason;
+mod cluster_memory_usage;
 mod connection;
+mod connection_eviction;
+mod consumer_lag;
 mod coordinator;
-mod debts;
-mod describing;
-mod evictions;
+mod coordinator_forwarding;
+mod coordinator_inbox;
+mod describe_log_dirs;
+mod describe_producers;
 mod fetch;
-mod forwarded;
-mod holdings;
-mod inbox;
-mod introduction;
-mod lags;
-mod leading;
-mod listing;
+mod hanging_transactions;
+mod idempotent_ordering;
+mod in_flight_commands;
+mod leader_responses;
+mod limit_warnings;
+mod list_offsets;
 mod login;
-mod markers;
-mod orphans;
+mod memory_usage;
+mod partition_writes;
+mod pending_queries;
 mod permissions;
-mod producers;
-mod questions;
-mod refused;
-mod rehearsals;
-mod room;
-mod sent;
-mod serving;
-mod sizes;
-mod tally;
-mod throttling;
-mod topics;
-mod usage;
-mod verifying;
-mod warnings;
-mod writes;
+mod preflight;
+mod produce_throttling;
+mod producer_expiry;
+mod request_context;
+mod soft_memory_limit;
+mod topic_requests;
+mod transaction_markers;
+mod transaction_verification;
+mod txn_coordinator_lookup;
+mod txn_offsets_timeout;
+mod user_budgets;
+mod work_throttle;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,15 +73,15 @@ use holdfast_queue::time::{Duration, Instant};
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::protocol::kafka::{Ask, Finding, KafkaMessage, Question};
-use crate::seam::ConnId;
-use crate::seam::kafka::Work;
-use crate::seam::listeners::ListenerClient;
-use arrival::Gap;
+use crate::io::ConnId;
+use crate::io::kafka_jobs::Work;
+use crate::io::listeners::ListenerClient;
+use crate::peer_protocol::kafka::{KafkaMessage, KafkaQuery, QueryRequest, QueryResponse};
+use arrival_time::ReadGap;
 use connection::Connection;
-use leading::Asker;
-use sent::{Done, Sender};
-use serving::{Serving, Shared};
+use in_flight_commands::{CompletedCommand, Sender};
+use leader_responses::Requester;
+use request_context::{KafkaShared, RequestContext};
 
 /// Without a lease, connections are closed after this time, so that their clients reach another member.
 const CUT_OFF_AFTER: Duration = Duration::from_secs(5);
@@ -95,32 +95,32 @@ pub(crate) struct Kafka {
     awake: BTreeSet<ConnId>,
     /// Those whose sockets are gone. They stay until their logins end, since with `acks=0` a client awaits nothing.
     hung_up: BTreeSet<ConnId>,
-    shared: Shared,
-    leading: leading::Leading,
-    pub(crate) lags: lags::Lags,
-    orphans: orphans::Orphans,
+    shared: KafkaShared,
+    responder: leader_responses::LeaderResponder,
+    pub(crate) lags: consumer_lag::ConsumerGroupLags,
+    hanging_transactions: hanging_transactions::HangingTransactions,
     fresh_at: Instant,
     counted_at: Instant,
     /// When this member last ran, and when it last stood still.
     ran_at: Option<Instant>,
-    standstill: Option<Gap>,
+    standstill: Option<ReadGap>,
 }
 
 impl Kafka {
     pub(crate) fn connected(&mut self, conn: ConnId, client: ListenerClient, clients: &mut Clients, cx: &mut Cx) {
-        clients.connections.sessionless.connect(conn, client.peer.clone(), client.plain_port, "Kafka", cx);
+        clients.connections.raw.connect(conn, client.peer.clone(), client.plain_port, "Kafka", cx);
         let mut connection = Connection::new(client, cx.now);
         // The operating system accepts connections and their bytes for a process that stands still.
-        self.standstill.into_iter().for_each(|gap| connection.missed(gap));
+        self.standstill.into_iter().for_each(|gap| connection.record_stall(gap));
         self.connections.insert(conn, connection);
         self.awake.insert(conn);
     }
 
     fn notice_standstill(&mut self, clients: &mut Clients, now: Instant) {
-        let Some(gap) = self.ran_at.replace(now).and_then(|before| Gap::between(before, now)) else { return };
+        let Some(gap) = self.ran_at.replace(now).and_then(|before| ReadGap::between(before, now)) else { return };
         self.standstill = Some(gap);
         for (conn, connection) in &mut self.connections {
-            connection.missed(gap);
+            connection.record_stall(gap);
             clients.streams.end_cursors_of(*conn);
         }
         self.touched.extend(&self.awake);
@@ -174,14 +174,14 @@ impl Kafka {
 
     /// Called twice for each command: with its reply, and without one when enough disks have it.
     pub(crate) fn command_ended(&mut self, number: u64, reply: Option<QueueReply>) {
-        let Some(Done { sender, reply }) = self.shared.sent.note(number, reply) else { return };
+        let Some(CompletedCommand { sender, reply }) = self.shared.in_flight.record(number, reply) else { return };
         match sender {
             Sender::Client(conn, _) => {
                 if let Some(connection) = self.touch(conn) {
                     connection.replied(number, reply);
                 }
             }
-            Sender::Coordinator(group) => self.leading.stored(group, number, &reply),
+            Sender::Coordinator(group) => self.responder.stored(group, number, &reply),
         }
     }
 
@@ -194,47 +194,48 @@ impl Kafka {
         cx: &mut Cx,
     ) {
         match message {
-            KafkaMessage::Ask { ask: Ask { number, of, question: Question::Size, .. } } => {
-                let finding =
-                    sizes::size_here(of, cluster).map_or(Finding::Unavailable, |bytes| Finding::Size { bytes });
-                Asker { member: from, number }.tell(finding, cluster, cx);
+            KafkaMessage::Ask { ask: QueryRequest { number, of, query: KafkaQuery::Size, .. } } => {
+                let finding = describe_log_dirs::size_here(of, cluster)
+                    .map_or(QueryResponse::Unavailable, |bytes| QueryResponse::Size { bytes });
+                Requester { member: from, number }.respond(finding, cluster, cx);
             }
-            KafkaMessage::Ask { ask: Ask { number, of, question: Question::Deleted { floor }, .. } } => {
+            KafkaMessage::Ask { ask: QueryRequest { number, of, query: KafkaQuery::Deleted { floor }, .. } } => {
                 clients.streams.learn_floor(of, floor);
-                Asker { member: from, number }.tell(Finding::Noted, cluster, cx);
+                Requester { member: from, number }.respond(QueryResponse::Noted, cluster, cx);
             }
-            KafkaMessage::Ask { ask } => self.leading.asked(from, ask, &mut self.shared, cluster, cx),
+            KafkaMessage::Ask { ask } => self.responder.handle_query(from, ask, &mut self.shared, cluster, cx),
             KafkaMessage::Answer { number, finding } => {
-                self.touched.extend(self.shared.questions.answer(number, finding))
+                self.touched.extend(self.shared.queries.record_response(number, finding))
             }
-            KafkaMessage::Positions { of, positions } => self.lags.told(of, positions, cx.now),
-            KafkaMessage::Usage { report } => self.shared.usage.told(from, report, cx.now),
+            KafkaMessage::Positions { of, positions } => self.lags.reported(of, positions, cx.now),
+            KafkaMessage::Usage { report } => self.shared.usage.reported(from, report, cx.now),
             KafkaMessage::Free { kept, vhost, user } => self.free_here(kept, &vhost, user.as_deref(), cluster, cx),
-            KafkaMessage::StillOpen { of, open } => self.leading.still_open(of, open),
-            KafkaMessage::Rejected { of, producer } => producers::keep(producer, of, clients, cluster, cx),
+            KafkaMessage::StillOpen { of, open } => self.responder.still_open(of, open),
+            KafkaMessage::Rejected { of, producer } => producer_expiry::keep(producer, of, clients, cluster, cx),
         }
     }
 
     /// Called when messages to or from a member may have been lost.
-    pub(crate) fn doubt(&mut self, member: MemberId, cx: &Cx) {
-        self.shared.questions.doubt(member, cx.now);
+    pub(crate) fn handle_message_loss(&mut self, member: MemberId, cx: &Cx) {
+        self.shared.queries.handle_message_loss(member, cx.now);
     }
 
     /// Called when this boot has ended, with its commands and its connections.
     pub(crate) fn end_boot(&mut self) {
-        self.shared.sent.forget_all();
-        self.leading = Default::default();
+        self.shared.in_flight.forget_all();
+        self.responder = Default::default();
     }
 
     /// Returns true if anything was done.
     pub(crate) fn flush(&mut self, clients: &mut Clients, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         self.shared.follow(cluster);
-        let mut any = self.leading.flush(&mut self.shared, clients, cluster, cx);
+        let mut any = self.responder.flush(&mut self.shared, clients, cluster, cx);
         self.touched.extend(clients.streams.woken_connections());
         loop {
-            let (conn, notice) = match clients.connections.sessionless.next_notice() {
+            let (conn, notice) = match clients.connections.raw.next_event() {
                 Some((conn, notice)) => (conn, Some(notice)),
-                None => match self.shared.room.next_in_line(&cx.config.budgets).or_else(|| self.touched.pop_first()) {
+                None => match self.shared.budgets.next_waiting(&cx.config.budgets).or_else(|| self.touched.pop_first())
+                {
                     Some(conn) => (conn, None),
                     None => return any,
                 },
@@ -242,19 +243,19 @@ impl Kafka {
             let Some(connection) = self.connections.get_mut(&conn) else { continue };
             self.awake.insert(conn);
             let user = connection.user();
-            connection.pump(notice, &mut Serving { conn, user, shared: &mut self.shared, clients, cluster, cx });
+            connection.pump(notice, &mut RequestContext { conn, user, shared: &mut self.shared, clients, cluster, cx });
             if !connection.is_logging_in() && self.hung_up.remove(&conn) {
                 clients.client_hung_up(conn, cluster, cx);
             }
             if connection.is_over(cx.now) {
-                self.shared.room.recharge(&mut connection.charge, Default::default());
+                self.shared.budgets.recharge(&mut connection.charge, Default::default());
                 self.connections.remove(&conn);
                 self.hung_up.remove(&conn);
-                self.shared.questions.forget_those_of(conn);
+                self.shared.queries.forget_those_of(conn);
                 clients.streams.end_cursors_of(conn);
             }
             // Ticks enforce the budget itself, but one round can decode many requests.
-            if self.shared.room.input.total() / 2 > cx.config.budgets.assembling_bytes as u64 {
+            if self.shared.budgets.input.total() / 2 > cx.config.budgets.assembling_bytes as u64 {
                 self.close_largest_inputs(clients, cluster, cx);
             }
             any = true;
@@ -264,11 +265,11 @@ impl Kafka {
     pub(crate) fn tick(&mut self, clients: &mut Clients, cluster: &mut Cluster, cx: &mut Cx) {
         self.shared.follow(cluster);
         self.notice_standstill(clients, cx.now);
-        self.leading.tick(&mut self.shared, cluster, cx);
+        self.responder.tick(&mut self.shared, cluster, cx);
         self.lags.tick(cx.now);
-        self.shared.sent.tick(clients, cluster, cx.now);
-        self.touched.extend(self.shared.questions.tick(cluster, cx));
-        self.awake.retain(|conn| self.connections.get(conn).is_some_and(|it| !it.can_rest()));
+        self.shared.in_flight.tick(clients, cluster, cx.now);
+        self.touched.extend(self.shared.queries.tick(cluster, cx));
+        self.awake.retain(|conn| self.connections.get(conn).is_some_and(|it| !it.can_idle()));
         self.touched.extend(self.awake.iter().filter(|conn| self.connections[conn].is_due(cx.now)));
         if cluster.takes_requests(cx) || self.connections.is_empty() {
             self.fresh_at = cx.now;
@@ -278,8 +279,8 @@ impl Kafka {
             }
         }
         self.close_largest_inputs(clients, cluster, cx);
-        self.close_who_does_not_read(clients, cluster, cx);
-        self.shared.room.tick();
+        self.close_slow_readers(clients, cluster, cx);
+        self.shared.budgets.tick();
         self.shared.responded.tick();
         self.count(clients, cluster, cx);
     }

@@ -6,7 +6,7 @@ use holdfast_kafka::messages::{
     ProduceRequest,
 };
 
-/// A request that names partitions. `Serving::partition` finds them only for such a request.
+/// A request that names partitions. `RequestContext::partition` finds them only for such a request.
 pub(super) trait PartitionRequest {
     /// What the gate must admit for each partition.
     const OPERATION: Operation;

@@ -7,48 +7,48 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `sending`, `under_way` | sends one letter; which target queues have it |
-//! | `backlogs`, `room`, `numbers` | letters that wait for a full queue; its leader says when it has room |
-//! | `parked` | sets waiting letters aside, so that they hold up no others, and checks them again |
-//! | `handing_over`, `closing` | letters of transient queues; those of a connection that is closed |
-//! | `death`, `due` | the headers of a dead letter, and of a delayed message |
+//! | `sender`, `in_flight` | sends one letter; which target queues have it |
+//! | `target_backlogs`, `capacity_waiters`, `number_set` | letters that wait for a full queue; its leader says when it has room |
+//! | `parking_lot` | sets waiting letters aside, so that they hold up no others, and checks them again |
+//! | `transient_queues`, `exclusive_queue_flush` | letters of transient queues; those of a connection that is closed |
+//! | `x_death_headers`, `delayed_messages` | the headers of a dead letter, and of a delayed message |
 
-mod backlogs;
-mod closing;
-mod death;
-mod due;
-mod handing_over;
-mod numbers;
-mod parked;
-mod room;
-mod sending;
-mod under_way;
+mod capacity_waiters;
+mod delayed_messages;
+mod exclusive_queue_flush;
+mod in_flight;
+mod number_set;
+mod parking_lot;
+mod sender;
+mod target_backlogs;
+mod transient_queues;
+mod x_death_headers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backlogs::Backlog;
 use bytes::Bytes;
-use death::Death;
 use holdfast_amqp_codec::{FieldTable, Properties};
 use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::ids::{QueueId, RaftGroupId};
 use holdfast_queue::meta::{DeadLetterTarget, MetaMachine};
-use holdfast_queue::queue::{DeadLetter, DeathReason, QueueCommand, QueueMachine, QueueReply, Room, Span};
+use holdfast_queue::queue::{DeadLetter, DeathReason, QueueCapacity, QueueCommand, QueueMachine, QueueReply, Span};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion, Publication};
-use under_way::{Stored, UnderWay};
+use in_flight::{InFlightDeadLetters, StoredDeadLetter};
+use target_backlogs::Backlog;
+use x_death_headers::Death;
 
 use crate::amqp::arguments::arguments_of;
-use crate::amqp::messages::{Copies, property_of};
-use crate::amqp::reply_address::{MOST_REPLY_NAMES, ReplyAddress};
+use crate::amqp::messages::{CcRoutingKeys, property_of};
+use crate::amqp::reply_address::{MAX_REPLY_NAMES, ReplyAddress};
 use crate::cluster::Cluster;
-use crate::cluster::gateway::Gateway;
+use crate::cluster::gateway_trait::Gateway;
+use crate::command_waiters::Tracked;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
-use crate::leaders::contents::Unread;
-use crate::leaders::reads::Asked;
-use crate::protocol::groups::group_of;
-use crate::waiting::Tracked;
+use crate::leaders::delivery_contents::ContentUnavailable;
+use crate::leaders::disk_reads::DeferredRequest;
+use crate::peer_protocol::raft_group_ids::group_of;
 
 /// All waiting dead letters are checked again at this interval, including unreadable ones.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -57,12 +57,12 @@ const SAY_AGAIN: Duration = Duration::from_secs(2);
 /// The most bytes of dead letters under way, for all groups together. One group may use [`OWN_BYTES`]. A target queue
 /// without a leader then does not stop the letters of other groups. At the limit, each group may still publish one
 /// letter at a time.
-const UNDER_WAY_BYTES: usize = 8 << 20;
-const OWN_BYTES: usize = UNDER_WAY_BYTES / 2;
+const IN_FLIGHT_BYTES: usize = 8 << 20;
+const OWN_BYTES: usize = IN_FLIGHT_BYTES / 2;
 
 #[derive(Default)]
-struct OfGroup {
-    under_way: UnderWay,
+struct RaftGroupDeadLetters {
+    in_flight: InFlightDeadLetters,
     backlogs: BTreeMap<QueueId, Backlog>,
     /// Letters that are unroutable or wait for a full queue, each with the metadata index at which this was found. They
     /// are tried again at a later index.
@@ -78,7 +78,7 @@ struct OfGroup {
     moving: BTreeSet<u64>,
     /// When the machine was last told to park letters.
     told_to_park: Option<Instant>,
-    round: parked::Round,
+    round: parking_lot::ParkedScan,
     /// How often the letters were checked.
     passes: u64,
 }
@@ -88,10 +88,10 @@ fn is_in(line: &[DeadLetter], number: u64) -> bool {
     line.binary_search_by_key(&number, |letter| letter.number).is_ok()
 }
 
-impl OfGroup {
+impl RaftGroupDeadLetters {
     /// Forgets the letters that the machine has dropped, and what only concerns letters that have left the line.
     fn catch_up(&mut self, dropped: &[u64], line: &[DeadLetter], metadata: u64) {
-        self.under_way.release(dropped);
+        self.in_flight.release(dropped);
         for backlog in self.backlogs.values_mut() {
             dropped.iter().for_each(|number| backlog.forget(*number));
         }
@@ -110,7 +110,7 @@ impl OfGroup {
     /// A range of stored letters, which target queues need not remember. While letters are parked, two ranges grow: the
     /// one behind them, and the one in front of those that leave. They are named in turn.
     fn stored_range(&self, machine: &QueueMachine) -> Span {
-        let oldest = self.backlogs.values().filter_map(Backlog::first).chain(self.under_way.first()).min();
+        let oldest = self.backlogs.values().filter_map(Backlog::first).chain(self.in_flight.first()).min();
         match oldest.filter(|_| self.passes.is_multiple_of(2) && machine.parked_dead_letters(0).next().is_some()) {
             Some(oldest) => machine.stored_dead_letters_below(oldest),
             None => machine.stored_dead_letters(),
@@ -122,32 +122,32 @@ impl OfGroup {
 /// that are under way.
 #[derive(Default)]
 pub(crate) struct DeadLetters {
-    groups: BTreeMap<GroupId, OfGroup>,
+    groups: BTreeMap<RaftGroupId, RaftGroupDeadLetters>,
     /// Groups whose dead letters must be checked.
-    due: BTreeSet<GroupId>,
+    due: BTreeSet<RaftGroupId>,
     /// Groups that are due at the next tick. They have more to do than one round may take.
-    soon: BTreeSet<GroupId>,
-    pub(crate) questions: room::RoomQuestions,
+    soon: BTreeSet<RaftGroupId>,
+    pub(crate) capacity_waiters: capacity_waiters::CapacityWaiters,
     bytes: usize,
-    handed: handing_over::HandedOver,
-    closing: Vec<closing::Closing>,
+    handed: transient_queues::HandedOver,
+    closing: Vec<exclusive_queue_flush::ClosingSession>,
     next_look: Instant,
     attempts: u64,
 }
 
 impl DeadLetters {
     /// Makes this member check the dead letters of a group soon.
-    pub(crate) fn wait_in(&mut self, group: GroupId) {
+    pub(crate) fn schedule_check(&mut self, group: RaftGroupId) {
         self.groups.entry(group).or_default();
         self.due.insert(group);
     }
 
     /// Forgets the letters of a group. Returns true if some were under way.
-    fn forget(&mut self, group: GroupId) -> bool {
+    fn forget(&mut self, group: RaftGroupId) -> bool {
         self.due.remove(&group);
         let Some(letters) = self.groups.remove(&group) else { return false };
-        self.bytes -= letters.under_way.bytes();
-        letters.under_way.first().is_some()
+        self.bytes -= letters.in_flight.bytes();
+        letters.in_flight.first().is_some()
     }
 
     /// Makes all letters due again. Called when the cluster has declared this member's boot ended, although the process
@@ -155,30 +155,30 @@ impl DeadLetters {
     pub(crate) fn begin_again(&mut self) {
         (self.bytes, self.handed) = (0, Default::default());
         self.closing.clear();
-        self.groups.values_mut().for_each(|letters| *letters = OfGroup::default());
+        self.groups.values_mut().for_each(|letters| *letters = RaftGroupDeadLetters::default());
         self.due.extend(self.groups.keys());
     }
 
     /// Changes the record of a group, and keeps the sum of the bytes under way right.
-    fn change<R>(&mut self, group: GroupId, change: impl FnOnce(&mut OfGroup) -> R) -> Option<R> {
+    fn change<R>(&mut self, group: RaftGroupId, change: impl FnOnce(&mut RaftGroupDeadLetters) -> R) -> Option<R> {
         let letters = self.groups.get_mut(&group)?;
-        let before = letters.under_way.bytes();
+        let before = letters.in_flight.bytes();
         let result = change(letters);
-        self.bytes = self.bytes - before + letters.under_way.bytes();
+        self.bytes = self.bytes - before + letters.in_flight.bytes();
         Some(result)
     }
 
     /// Called when a target queue has accepted the letter, and again when the letter is durable there.
-    fn stored(&mut self, group: GroupId, number: u64, attempt: u64) {
+    fn stored(&mut self, group: RaftGroupId, number: u64, attempt: u64) {
         let Some(letters) = self.groups.get_mut(&group) else { return };
-        let Some((queue, is_answered)) = letters.under_way.answered(number, attempt) else { return };
+        let Some((queue, is_answered)) = letters.in_flight.answered(number, attempt) else { return };
         if letters.backlogs.get_mut(&queue).is_some_and(|backlog| backlog.answered(number)) || is_answered {
             self.due.insert(group);
         }
     }
 
     /// Called with a target queue's reply to a letter.
-    pub(crate) fn replied(&mut self, group: GroupId, number: u64, attempt: u64, reply: &QueueReply) {
+    pub(crate) fn replied(&mut self, group: RaftGroupId, number: u64, attempt: u64, reply: &QueueReply) {
         if !matches!(reply, QueueReply::Full | QueueReply::NoSuchQueue) {
             return self.stored(group, number, attempt);
         }
@@ -195,15 +195,15 @@ impl DeadLetters {
     }
 
     /// Called when the group of a target queue is gone.
-    pub(crate) fn send_again(&mut self, group: GroupId, number: u64, attempt: u64) {
+    pub(crate) fn send_again(&mut self, group: RaftGroupId, number: u64, attempt: u64) {
         if self.take_back(group, number, attempt).is_some() {
             self.check_again(group, number);
         }
     }
 
-    fn take_back(&mut self, group: GroupId, number: u64, attempt: u64) -> Option<under_way::Attempt> {
+    fn take_back(&mut self, group: RaftGroupId, number: u64, attempt: u64) -> Option<in_flight::Attempt> {
         let failed = self.change(group, |letters| {
-            let failed = letters.under_way.failed(number, attempt)?;
+            let failed = letters.in_flight.failed(number, attempt)?;
             if let Some(backlog) = letters.backlogs.get_mut(&failed.queue) {
                 backlog.answered(number);
             }
@@ -214,32 +214,32 @@ impl DeadLetters {
     }
 
     /// Makes sure that a letter is routed again even if the metadata do not change, whether or not it is parked.
-    fn check_again(&mut self, group: GroupId, number: u64) {
+    fn check_again(&mut self, group: RaftGroupId, number: u64) {
         if let Some(letters) = self.groups.get_mut(&group) {
             letters.stuck.remove(&number);
             letters.round.begin_again();
         }
     }
 
-    fn is_complete(&self, group: GroupId, number: u64) -> bool {
-        self.groups.get(&group).is_some_and(|letters| letters.under_way.is_complete(number))
+    fn is_complete(&self, group: RaftGroupId, number: u64) -> bool {
+        self.groups.get(&group).is_some_and(|letters| letters.in_flight.is_complete(number))
     }
 
-    pub(crate) fn groups(&self) -> impl Iterator<Item = GroupId> + '_ {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = RaftGroupId> + '_ {
         self.groups.keys().copied()
     }
 
-    fn is_full(&self, group: GroupId) -> bool {
-        let own = self.groups.get(&group).map_or(0, |letters| letters.under_way.bytes());
-        own >= OWN_BYTES || (own > 0 && self.bytes >= UNDER_WAY_BYTES)
+    fn is_full(&self, group: RaftGroupId) -> bool {
+        let own = self.groups.get(&group).map_or(0, |letters| letters.in_flight.bytes());
+        own >= OWN_BYTES || (own > 0 && self.bytes >= IN_FLIGHT_BYTES)
     }
 
     /// Tells whether a letter must be published now. It must not if it is under way, about to be parked, or
     /// undeliverable at this metadata index.
-    fn is_open(&self, group: GroupId, number: u64, metadata: u64) -> bool {
+    fn is_open(&self, group: RaftGroupId, number: u64, metadata: u64) -> bool {
         let Some(letters) = self.groups.get(&group) else { return true };
         let waits = |by: &BTreeMap<u64, u64>| by.get(&number) == Some(&metadata);
-        !letters.under_way.is_complete(number)
+        !letters.in_flight.is_complete(number)
             && !waits(&letters.stuck)
             && !waits(&letters.refused)
             && !letters.moving.contains(&number)
@@ -247,8 +247,10 @@ impl DeadLetters {
 
     /// Returns the latest metadata index at which all waiting letters of a group were unroutable, or 0 if there is
     /// none. `in_line` are the letters that are not parked.
-    fn unroutable_at(&self, group: GroupId, in_line: impl Iterator<Item = DeadLetter>, any_parked: bool) -> u64 {
-        let rests = |it: &&OfGroup| it.moving.is_empty() && it.backlogs.is_empty() && it.under_way.first().is_none();
+    fn unroutable_at(&self, group: RaftGroupId, in_line: impl Iterator<Item = DeadLetter>, any_parked: bool) -> u64 {
+        let rests = |it: &&RaftGroupDeadLetters| {
+            it.moving.is_empty() && it.backlogs.is_empty() && it.in_flight.first().is_none()
+        };
         let Some(letters) = self.groups.get(&group).filter(rests) else { return 0 };
         let parked = any_parked.then(|| letters.round.unroutable_at());
         let in_line = in_line.map(|letter| letters.stuck.get(&letter.number).copied().unwrap_or_default());
@@ -256,7 +258,7 @@ impl DeadLetters {
     }
 
     /// Makes the next check of the group's dead letters due as soon as possible, because a request waits for it.
-    fn hurry(&mut self, group: GroupId, now: Instant) {
+    fn hurry(&mut self, group: RaftGroupId, now: Instant) {
         let Some(letters) = self.groups.get_mut(&group) else { return };
         if letters.round.hurry(now) {
             self.due.insert(group);
@@ -266,11 +268,11 @@ impl DeadLetters {
 
 struct Target {
     queue: QueueId,
-    group: GroupId,
+    group: RaftGroupId,
     /// This many disks must have the letter before it counts as stored; 0 means a majority.
     copies: u8,
     /// The most that the queue holds, if it refuses dead letters while it is full.
-    most: Option<Room>,
+    most: Option<QueueCapacity>,
 }
 
 /// Where a dead letter goes. If that is nowhere, it is dropped, unless it has been waiting.
@@ -286,7 +288,7 @@ struct Route {
     passes_limits: bool,
 }
 
-enum Way {
+enum RouteOutcome {
     To(Route),
     /// The letter waits until it has a target queue. The text says why it has none.
     Unroutable(String),
@@ -294,7 +296,7 @@ enum Way {
 
 impl Leaders {
     /// Gives a command of the leader to a group, or to the transient queues.
-    fn tell_machine(&mut self, group: GroupId, command: QueueCommand, cluster: &mut Cluster, cx: &mut Cx) {
+    fn notify_machine(&mut self, group: RaftGroupId, command: QueueCommand, cluster: &mut Cluster, cx: &mut Cx) {
         match group == cluster.local.transient_group() {
             true => self.transient_command(command),
             false => self.propose_own(group, vec![command], cluster, cx),
@@ -302,10 +304,10 @@ impl Leaders {
     }
 
     /// Tells the machine to drop the letters that all their target queues have. Returns true if there were any.
-    fn report_stored(&mut self, group: GroupId, line: &[DeadLetter], cluster: &mut Cluster, cx: &mut Cx) -> bool {
+    fn report_stored(&mut self, group: RaftGroupId, line: &[DeadLetter], cluster: &mut Cluster, cx: &mut Cx) -> bool {
         let Some(letters) = self.dead_letters.groups.get_mut(&group) else { return false };
         let mut spans = Vec::new();
-        for Stored { number, counts_as } in letters.under_way.take_stored(cx.now) {
+        for StoredDeadLetter { number, counts_as } in letters.in_flight.take_stored(cx.now) {
             spans.push(Span::one(number));
             if !is_in(line, number) || letters.moving.contains(&number) {
                 spans.push(Span::one(DeadLetter::parked_number(number)));
@@ -320,65 +322,78 @@ impl Leaders {
         }
         let any = !spans.is_empty();
         if any {
-            self.tell_machine(group, QueueCommand::DeadLettersStored { spans }, cluster, cx);
+            self.notify_machine(group, QueueCommand::DeadLettersStored { spans }, cluster, cx);
         }
         any
     }
 
-    fn way_of(
+    fn route_outcome_of(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         letter: &DeadLetter,
         cluster: &mut Cluster,
         cx: &mut Cx,
-    ) -> Result<Way, Unread> {
+    ) -> Result<RouteOutcome, ContentUnavailable> {
         let message = self.content(group, letter.message, cluster, cx)?;
         let draw = letter.own_number();
-        let meta = cluster.metadata().ok_or(Unread::Lost)?;
+        let meta = cluster.metadata().ok_or(ContentUnavailable::Lost)?;
         let Some(info) = meta.queue(letter.queue) else {
-            return Ok(Way::Unroutable(format!("their queue ({}) is being deleted", letter.queue)));
+            return Ok(RouteOutcome::Unroutable(format!("their queue ({}) is being deleted", letter.queue)));
         };
         // Timers run during a restore that began before `MachineVersion::PAUSED_TIMERS`.
         if meta.awaits_routes(letter.queue) {
-            return Ok(Way::Unroutable(format!("the restore into vhost '{}' is not complete yet", info.vhost)));
+            return Ok(RouteOutcome::Unroutable(format!(
+                "the restore into vhost '{}' is not complete yet",
+                info.vhost
+            )));
         }
         if let Some(exchange) = meta.delayed_exchange(letter.queue) {
-            let (message, found) = due::routed(meta, &info.vhost, exchange, message, draw);
-            return Ok(Way::To(Route { message, targets: targets_of(meta, found), ..Route::default() }));
+            let (message, found) = delayed_messages::routed(meta, &info.vhost, exchange, message, draw);
+            return Ok(RouteOutcome::To(Route { message, targets: targets_of(meta, found), ..Route::default() }));
         }
         let of = || format!("queue '{}' in vhost '{}'", info.name, info.vhost);
         let Some(DeadLetterTarget { exchange, routing_key, keeps_unroutable, drops_refused }) =
             meta.dead_letter_target(letter.queue)
         else {
             if !meta.is_undeclared(letter.queue) {
-                return Ok(Way::To(Route::default())); // The policy that named the exchange is gone.
+                return Ok(RouteOutcome::To(Route::default())); // The policy that named the exchange is gone.
             }
             // The queue's arguments were lost: a forced recovery found the queue on a disk, but not in the metadata.
-            return Ok(Way::Unroutable(format!("{} has lost the name of its dead-letter exchange", of())));
+            return Ok(RouteOutcome::Unroutable(format!("{} has lost the name of its dead-letter exchange", of())));
         };
         let death = Death { queue: &info.name, reason: letter.reason, at_s: letter.died_ms / 1000 };
         let dead = death.dead_letter(message, exchange, routing_key);
-        let copies = if dead.has_new_key { Copies::default() } else { Copies::of(&dead.headers).unwrap_or_default() };
+        let copies = if dead.has_new_key {
+            CcRoutingKeys::default()
+        } else {
+            CcRoutingKeys::of(&dead.headers).unwrap_or_default()
+        };
         let mut found = routes_of(meta, &info.vhost, exchange, &dead.message, &dead.headers, &copies, draw);
         found.retain(|queue| {
-            let goes_round = |name: &str| letter.reason != DeathReason::Rejected && dead.goes_round(name);
+            let goes_round = |name: &str| letter.reason != DeathReason::Rejected && dead.is_cycle(name);
             meta.queue(*queue).is_some_and(|target| !goes_round(&target.name))
         });
         // With RabbitMQ's strategy "at-least-once", an unroutable letter is kept until it is routable. Otherwise, it is
         // dropped.
         let mut replies = ReplyAddress::among(exchange.as_bytes(), &dead.message.routing_key, &copies.keys);
         replies.retain(|address| address.is_in(&info.vhost, meta.version()));
-        replies.truncate(MOST_REPLY_NAMES);
+        replies.truncate(MAX_REPLY_NAMES);
         if found.is_empty() && replies.is_empty() && keeps_unroutable {
             let key = String::from_utf8_lossy(&dead.message.routing_key).into_owned();
-            return Ok(Way::Unroutable(format!(
+            return Ok(RouteOutcome::Unroutable(format!(
                 "{} sends them to exchange '{exchange}', which routes the key '{key}' to no queue",
                 of()
             )));
         }
         let is_ending = info.exclusive.is_some_and(|session| self.dead_letters.is_closing(session));
         let (message, targets) = (dead.message, targets_of(meta, found));
-        Ok(Way::To(Route { message, targets, replies, drops_refused, passes_limits: is_ending && !drops_refused }))
+        Ok(RouteOutcome::To(Route {
+            message,
+            targets,
+            replies,
+            drops_refused,
+            passes_limits: is_ending && !drops_refused,
+        }))
     }
 
     /// Tells how many dead letters of a group are not stored yet, and the latest metadata index at which all of them
@@ -386,7 +401,7 @@ impl Leaders {
     ///
     /// Both numbers are fields of a message, because older builds ignore a message in this answer. Its exchange is not
     /// empty if letters wait for room.
-    pub(crate) fn letters_on_their_way(&mut self, group: GroupId, cluster: &Cluster, cx: &Cx) -> Option<Message> {
+    pub(crate) fn pending_dead_letters(&mut self, group: RaftGroupId, cluster: &Cluster, cx: &Cx) -> Option<Message> {
         let machine = self.queue_machine(group, cluster).filter(|machine| machine.dead_letter_count() > 0)?;
         let waiting = machine.dead_letter_count();
         let any_parked = machine.parked_dead_letters(0).next().is_some();
@@ -399,7 +414,8 @@ impl Leaders {
         }
         let bytes = |number: u64| Bytes::copy_from_slice(&number.to_be_bytes());
         let mut backlogs = self.dead_letters.groups.get(&group).into_iter().flat_map(|it| it.backlogs.values());
-        let exchange = if backlogs.any(Backlog::waits_for_room) { Bytes::from_static(b"full") } else { Bytes::new() };
+        let exchange =
+            if backlogs.any(Backlog::waits_for_capacity) { Bytes::from_static(b"full") } else { Bytes::new() };
         Some(Message { exchange, routing_key: bytes(unroutable_at), body: bytes(waiting), ..Message::default() })
     }
 
@@ -407,9 +423,9 @@ impl Leaders {
     pub(crate) fn tick_dead_letters(&mut self, cx: &Cx) {
         let letters = &mut self.dead_letters;
         letters.due.append(&mut letters.soon);
-        letters.questions.look_at_all();
+        letters.capacity_waiters.mark_all_changed();
         if cx.now >= letters.next_look {
-            letters.questions.forget_old(cx.now);
+            letters.capacity_waiters.forget_old(cx.now);
             letters.next_look = cx.now + LOOK_EVERY;
             letters.due.extend(letters.groups.keys());
         }
@@ -430,17 +446,17 @@ impl Leaders {
 }
 
 /// The leaders of this member as publishers: they send dead letters through its gateway.
-pub(crate) struct Publisher<'a> {
+pub(crate) struct DeadLetterPublisher<'a> {
     pub(crate) leaders: &'a mut Leaders,
     pub(crate) gateway: &'a mut dyn Gateway,
     pub(crate) cluster: &'a mut Cluster,
     pub(crate) cx: &'a mut Cx,
 }
 
-impl Publisher<'_> {
+impl DeadLetterPublisher<'_> {
     /// Publishes dead letters, and tells the machines which ones are stored. Returns true if there was anything to do.
     pub(crate) fn send_dead_letters(&mut self) -> bool {
-        let mut any = self.tell_of_room();
+        let mut any = self.notify_capacity();
         // Wait for fresh metadata. Old metadata could send a letter to a queue that is no longer bound, or drop it
         // although a queue is bound.
         if self.leaders.dead_letters.due.is_empty()
@@ -451,7 +467,7 @@ impl Publisher<'_> {
             return any;
         }
         // A successor sends the letters of replicated queues. It does not get those of transient ones.
-        let is_at_rest = self.cluster.is_at_rest(self.cx);
+        let is_at_rest = self.cluster.is_frozen(self.cx);
         for group in std::mem::take(&mut self.leaders.dead_letters.due) {
             if self.cluster.freshness.lease_fresh_for(group, self.cx)
                 && (!is_at_rest || group == self.cluster.local.transient_group())
@@ -466,13 +482,13 @@ impl Publisher<'_> {
 
     /// Called when another member leads the group. That member publishes the dead letters, perhaps to other queues.
     /// Letters that still wait here for a target queue's leader are withdrawn, because they must not arrive later.
-    pub(crate) fn stop_sending_dead_letters(&mut self, group: GroupId) {
+    pub(crate) fn stop_sending_dead_letters(&mut self, group: RaftGroupId) {
         if self.leaders.dead_letters.forget(group) {
             self.gateway.withdraw_dead_letters(group);
         }
     }
 
-    fn send_dead_letters_of(&mut self, group: GroupId) -> bool {
+    fn send_dead_letters_of(&mut self, group: RaftGroupId) -> bool {
         let serves = group == self.cluster.local.transient_group() || self.cluster.leaders.leads(group);
         let Some(machine) =
             self.leaders.queue_machine(group, self.cluster).filter(|machine| serves && machine.dead_letter_count() > 0)
@@ -483,22 +499,22 @@ impl Publisher<'_> {
         let Some(letters) = self.leaders.dead_letters.groups.get(&group) else { return false };
         let line: Vec<DeadLetter> = machine.dead_letters().collect();
         let is_dropped = |number: &u64| !is_in(&line, *number) && machine.dead_letter(*number).is_none();
-        let dropped: Vec<u64> = letters.under_way.told().filter(is_dropped).collect();
+        let dropped: Vec<u64> = letters.in_flight.reported().filter(is_dropped).collect();
         let stored = letters.stored_range(machine);
         self.leaders
             .dead_letters
             .change(group, |letters| letters.catch_up(&dropped, &line, self.cluster.freshness.applied()));
         // The oldest letters go first.
-        let mut any = self.look_at_parked(group, stored);
+        let mut any = self.scan_parked(group, stored);
         any |= self.send_backlogs(group, stored);
-        any |= self.send_line(group, &line, stored);
-        any |= self.ask_for_room(group);
+        any |= self.send_unparked(group, &line, stored);
+        any |= self.ask_for_capacity(group);
         any |= self.leaders.report_stored(group, &line, self.cluster, self.cx);
         any | self.park_dead_letters(group, &line)
     }
 
     /// Sends the letters that are not parked. Returns true if any has come further.
-    fn send_line(&mut self, group: GroupId, line: &[DeadLetter], stored: Span) -> bool {
+    fn send_unparked(&mut self, group: RaftGroupId, line: &[DeadLetter], stored: Span) -> bool {
         let mut any = false;
         for (at, letter) in line.iter().enumerate() {
             if self.leaders.dead_letters.is_full(group) {
@@ -509,14 +525,19 @@ impl Publisher<'_> {
             }
             match self.send_dead_letter(group, letter, stored) {
                 Ok(is_news) => any |= is_news,
-                Err(Unread::Lost) => {}
-                Err(Unread::OnDisk) => {
+                Err(ContentUnavailable::Lost) => {}
+                Err(ContentUnavailable::OnDisk) => {
                     // Read this letter and the later ones from the disk. Later letters must not overtake this one.
                     let is_open = |letter: &&DeadLetter| {
                         self.leaders.dead_letters.is_open(group, letter.number, self.cluster.freshness.applied())
                     };
                     let rest: Vec<_> = line[at..].iter().filter(is_open).map(|letter| letter.message).collect();
-                    self.leaders.read_for(Asked::DeadLetters { group }, rest.into_iter(), self.cluster, self.cx);
+                    self.leaders.read_for(
+                        DeferredRequest::DeadLetters { group },
+                        rest.into_iter(),
+                        self.cluster,
+                        self.cx,
+                    );
                     break;
                 }
             }
@@ -532,7 +553,7 @@ fn routes_of(
     exchange: &str,
     message: &Message,
     headers: &FieldTable,
-    copies: &Copies,
+    copies: &CcRoutingKeys,
     draw: u64,
 ) -> Vec<QueueId> {
     let mut keys: Vec<&[u8]> = vec![&message.routing_key];
@@ -558,7 +579,7 @@ fn targets_of(meta: &MetaMachine, queues: Vec<QueueId>) -> Vec<Target> {
     let target = |queue| {
         let copies = u8::try_from(meta.copies_to_confirm(queue)).unwrap_or(u8::MAX);
         let refuses = meta.version() >= MachineVersion::WAITING_DEAD_LETTERS && meta.refuses_publishes(queue);
-        let most = refuses.then(|| meta.settings_of(queue)).flatten().map(|(_, limits)| Room::within(&limits));
+        let most = refuses.then(|| meta.settings_of(queue)).flatten().map(|(_, limits)| QueueCapacity::within(&limits));
         Some(Target { queue, group: group_of(meta, queue)?, copies, most })
     };
     queues.into_iter().filter_map(target).collect()
@@ -572,19 +593,19 @@ mod tests {
     fn dead_letters_for_unavailable_groups_take_limited_memory() {
         const SIZE: usize = 1_000;
         let mut letters = DeadLetters::default();
-        let groups = || (1..=1_000).map(GroupId);
+        let groups = || (1..=1_000).map(RaftGroupId);
         // Group 1 comes first, and takes as much as one group may.
-        for group in std::iter::repeat_n(GroupId(1), UNDER_WAY_BYTES / SIZE).chain((0..20).flat_map(|_| groups())) {
+        for group in std::iter::repeat_n(RaftGroupId(1), IN_FLIGHT_BYTES / SIZE).chain((0..20).flat_map(|_| groups())) {
             if !letters.is_full(group) {
                 letters.attempts += 1;
                 let number = letters.attempts;
-                let attempt = under_way::Attempt::new(number, GroupId(0), QueueId(1), SIZE, 1);
-                letters.wait_in(group);
-                letters.change(group, |letters| letters.under_way.add(number, vec![attempt], true, None));
+                let attempt = in_flight::Attempt::new(number, RaftGroupId(0), QueueId(1), SIZE, 1);
+                letters.schedule_check(group);
+                letters.change(group, |letters| letters.in_flight.add(number, vec![attempt], true, None));
             }
         }
-        assert!(letters.bytes <= UNDER_WAY_BYTES + 1_000 * SIZE, "{}", letters.bytes);
-        assert!(letters.groups[&GroupId(1)].under_way.bytes() < OWN_BYTES + SIZE);
-        assert!(groups().all(|group| letters.groups.get(&group).is_some_and(|own| own.under_way.bytes() > 0)));
+        assert!(letters.bytes <= IN_FLIGHT_BYTES + 1_000 * SIZE, "{}", letters.bytes);
+        assert!(letters.groups[&RaftGroupId(1)].in_flight.bytes() < OWN_BYTES + SIZE);
+        assert!(groups().all(|group| letters.groups.get(&group).is_some_and(|own| own.in_flight.bytes() > 0)));
     }
 }

@@ -3,99 +3,99 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `groups`, `collected` | the groups led here; turns batches of commands into entries |
-//! | `waits`, `scatter` | entries that wait for more commands |
-//! | `queues` | keeps a group's queues and version in line with the metadata |
-//! | `ended_boots` | tells the groups, in turns, that a boot has ended |
-//! | `gateways` | tells gateways who leads, and what they have missed |
-//! | `effects`, `contents` | send the effects of entries to the gateways, with their messages |
-//! | `references` | leaves out the messages that a gateway has in its own replica |
-//! | `copies` | `min-in-sync-replicas`: confirms that wait for more disks than a majority |
+//! | `raft_proposals`, `entry_builder` | the groups led here; turns batches of commands into entries |
+//! | `proposal_linger`, `cross_queue_batching` | entries that wait for more commands |
+//! | `queue_reconciler` | keeps a group's queues and version in line with the metadata |
+//! | `dead_gateway_cleanup` | tells the groups, in turns, that a boot has ended |
+//! | `gateway_resync` | tells gateways who leads, and what they have missed |
+//! | `effect_routing`, `delivery_contents` | send the effects of entries to the gateways, with their messages |
+//! | `delivery_by_reference` | leaves out the messages that a gateway has in its own replica |
+//! | `min_in_sync_replicas` | `min-in-sync-replicas`: confirms that wait for more disks than a majority |
 //! | `dead_letters` | publishes dead letters to their dead-letter exchanges |
-//! | `deadlines` | entries that let messages and queues expire while nothing else happens |
-//! | `streams` | the rules of streams; packs their chunks |
-//! | `follower_packs` | followers build the same packs, so that these need not be sent |
-//! | `repacking` | moves the last live messages out of old entries |
-//! | `cleaning` | compacts Kafka topics |
-//! | `stamps` | the time that entries get |
-//! | `arrivals`, `history` | when the oldest messages of queues arrived; an hour of figures |
-//! | `heads` | the timestamps of the first messages of queues |
-//! | `reads`, `peeks` | read messages from the disk; show waiting messages to people |
-//! | `retained` | pages of MQTT's retained messages |
-//! | `stream_ends` | tells the gateways of readers where a stream ends |
-//! | `pushed` | limits how many bytes of messages a round sends |
-//! | `transient`, `transient_exchanges` | queues without Raft; exchanges that end when all members are down |
+//! | `expiry_timers` | entries that let messages and queues expire while nothing else happens |
+//! | `stream_packing` | the rules of streams; packs their chunks |
+//! | `follower_stream_packing` | followers build the same packs, so that these need not be sent |
+//! | `sparse_entry_repacking` | moves the last live messages out of old entries |
+//! | `topic_compaction` | compacts Kafka topics |
+//! | `entry_timestamps` | the time that entries get |
+//! | `oldest_message_age`, `stats_history` | when the oldest messages of queues arrived; an hour of figures |
+//! | `head_timestamps` | the timestamps of the first messages of queues |
+//! | `disk_reads`, `message_peek` | read messages from the disk; show waiting messages to people |
+//! | `mqtt_retained` | pages of MQTT's retained messages |
+//! | `stream_end_offsets` | tells the gateways of readers where a stream ends |
+//! | `push_budget` | limits how many bytes of messages a round sends |
+//! | `transient_queues`, `transient_exchanges` | queues without Raft; exchanges that end when all members are down |
 
-pub(crate) mod arrivals;
-pub(crate) mod cleaning;
-mod collected;
-pub(crate) mod contents;
-pub(crate) mod copies;
+mod cross_queue_batching;
+mod dead_gateway_cleanup;
 pub(crate) mod dead_letters;
-mod deadlines;
-mod effects;
-mod ended_boots;
-mod follower_packs;
-mod gateways;
-mod groups;
-pub(crate) mod heads;
-mod history;
-pub(crate) mod peeks;
-mod pushed;
-mod queues;
-pub(crate) mod reads;
-mod references;
-mod repacking;
-mod retained;
-mod scatter;
-mod stamps;
-mod stream_ends;
-mod streams;
-pub(crate) mod transient;
+mod delivery_by_reference;
+pub(crate) mod delivery_contents;
+pub(crate) mod disk_reads;
+mod effect_routing;
+mod entry_builder;
+mod entry_timestamps;
+mod expiry_timers;
+mod follower_stream_packing;
+mod gateway_resync;
+pub(crate) mod head_timestamps;
+pub(crate) mod message_peek;
+pub(crate) mod min_in_sync_replicas;
+mod mqtt_retained;
+pub(crate) mod oldest_message_age;
+mod proposal_linger;
+mod push_budget;
+mod queue_reconciler;
+mod raft_proposals;
+mod sparse_entry_repacking;
+mod stats_history;
+mod stream_end_offsets;
+mod stream_packing;
+pub(crate) mod topic_compaction;
 mod transient_exchanges;
-mod waits;
+pub(crate) mod transient_queues;
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 
-use arrivals::Arrivals;
-use copies::Copies;
 use dead_letters::DeadLetters;
-use deadlines::Deadlines;
-use groups::Leaderships;
-use heads::Heads;
-use history::History;
-use pushed::Pushed;
-use reads::Reads;
-use stamps::Drifts;
-use streams::Packing;
-use transient::TransientHost;
-use waits::Waits;
+use disk_reads::Reads;
+use entry_timestamps::FallbackClocks;
+use expiry_timers::Deadlines;
+use head_timestamps::HeadTimestamps;
+use min_in_sync_replicas::InSyncTracker;
+use oldest_message_age::ArrivalTimes;
+use proposal_linger::ProposalLinger;
+use push_budget::PushBudget;
+use raft_proposals::Leaderships;
+use stats_history::StatsHistory;
+use stream_packing::StreamPacker;
+use transient_queues::TransientHost;
 
 #[derive(Default)]
 pub(crate) struct Leaders {
     leaderships: Leaderships,
-    waits: Waits,
-    unproven: Vec<gateways::UnprovenAttach>,
-    ended_boots: ended_boots::EndedBoots,
-    copies: Copies,
+    linger: ProposalLinger,
+    unproven: Vec<gateway_resync::UnprovenAttach>,
+    ended_boots: dead_gateway_cleanup::EndedBoots,
+    copies: InSyncTracker,
     pub(crate) dead_letters: DeadLetters,
     deadlines: Deadlines,
-    drifts: Drifts,
+    fallback_clocks: FallbackClocks,
     reads: Reads,
-    arrivals: Arrivals,
-    heads: Heads,
-    history: History,
-    pushed: Pushed,
-    pub(crate) misses: references::Misses,
-    packing: Packing,
-    repacking: repacking::Repacking,
-    follower_packs: follower_packs::FollowerPacks,
-    pub(crate) cleaning: cleaning::Cleaning,
-    pub(crate) stream_ends: stream_ends::StreamEnds,
+    arrivals: ArrivalTimes,
+    heads: HeadTimestamps,
+    history: StatsHistory,
+    push_budget: PushBudget,
+    pub(crate) misses: delivery_by_reference::Misses,
+    packing: StreamPacker,
+    repacking: sparse_entry_repacking::Repacker,
+    follower_packs: follower_stream_packing::FollowerPacks,
+    pub(crate) cleaner: topic_compaction::LogCleaner,
+    pub(crate) stream_ends: stream_end_offsets::StreamEnds,
     /// Groups led here whose version may have to be raised to that of the metadata.
-    behind: BTreeSet<GroupId>,
+    behind: BTreeSet<RaftGroupId>,
 
     transient: TransientHost,
 }

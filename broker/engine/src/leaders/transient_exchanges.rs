@@ -14,11 +14,11 @@ use holdfast_queue::meta::{MemberInfo, MetaCommand};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
-use crate::cluster::membership::local::LocalMember;
+use crate::cluster::membership::local_identity::LocalMember;
 use crate::cluster::network::peers::Peers;
 use crate::cx::Cx;
+use crate::io::Severity;
 use crate::leaders::Leaders;
-use crate::seam::Severity;
 
 /// Tells whether a member still runs the boot that is registered for it in the metadata.
 fn still_runs(member: MemberId, info: &MemberInfo, peers: &Peers, local: &LocalMember) -> bool {

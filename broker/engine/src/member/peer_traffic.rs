@@ -1,6 +1,6 @@
 //! How much this member has sent to each of the others.
 
-use holdfast_queue::meta::Standing;
+use holdfast_queue::meta::MemberLifecycle;
 
 use crate::member::Member;
 
@@ -18,7 +18,7 @@ impl Member {
         let Some(meta) = self.cluster.metadata() else { return Vec::new() };
         let Some(own) = meta.member(self.cluster.me()) else { return Vec::new() };
         // A replaced member has the name of its successor.
-        let present = meta.members().filter(|(_, info)| !matches!(info.standing, Standing::Replaced { .. }));
+        let present = meta.members().filter(|(_, info)| !matches!(info.lifecycle, MemberLifecycle::Replaced { .. }));
         let traffic = present.filter_map(|(member, info)| {
             let sent_bytes = self.cluster.network.peers.get(member)?.sent_bytes;
             Some(PeerTraffic {

@@ -2,41 +2,41 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `replicas` | creates and destroys this member's replicas, and replaces damaged ones |
+//! | `replica_lifecycle` | creates and destroys this member's replicas, and replaces damaged ones |
 //! | `mover`, `rebalance` | moves a group to its target replicas; decides which groups may move, and when |
-//! | `capacity`, `copy_guard` | keeps targets within the members' volumes; begins no copy that does not fit |
-//! | `shedding` | a slow member hands its leaderships over |
-//! | `versions` | raises the machine version of the whole cluster |
-//! | `synchronising` | replicas that wait for the `sync` action (`ha-sync-mode: manual`) |
+//! | `disk_capacity`, `free_space_guard` | keeps targets within the members' volumes; begins no copy that does not fit |
+//! | `leadership_shedding` | a slow member hands its leaderships over |
+//! | `version_upgrade` | raises the machine version of the whole cluster |
+//! | `manual_replica_sync` | replicas that wait for the `sync` action (`ha-sync-mode: manual`) |
 
-mod capacity;
-mod copy_guard;
+mod disk_capacity;
+mod free_space_guard;
+mod leadership_shedding;
+mod manual_replica_sync;
 mod mover;
 mod rebalance;
-pub(crate) mod replicas;
-mod shedding;
-mod synchronising;
-mod versions;
+pub(crate) mod replica_lifecycle;
+mod version_upgrade;
 
-use capacity::Capacity;
-use copy_guard::CopyGuard;
+use disk_capacity::Capacity;
+use free_space_guard::CopyGuard;
+use leadership_shedding::LeadershipShedding;
+use manual_replica_sync::ManualSync;
 use mover::Mover;
 use rebalance::Rebalance;
-use replicas::Repairs;
-use shedding::Shedding;
-use synchronising::Synchronising;
-use versions::Versions;
+use replica_lifecycle::Repairs;
+use version_upgrade::VersionUpgrade;
 
 #[derive(Default)]
 pub(crate) struct Placer {
     mover: Mover,
     copy_guard: CopyGuard,
     capacity: Capacity,
-    synchronising: Synchronising,
+    manual_sync: ManualSync,
     rebalance: Rebalance,
-    shedding: Shedding,
+    shedding: LeadershipShedding,
     repairs: Repairs,
-    versions: Versions,
+    versions: VersionUpgrade,
     /// Whether replicas must be created or destroyed once the metadata are proven fresh.
-    births_deferred: bool,
+    creations_deferred: bool,
 }

@@ -9,18 +9,18 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{GroupId, MemberId, ReplicaId};
-use holdfast_queue::meta::{GroupInfo, MetaCommand, Target};
+use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_queue::meta::{MetaCommand, RaftGroupMetadata, Target};
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_replica::{CAUGHT_UP_LAG, GroupStatus, MembershipChange, ProposeError};
+use holdfast_replica::{CAUGHT_UP_LAG, MembershipChange, ProposeError, RaftGroupStatus};
 
 use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;
-use crate::cluster::network::peer_message::MoveNote;
+use crate::cluster::network::peer_message::MoveStatus;
 use crate::cluster::network::peers::Peer;
+use crate::command_waiters::Waiter;
 use crate::cx::Cx;
 use crate::placement::Placer;
-use crate::waiting::Waiter;
 
 /// The permission to move a group is valid for this long. The leader of group 0 renews it several times in this period.
 const PERMIT_FOR: Duration = Duration::from_secs(1);
@@ -57,8 +57,8 @@ pub(crate) enum Step {
 /// a time. A majority of all voters then includes a majority of each half, and leases rely on this.
 pub(crate) fn next_step(
     me: MemberId,
-    info: &GroupInfo,
-    status: &GroupStatus,
+    info: &RaftGroupMetadata,
+    status: &RaftGroupStatus,
     stuck: bool,
     live: &dyn Fn(MemberId) -> bool,
     roomy: &dyn Fn(MemberId) -> bool,
@@ -118,8 +118,8 @@ pub(crate) fn next_step(
 
 /// Tells whether the present learners will give the group a majority of its target voters. [`next_step`] then adds no
 /// other replica, so that the group soon has this majority. Until then, other members keep their copies of an earlier
-/// incarnation (see [`crate::safekeeping::next_incarnation`]).
-fn is_majority_coming(info: &GroupInfo, status: &GroupStatus, live: &dyn Fn(MemberId) -> bool) -> bool {
+/// incarnation (see [`crate::backup_recovery::quorum_loss_restart`]).
+fn is_majority_coming(info: &RaftGroupMetadata, status: &RaftGroupStatus, live: &dyn Fn(MemberId) -> bool) -> bool {
     let (wanted, voters) = (&info.target.voters, status.voters.len());
     let joining = status.learners.iter().filter(|learner| wanted.contains(learner) && live(learner.member)).count();
     voters <= wanted.len() / 2 && voters + joining > wanted.len() / 2
@@ -133,8 +133,8 @@ fn remove(replica: ReplicaId) -> Step {
 /// `missing` cannot join yet. Those in `succeeded` must leave before their members' new replicas can join.
 fn exchange_voters(
     me: MemberId,
-    info: &GroupInfo,
-    status: &GroupStatus,
+    info: &RaftGroupMetadata,
+    status: &RaftGroupStatus,
     live: &dyn Fn(MemberId) -> bool,
     missing: &[ReplicaId],
     succeeded: &[ReplicaId],
@@ -216,13 +216,18 @@ fn exchange_voters(
 }
 
 /// The number of entries that a replica lacks. `None` if it does not answer or has no entry yet.
-fn lag(status: &GroupStatus, replica: ReplicaId) -> Option<u64> {
+fn lag(status: &RaftGroupStatus, replica: ReplicaId) -> Option<u64> {
     let peer = status.peers.iter().find(|peer| peer.replica == replica)?;
     (peer.live && peer.matched > 0).then_some(peer.lag)
 }
 
 /// Transfers leadership to the preferred leader, or else to another voter that stays.
-fn hand_over(me: MemberId, info: &GroupInfo, status: &GroupStatus, live: &dyn Fn(MemberId) -> bool) -> Step {
+fn hand_over(
+    me: MemberId,
+    info: &RaftGroupMetadata,
+    status: &RaftGroupStatus,
+    live: &dyn Fn(MemberId) -> bool,
+) -> Step {
     let stays = |voter: &&ReplicaId| info.target.voters.contains(voter) && voter.member != me && live(voter.member);
     let heirs = status.voters.iter().filter(stays).map(|voter| voter.member);
     match heirs.min_by_key(|member| (*member != info.target.preferred_leader, *member)) {
@@ -241,14 +246,14 @@ struct Progress {
 
 #[derive(Default)]
 pub(crate) struct Mover {
-    permits: BTreeMap<GroupId, Instant>,
-    progress: BTreeMap<GroupId, Progress>,
-    recorded: BTreeMap<GroupId, (u64, Instant)>,
+    permits: BTreeMap<RaftGroupId, Instant>,
+    progress: BTreeMap<RaftGroupId, Progress>,
+    recorded: BTreeMap<RaftGroupId, (u64, Instant)>,
 }
 
 impl Mover {
     /// Tells whether the move has made no progress for so long that other moves go first.
-    fn gives_way(&mut self, group: GroupId, target: &Target, status: &GroupStatus, now: Instant) -> bool {
+    fn gives_way(&mut self, group: RaftGroupId, target: &Target, status: &RaftGroupStatus, now: Instant) -> bool {
         // Count only learners that are to become voters. Other learners advance with every published message.
         let joining = || status.peers.iter().filter(|peer| !peer.voter && target.voters.contains(&peer.replica));
         let matched = joining().map(|peer| peer.matched).sum();
@@ -265,7 +270,7 @@ impl Mover {
 
 impl Placer {
     /// Called when group 0's leader permits this member to move a group that it leads.
-    pub(crate) fn permitted(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) -> MoveNote {
+    pub(crate) fn permitted(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) -> MoveStatus {
         self.mover.permits.insert(group, cx.now + PERMIT_FOR);
         self.advance(group, cluster, cx)
     }
@@ -273,19 +278,19 @@ impl Placer {
     pub(crate) fn tick_mover(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
         self.mover.permits.retain(|_, until| now < *until);
-        let groups: Vec<GroupId> = self.mover.permits.keys().copied().collect();
+        let groups: Vec<RaftGroupId> = self.mover.permits.keys().copied().collect();
         for group in groups {
             self.advance(group, cluster, cx);
         }
-        if cluster.leaders.leads(GroupId::META) {
+        if cluster.leaders.leads(RaftGroupId::META) {
             // Group 0 needs no permit: it is one group, and everything else depends on it.
-            self.advance(GroupId::META, cluster, cx);
+            self.advance(RaftGroupId::META, cluster, cx);
         }
     }
 
     /// Takes the next step of a group's move, if this member leads the group and its metadata are fresh.
-    fn advance(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) -> MoveNote {
-        let held = |text: &str| MoveNote { held: true, text: text.to_owned() };
+    fn advance(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) -> MoveStatus {
+        let held = |text: &str| MoveStatus { held: true, text: text.to_owned() };
         let Some(status) = cluster.replicas.hosts().and_then(|host| host.status(group)) else {
             return held("the member that was asked has no replica of the group");
         };
@@ -309,10 +314,11 @@ impl Placer {
         // Group 0 may use nearly full disks too. Every member needs the metadata, and they are small.
         let has_room = |member: MemberId| {
             let is_full = |(other, alarms): (MemberId, Alarms)| other == member && alarms.disk;
-            group == GroupId::META || !cluster.alarms.of_members(cluster.me(), &cluster.network.peers).any(is_full)
+            group == RaftGroupId::META || !cluster.alarms.of_members(cluster.me(), &cluster.network.peers).any(is_full)
         };
-        let new = info.target.whole().filter(|new| !info.replicas().any(|there| there == *new) && live(new.member));
-        let objection = |new: ReplicaId| Some((new.member, self.copy_guard.objection(group, new.member, cluster, cx)?));
+        let new =
+            info.target.full_replicas().filter(|new| !info.replicas().any(|there| there == *new) && live(new.member));
+        let objection = |new: ReplicaId| Some((new.member, self.copy_guard.blocker(group, new.member, cluster, cx)?));
         let objections: BTreeMap<MemberId, String> = new.filter_map(objection).collect();
         let fits = |member: MemberId| has_room(member) && !objections.contains_key(&member);
         let step = match (next_step(me, &info, &status, gives_way, &live, &fits), objections.values().next()) {
@@ -329,18 +335,18 @@ impl Placer {
             return note;
         }
         let text = format!("{}; no further for {} s: others go first", note.text, GIVES_WAY_AFTER.as_secs());
-        MoveNote { held: true, text }
+        MoveStatus { held: true, text }
     }
 
     fn take_step(
         &mut self,
-        group: GroupId,
-        status: &GroupStatus,
+        group: RaftGroupId,
+        status: &RaftGroupStatus,
         step: Step,
         cluster: &mut Cluster,
         cx: &Cx,
-    ) -> MoveNote {
-        let note = |held, text: String| MoveNote { held, text };
+    ) -> MoveStatus {
+        let note = |held, text: String| MoveStatus { held, text };
         match step {
             Step::Settled => note(false, "the group has the replicas that it should have".into()),
             Step::Wait(why) => note(false, why),
@@ -370,7 +376,7 @@ impl Placer {
     }
 
     /// Asks group 0 to record the membership of a group that this member leads.
-    fn record_replicas(&mut self, group: GroupId, status: &GroupStatus, cluster: &mut Cluster, cx: &Cx) {
+    fn record_replicas(&mut self, group: RaftGroupId, status: &RaftGroupStatus, cluster: &mut Cluster, cx: &Cx) {
         if !status.change_durable {
             return; // This is called again once enough disks know that the change is committed.
         }
@@ -386,14 +392,14 @@ impl Placer {
 
     /// Makes group 0 record a changed membership. A new leader also calls this, because its predecessor may not have
     /// recorded the last change.
-    pub(crate) fn membership_changed(&mut self, group: GroupId, cluster: &mut Cluster, cx: &Cx) {
+    pub(crate) fn membership_changed(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &Cx) {
         if cluster.leaders.leads(group) {
-            self.record_if_news(group, cluster, cx);
+            self.record_if_changed(group, cluster, cx);
         }
     }
 
     /// Makes group 0 record the membership of a group led here, unless it already has.
-    pub(crate) fn record_if_news(&mut self, group: GroupId, cluster: &mut Cluster, cx: &Cx) {
+    pub(crate) fn record_if_changed(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &Cx) {
         let Some(status) = cluster.replicas.hosts().and_then(|host| host.status(group)) else { return };
         let recorded = cluster.metadata().and_then(|meta| meta.group(group)).map(|info| info.changed_at);
         if recorded.is_some_and(|recorded| status.changed_at > recorded) {
@@ -401,7 +407,7 @@ impl Placer {
         }
     }
 
-    pub(crate) fn stop_moving(&mut self, group: GroupId) {
+    pub(crate) fn stop_moving(&mut self, group: RaftGroupId) {
         self.mover.permits.remove(&group);
         self.mover.progress.remove(&group);
         self.copy_guard.forget(group);

@@ -1,4 +1,4 @@
-use holdfast_journal::GroupKey;
+use holdfast_journal::RaftGroupKey;
 use holdfast_queue::meta::Target;
 use holdfast_replica::{PeerStatus, Role};
 
@@ -57,10 +57,15 @@ fn step_of(case: &Case) -> Step {
         preferred_leader: replicas(case.wanted)[0].member,
         unsynchronised: case.waiting.iter().copied().map(MemberId).collect(),
     };
-    let info =
-        GroupInfo { voters: voters.clone(), learners: learners.clone(), changed_at: 7, target, ..GroupInfo::default() };
-    let status = GroupStatus {
-        key: GroupKey::default(),
+    let info = RaftGroupMetadata {
+        voters: voters.clone(),
+        learners: learners.clone(),
+        changed_at: 7,
+        target,
+        ..RaftGroupMetadata::default()
+    };
+    let status = RaftGroupStatus {
+        key: RaftGroupKey::default(),
         generation: Some(0),
         role: Role::Leader,
         term: 1,

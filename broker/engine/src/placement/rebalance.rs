@@ -7,28 +7,28 @@
 //! lost: the next coordinator finds the same groups that are not at their target.
 
 mod leaders;
-mod refusals;
+mod leadership_backoff;
 mod relocations;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_queue::ids::{GroupId, MemberId, ReplicaId};
-use holdfast_queue::meta::{GroupInfo, MetaCommand, MetaMachine, Standing};
+use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_queue::meta::{MemberLifecycle, MetaCommand, MetaMachine, RaftGroupMetadata};
 use holdfast_queue::time::{Duration, Instant};
-use refusals::Refusals;
+use leadership_backoff::LeadershipBackoffs;
 use relocations::Relocations;
 
 use crate::api::{MoveReport, MoveState, RebalanceReport};
 use crate::cluster::Cluster;
-use crate::cluster::membership::roster::Roster;
+use crate::cluster::membership::member_list::MemberView;
 use crate::cluster::metadata::leases::RUN_OUT_AFTER;
-use crate::cluster::network::peer_message::{MoveNote, PeerMessage};
+use crate::cluster::network::peer_message::{MoveStatus, PeerMessage};
 use crate::cluster::replicas::known_leaders::KnownLeaders;
+use crate::command_waiters::Waiter;
 use crate::cx::Cx;
+use crate::peer_protocol::health_samples::SpeedStatus;
 use crate::placement::Placer;
-use crate::placement::replicas::is_given_up;
-use crate::protocol::vitals::Fitness;
-use crate::waiting::Waiter;
+use crate::placement::replica_lifecycle::is_given_up;
 
 /// The number of groups that may change their replicas at a time because a policy or a leaving member requires it. Such
 /// a move is mostly waiting: 40 short queues take 4.8 s with this limit, and 13.8 s one by one. Moves that only spread
@@ -68,23 +68,23 @@ struct Move {
     leader: Option<(MemberId, u64)>,
     /// When the group's leader last reported.
     heard: Instant,
-    note: MoveNote,
+    note: MoveStatus,
 }
 
 /// The coordinator's state. It may be lost.
 #[derive(Default)]
 pub(crate) struct Rebalance {
-    moves: BTreeMap<GroupId, Move>,
+    moves: BTreeMap<RaftGroupId, Move>,
     done: VecDeque<MoveReport>,
     /// The leadership that is being moved: the group, the new leader, and when this began.
-    leading: Option<(GroupId, MemberId, Instant)>,
-    refusals: Refusals,
+    leading: Option<(RaftGroupId, MemberId, Instant)>,
+    backoffs: LeadershipBackoffs,
     quiet_since: Instant,
     /// When a member last came, went or was suspected. Every member records this and `refusals`, because it may become
     /// the coordinator.
     disturbed: Instant,
     /// The search for misplaced leaders continues after this group.
-    looked_at: GroupId,
+    looked_at: RaftGroupId,
     /// When the leaders of all groups are checked next: at once if a group gets a new leader.
     look_again: Instant,
     /// See [`RETURN_EVERY`].
@@ -97,30 +97,30 @@ pub(crate) struct Rebalance {
     leaders: String,
 }
 
-fn unsettled(metadata: Option<&MetaMachine>) -> Vec<GroupId> {
+fn unsettled(metadata: Option<&MetaMachine>) -> Vec<RaftGroupId> {
     let Some(meta) = metadata else { return Vec::new() };
-    meta.unsettled().filter(|group| *group != GroupId::META).collect()
+    meta.unsettled().filter(|group| *group != RaftGroupId::META).collect()
 }
 
 /// Tells whether to try a blocked move again: after a while, or as soon as the group has another leader. The move
 /// may have been blocked only because the old leader had lost its leadership.
-fn is_due_again(group: GroupId, known: &Move, leaders: &KnownLeaders, cx: &Cx) -> bool {
+fn is_due_again(group: RaftGroupId, known: &Move, leaders: &KnownLeaders, cx: &Cx) -> bool {
     let leader = leaders.announced(group);
     cx.now.since(known.asked) >= HELD_RETRY || leader.is_some() && leader != known.leader
 }
 
 /// Tells whether the group has fewer voters than it should. Damaged and lost voters do not count.
-fn lacks_voters(group: GroupId, metadata: Option<&MetaMachine>) -> bool {
+fn lacks_voters(group: RaftGroupId, metadata: Option<&MetaMachine>) -> bool {
     let Some(meta) = metadata else { return false };
     let Some(info) = meta.group(group) else { return false };
     let is_replaced = |member: MemberId| {
-        meta.member(member).is_none_or(|member| matches!(member.standing, Standing::Replaced { .. }))
+        meta.member(member).is_none_or(|member| matches!(member.lifecycle, MemberLifecycle::Replaced { .. }))
     };
     let counts = |voter: &&ReplicaId| !is_given_up(info, voter) && !is_replaced(voter.member);
     info.voters.iter().filter(counts).count() < info.target.voters.len()
 }
 
-fn move_report(group: GroupId, known: &Move, roster: Roster<'_>) -> MoveReport {
+fn move_report(group: RaftGroupId, known: &Move, roster: MemberView<'_>) -> MoveReport {
     let meta = roster.metadata;
     let info = meta.and_then(|meta| meta.group(group));
     let state = if known.note.held { MoveState::Held } else { MoveState::Running };
@@ -138,29 +138,29 @@ fn move_report(group: GroupId, known: &Move, roster: Roster<'_>) -> MoveReport {
 
 impl Placer {
     /// Called when a member came, went or was suspected. Leaderships stay where they are for a while.
-    pub(crate) fn not_quiet(&mut self, cx: &Cx) {
+    pub(crate) fn reset_quiet_period(&mut self, cx: &Cx) {
         (self.rebalance.quiet_since, self.rebalance.disturbed) = (cx.now, cx.now);
-        self.excuse_leaders(cx);
+        self.clear_recent_backoffs(cx);
     }
 
     /// Removes the refusals of the last [`QUIET_FOR`], because a member is stopping or has failed. Its groups may have
     /// got new leaders before this was known. The member then seemed to have given them up because of a bad disk.
-    pub(crate) fn excuse_leaders(&mut self, cx: &Cx) {
+    pub(crate) fn clear_recent_backoffs(&mut self, cx: &Cx) {
         let recent = cx.now + (GIVEN_UP_FOR - QUIET_FOR);
-        self.rebalance.refusals.take_back_from(recent);
+        self.rebalance.backoffs.take_back_from(recent);
     }
 
     /// A member that is known to be slow says when it has recovered, so it need not wait for [`GIVEN_UP_FOR`].
-    pub(super) fn excuse_slow_members(&mut self, cluster: &Cluster) {
+    pub(super) fn clear_slow_member_backoffs(&mut self, cluster: &Cluster) {
         for (member, _) in cluster.slow_members() {
-            self.rebalance.refusals.take_back_all_of(member);
+            self.rebalance.backoffs.take_back_all_of(member);
         }
     }
 
     /// Called when a group has another leader. The old one may have given up the leadership by itself, although it was
     /// well and nobody had asked it. It would soon give up the leadership again, so it is refused the group for a
     /// while.
-    pub(crate) fn leader_replaced(&mut self, group: GroupId, before: MemberId, cluster: &mut Cluster, cx: &Cx) {
+    pub(crate) fn leader_replaced(&mut self, group: RaftGroupId, before: MemberId, cluster: &mut Cluster, cx: &Cx) {
         let Some(info) = cluster.metadata().and_then(|meta| meta.group(group)) else { return };
         // Do not refuse a group that is changing its replicas. The change may have required another leader.
         let would_return = info.target.preferred_leader == before && info.is_settled();
@@ -170,7 +170,7 @@ impl Placer {
             None => false,
         };
         if would_return && is_well && cx.now.since(self.rebalance.disturbed) >= QUIET_FOR {
-            self.rebalance.refusals.refuse(group, before, cx.now + GIVEN_UP_FOR);
+            self.rebalance.backoffs.refuse(group, before, cx.now + GIVEN_UP_FOR);
         }
     }
 
@@ -181,8 +181,8 @@ impl Placer {
 
     /// Called when this member becomes the coordinator. It knows only the metadata and the recorded refusals.
     pub(crate) fn begin_to_coordinate(&mut self, cx: &Cx) {
-        let Rebalance { refusals, disturbed, .. } = std::mem::take(&mut self.rebalance);
-        self.rebalance = Rebalance { quiet_since: cx.now, refusals, disturbed, ..Rebalance::default() };
+        let Rebalance { backoffs: refusals, disturbed, .. } = std::mem::take(&mut self.rebalance);
+        self.rebalance = Rebalance { quiet_since: cx.now, backoffs: refusals, disturbed, ..Rebalance::default() };
     }
 
     /// Runs a round of coordination on the leader of group 0.
@@ -197,20 +197,20 @@ impl Placer {
     }
 
     /// Tells whether a group that must change its replicas is blocked now.
-    pub(crate) fn is_move_held(&self, group: GroupId) -> bool {
+    pub(crate) fn is_move_blocked(&self, group: RaftGroupId) -> bool {
         self.rebalance.moves.get(&group).is_some_and(|known| known.note.held)
     }
 
     fn finish_moves(&mut self, cluster: &Cluster) {
-        let unsettled: std::collections::BTreeSet<GroupId> = unsettled(cluster.metadata()).into_iter().collect();
-        let finished: Vec<GroupId> =
+        let unsettled: std::collections::BTreeSet<RaftGroupId> = unsettled(cluster.metadata()).into_iter().collect();
+        let finished: Vec<RaftGroupId> =
             self.rebalance.moves.keys().filter(|group| !unsettled.contains(group)).copied().collect();
         for group in finished {
             let Some(done) = self.rebalance.moves.remove(&group) else { continue };
             if cluster.metadata().is_none_or(|meta| meta.group(group).is_none()) {
                 continue;
             }
-            let mut report = move_report(group, &done, cluster.roster());
+            let mut report = move_report(group, &done, cluster.member_view());
             (report.state, report.why) = (MoveState::Done, String::new());
             self.rebalance.done.push_back(report);
             if self.rebalance.done.len() > REPORTED_DONE {
@@ -224,10 +224,10 @@ impl Placer {
         let now = cx.now;
         for group_move in self.rebalance.moves.values_mut() {
             if !group_move.note.held && now.since(group_move.heard) >= NO_NEWS {
-                group_move.note = MoveNote { held: true, text: "the group has no leader that answers".into() };
+                group_move.note = MoveStatus { held: true, text: "the group has no leader that answers".into() };
             }
         }
-        let (growing, moving): (Vec<GroupId>, Vec<GroupId>) =
+        let (growing, moving): (Vec<RaftGroupId>, Vec<RaftGroupId>) =
             unsettled(cluster.metadata()).into_iter().partition(|group| lacks_voters(*group, cluster.metadata()));
         let mut permitted = self.next_permits(&growing, GROWING_AT_ONCE, cluster, cx);
         permitted.extend(self.next_permits(&moving, MOVES_AT_ONCE, cluster, cx));
@@ -238,7 +238,7 @@ impl Placer {
 
     /// Selects the groups to permit. Groups that are already moving continue, and new groups fill up the limit
     /// `at_once`. In addition, up to `at_once` blocked groups are tried again if they are due.
-    fn next_permits(&self, unsettled: &[GroupId], at_once: usize, cluster: &Cluster, cx: &Cx) -> Vec<GroupId> {
+    fn next_permits(&self, unsettled: &[RaftGroupId], at_once: usize, cluster: &Cluster, cx: &Cx) -> Vec<RaftGroupId> {
         let (mut permitted, mut fresh, mut again) = (Vec::new(), Vec::new(), Vec::new());
         for group in unsettled {
             match self.rebalance.moves.get(group) {
@@ -256,26 +256,28 @@ impl Placer {
         permitted
     }
 
-    fn permit(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
+    fn permit(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
         let (now, since_ms) = (cx.now, cx.wall_ms);
         let leader = cluster.leaders.announced(group);
-        let note = || MoveNote { held: false, text: "begun".into() };
+        let note = || MoveStatus { held: false, text: "begun".into() };
         let begun = || Move { since_ms, asked: now, leader, heard: now, note: note() };
         let known = self.rebalance.moves.entry(group).or_insert_with(begun);
         (known.asked, known.leader) = (now, leader);
         match leader {
             Some((leader, _)) => cluster.network.send_or_take(leader, PeerMessage::Permit { group }, cx),
-            None => self.move_noted(group, MoveNote { held: true, text: "the group has no known leader".into() }, cx),
+            None => {
+                self.move_reported(group, MoveStatus { held: true, text: "the group has no known leader".into() }, cx)
+            }
         }
     }
 
     /// Answers the coordinator's permit for a group led here with the state of the move.
-    pub(crate) fn take_permit(&mut self, from: MemberId, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(crate) fn take_permit(&mut self, from: MemberId, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
         let note = self.permitted(group, cluster, cx);
-        cluster.network.send_or_take(from, PeerMessage::MoveNote { group, note }, cx);
+        cluster.network.send_or_take(from, PeerMessage::MoveStatus { group, note }, cx);
     }
 
-    pub(crate) fn move_noted(&mut self, group: GroupId, note: MoveNote, cx: &Cx) {
+    pub(crate) fn move_reported(&mut self, group: RaftGroupId, note: MoveStatus, cx: &Cx) {
         let now = cx.now;
         if let Some(known) = self.rebalance.moves.get_mut(&group) {
             known.heard = now;
@@ -290,9 +292,9 @@ impl Placer {
             return;
         }
         let Some(meta) = cluster.metadata() else { return };
-        let leaving = meta.members().filter(|(_, info)| info.standing != Standing::Present).map(|(id, _)| id);
+        let leaving = meta.members().filter(|(_, info)| info.lifecycle != MemberLifecycle::Present).map(|(id, _)| id);
         let holds = |id: &MemberId, metadata: bool| {
-            meta.groups().any(|(group, info)| (group == GroupId::META) == metadata && info.concerns(*id))
+            meta.groups().any(|(group, info)| (group == RaftGroupId::META) == metadata && info.concerns(*id))
         };
         let empty: Vec<(MemberId, bool)> =
             leaving.filter(|id| !holds(id, false)).map(|id| (id, holds(&id, true))).collect();
@@ -323,11 +325,11 @@ impl Placer {
                 return;
             }
             if !arrived {
-                self.rebalance.refusals.refuse(group, to, now + LEAD_AGAIN);
+                self.rebalance.backoffs.refuse(group, to, now + LEAD_AGAIN);
             }
             self.rebalance.leading = None;
         }
-        self.rebalance.refusals.forget_expired(now);
+        self.rebalance.backoffs.forget_expired(now);
         if let Some(why) = self.why_nothing_moves(QUIET_FOR, cluster, cx) {
             self.rebalance.leaders = format!("leaders stay: {why}");
             return;
@@ -341,15 +343,15 @@ impl Placer {
         }
         let Some((group, to)) = self.next_misplaced_leader(cluster, cx) else {
             self.rebalance.look_again = now + LOOK_AGAIN;
-            self.rebalance.leaders = self.even_leaders_out(cluster, cx);
+            self.rebalance.leaders = self.balance_leaders(cluster, cx);
             return;
         };
         let goes = format!("group {group} goes to member {to}");
-        // The text may already have the reason, from [`Placer::even_leaders_out`].
+        // The text may already have the reason, from [`Placer::balance_leaders`].
         if !self.rebalance.leaders.starts_with(&goes) {
             self.rebalance.leaders = goes;
         }
-        if cluster.fitness_of(to) == Fitness::Returning {
+        if cluster.speed_status_of(to) == SpeedStatus::Returning {
             self.rebalance.paused_until = now + RETURN_EVERY;
         }
         self.rebalance.leading = Some((group, to, now));
@@ -363,7 +365,8 @@ impl Placer {
     /// `quiet_for` after that, because a whole zone may be failing. Members that leave the cluster do not count.
     pub(crate) fn why_nothing_moves(&self, quiet_for: Duration, cluster: &Cluster, cx: &Cx) -> Option<String> {
         let Some(meta) = cluster.metadata() else { return Some("there is no metadata yet".into()) };
-        for (id, info) in meta.members().filter(|(id, info)| *id != cluster.me() && info.standing == Standing::Present)
+        for (id, info) in
+            meta.members().filter(|(id, info)| *id != cluster.me() && info.lifecycle == MemberLifecycle::Present)
         {
             let peer = cluster.network.peers.get(id);
             if peer.is_none_or(|peer| peer.suspected || !peer.ready) {
@@ -384,8 +387,8 @@ impl Placer {
     }
 
     /// The next group that is not led by its preferred leader. The search continues after the last such group.
-    fn next_misplaced_leader(&mut self, cluster: &mut Cluster, cx: &Cx) -> Option<(GroupId, MemberId)> {
-        let misplaced = |(id, info): (GroupId, &GroupInfo)| {
+    fn next_misplaced_leader(&mut self, cluster: &mut Cluster, cx: &Cx) -> Option<(RaftGroupId, MemberId)> {
+        let misplaced = |(id, info): (RaftGroupId, &RaftGroupMetadata)| {
             let to = info.target.preferred_leader;
             let leader = cluster.leaders.leader_of(id)?;
             let votes = info.voters.iter().any(|voter| voter.member == to);
@@ -393,7 +396,7 @@ impl Placer {
             (may_move && self.can_take(id, to, cluster, cx)).then_some((id, to))
         };
         let meta = cluster.metadata()?;
-        let is_passed = |(group, _): &(GroupId, &GroupInfo)| *group <= self.rebalance.looked_at;
+        let is_passed = |(group, _): &(RaftGroupId, &RaftGroupMetadata)| *group <= self.rebalance.looked_at;
         let after = meta.groups().skip_while(is_passed).chain(meta.groups().take_while(is_passed)).find_map(misplaced);
         if let Some((group, _)) = after {
             self.rebalance.looked_at = group;
@@ -403,23 +406,23 @@ impl Placer {
 
     /// Returns the coordinator's state for the admin API, or `None` on other members.
     pub(crate) fn rebalance_report(&self, cluster: &Cluster, cx: &Cx) -> Option<RebalanceReport> {
-        if !cluster.leaders.leads(GroupId::META) {
+        if !cluster.leaders.leads(RaftGroupId::META) {
             return None;
         }
         let meta = cluster.metadata()?;
         let unsettled = unsettled(cluster.metadata());
-        let moves = self.rebalance.moves.iter().map(|(group, known)| move_report(*group, known, cluster.roster()));
+        let moves = self.rebalance.moves.iter().map(|(group, known)| move_report(*group, known, cluster.member_view()));
         let mut moves: Vec<MoveReport> = moves.take(REPORTED).collect();
         let (next, replicas) = self.relocation_report(cluster, cx);
         moves.extend(next);
         moves.extend(self.rebalance.done.iter().rev().cloned());
         let waiting = unsettled.iter().filter(|group| !self.rebalance.moves.contains_key(group)).count();
-        let leaving = meta.members().filter(|(_, info)| info.standing != Standing::Present);
+        let leaving = meta.members().filter(|(_, info)| info.lifecycle != MemberLifecycle::Present);
         Some(RebalanceReport {
             moves,
             unsettled: unsettled.len(),
             waiting,
-            metadata_settled: meta.group(GroupId::META).is_none_or(GroupInfo::is_settled),
+            metadata_settled: meta.group(RaftGroupId::META).is_none_or(RaftGroupMetadata::is_settled),
             leaving: leaving.map(|(_, info)| info.name.clone()).collect(),
             replicas,
             leaders: self.rebalance.leaders.clone(),

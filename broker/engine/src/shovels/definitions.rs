@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::MachineVersion;
 use holdfast_queue::meta::{Author, Component, Creation, LinkParameter, MetaMachine, Pause};
+use holdfast_shovel::link_behavior::Unroutable;
+use holdfast_shovel::link_config::{BrokerObject, LinkKind, LinkName, Plan, Shovel};
 use holdfast_shovel::parameters;
-use holdfast_shovel::plan::{BrokerObject, LinkKind, LinkName, Plan, Shovel};
-use holdfast_shovel::route::Unroutable;
-use holdfast_shovel::status::Trouble;
+use holdfast_shovel::status::Problem;
 use holdfast_shovel::uri::Uri;
 
-use crate::shovels::federated;
+use crate::shovels::federation_links;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Definition {
-    pub(crate) plan: Result<Plan, Trouble>,
+    pub(crate) plan: Result<Plan, Problem>,
     pub(crate) author: Author,
     pub(crate) paused: Option<Pause>,
     /// That of the parameter.
@@ -25,9 +25,9 @@ pub(crate) struct Definition {
 pub(super) struct Definitions {
     pub(super) links: BTreeMap<LinkName, Definition>,
     /// The virtual hosts that ask for more federation links than `links` has.
-    pub(super) crowded: BTreeSet<String>,
+    pub(super) over_budget: BTreeSet<String>,
     /// How many federation links this member has the memory to keep.
-    pub(super) most_federated: usize,
+    pub(super) max_federated: usize,
     /// The index of the metadata from which they were read.
     index: u64,
 }
@@ -39,7 +39,7 @@ impl Definitions {
             return;
         }
         let mut known = std::mem::take(&mut self.links);
-        self.crowded.clear();
+        self.over_budget.clear();
         if meta.link_parameters().next().is_none() {
             return;
         }
@@ -55,12 +55,17 @@ impl Definitions {
             (name, Definition { plan, author: author.clone(), paused: *paused, revision: *revision })
         });
         self.links = shovels.collect();
-        self.links.extend(federated::links(meta, known.into_values(), self.most_federated, &mut self.crowded));
+        self.links.extend(federation_links::links(
+            meta,
+            known.into_values(),
+            self.max_federated,
+            &mut self.over_budget,
+        ));
     }
 }
 
-fn plan_of_shovel(json: &str) -> Result<Plan, Trouble> {
-    parameters::shovel(json).map(|shovel| Plan::Shovel(Box::new(shovel))).map_err(|invalid| Trouble {
+fn plan_of_shovel(json: &str) -> Result<Plan, Problem> {
+    parameters::shovel(json).map(|shovel| Plan::Shovel(Box::new(shovel))).map_err(|invalid| Problem {
         cause: format!("the shovel's parameter cannot be used: {invalid}"),
         advice: "set the parameter again".into(),
     })
@@ -87,7 +92,7 @@ fn local_uri(vhost: &str) -> Uri {
 }
 
 /// The first URIs of a link's source and destination, as text without passwords.
-pub(super) fn shown_uris(name: &LinkName, plan: &Plan) -> (String, String) {
+pub(super) fn redacted_uris(name: &LinkName, plan: &Plan) -> (String, String) {
     let first = |uris: &[Uri]| uris.first().map(Uri::to_string).unwrap_or_default();
     match plan {
         Plan::Shovel(shovel) => (first(&shovel.source.uris), first(&shovel.destination.uris)),

@@ -2,55 +2,55 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `definitions`, `federated` | the links that the metadata ask for |
-//! | `seats` | the member that runs a link: the leader of its local queue, or else of the metadata |
-//! | `rights` | what a link may do, from the present tags and permissions of its author |
-//! | `tending` | starts and stops runs, so that they match all this |
-//! | `backlogs` | the queues of shovels from a local exchange |
-//! | `runs` | a runner, and when it is polled |
-//! | `ends` | its two connections: inner sessions, or connections that the driver makes |
-//! | `crowding` | the budget for the messages that all links hold |
-//! | `room` | the budget for the links themselves, with their bindings |
-//! | `log`, `reports` | what links write to the log; their status and metrics |
+//! | `definitions`, `federation_links` | the links that the metadata ask for |
+//! | `ownership` | the member that runs a link: the leader of its local queue, or else of the metadata |
+//! | `permissions` | what a link may do, from the present tags and permissions of its author |
+//! | `reconciler` | starts and stops runs, so that they match all this |
+//! | `backlog_queues` | the queues of shovels from a local exchange |
+//! | `runner_lifecycle` | a runner, and when it is polled |
+//! | `connections` | its two connections: inner sessions, or connections that the driver makes |
+//! | `backpressure` | the budget for the messages that all links hold |
+//! | `memory_budget` | the budget for the links themselves, with their bindings |
+//! | `rate_limited_log`, `reports` | what links write to the log; their status and metrics |
 //!
 //! Raft is the only election, so two runs of a link may overlap for a moment. That loses nothing. A link without work
 //! costs nothing in a round or a tick.
 
-mod backlogs;
-mod crowding;
+mod backlog_queues;
+mod backpressure;
+mod connections;
 mod definitions;
-mod ends;
-mod federated;
-mod log;
+mod federation_links;
+mod memory_budget;
+mod ownership;
+mod permissions;
+mod rate_limited_log;
+mod reconciler;
 mod reports;
-mod rights;
-mod room;
-mod runs;
-mod seats;
-mod tending;
+mod runner_lifecycle;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Instant;
-use holdfast_shovel::plan::LinkName;
+use holdfast_shovel::link_config::LinkName;
 
-use crowding::Crowding;
+use backpressure::LinkBackpressure;
+use connections::EndId;
 use definitions::Definitions;
-use ends::EndId;
-use runs::{Run, RunId};
-use tending::{Tending, Waiting};
+use reconciler::{LinkReconciler, PendingLink};
+use runner_lifecycle::{Run, RunId};
 
 #[derive(Default)]
 pub(crate) struct Shovels {
     definitions: Definitions,
-    tending: Tending,
+    reconciler: LinkReconciler,
     /// Also those that are stopping.
     runs: BTreeMap<RunId, Box<Run>>,
     /// A link has at most one run on a member.
     named: BTreeMap<LinkName, RunId>,
     /// The links whose seat is here, and that have no run.
-    waiting: BTreeMap<LinkName, Waiting>,
+    waiting: BTreeMap<LinkName, PendingLink>,
     last_run: u64,
     /// The open connections of all runs, by their numbers.
     ends: BTreeMap<u64, EndId>,
@@ -61,11 +61,11 @@ pub(crate) struct Shovels {
     /// How often runs were polled in the present round.
     passes: u32,
     /// The runs that federate a queue, by its group.
-    watchers: BTreeSet<(GroupId, RunId)>,
+    watchers: BTreeSet<(RaftGroupId, RunId)>,
     /// Those whose queue may have changed.
     stirred: BTreeSet<RunId>,
-    crowding: Crowding,
-    log: log::Allowance,
+    backpressure: LinkBackpressure,
+    log: rate_limited_log::LogBudget,
 }
 
 impl Shovels {

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use holdfast_queue::ids::MemberId;
-use holdfast_shovel::plan::{LinkName, Plan};
-use holdfast_shovel::status::{State, Status, Trouble};
+use holdfast_shovel::link_config::{LinkName, Plan};
+use holdfast_shovel::status::{Problem, State, Status};
 
 use crate::api::Vhosts;
-use crate::cluster::{Cluster, service};
+use crate::cluster::{Cluster, serving_state};
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
-use crate::figures::{LinkReport, OwnLink, Rate};
 use crate::shovels::Shovels;
-use crate::shovels::definitions::{Definition, abridged, shown_uris};
-use crate::shovels::runs::Run;
+use crate::shovels::definitions::{Definition, abridged, redacted_uris};
+use crate::shovels::runner_lifecycle::Run;
+use crate::stats::{LinkReport, OwnLink, Rate};
 
 impl Shovels {
     fn running(&self) -> impl Iterator<Item = &Run> {
@@ -29,7 +29,7 @@ impl Shovels {
         });
         let waiting = self.waiting.iter().map(|(name, waiting)| OwnLink {
             name: name.clone(),
-            status: Status { state: waiting.state, trouble: waiting.trouble.clone(), ..Status::default() },
+            status: Status { state: waiting.state, problem: waiting.problem.clone(), ..Status::default() },
             forwarded: Rate::default(),
             since_ms: waiting.since_ms,
         });
@@ -41,7 +41,7 @@ impl Shovels {
         for (name, state) in self.running().map(|run| (&run.name, run.state)).chain(waiting) {
             metrics.links.add(&name.kind, state);
         }
-        metrics.links.held_bytes = self.crowding.held_bytes;
+        metrics.links.held_bytes = self.backpressure.held_bytes;
     }
 
     /// Describes the links that the metadata ask for, with what the members have `reported` of them.
@@ -62,28 +62,28 @@ impl Shovels {
     }
 }
 
-fn why_nobody_runs(cluster: &Cluster) -> Trouble {
-    let (cause, advice) = match service::closing(cluster.metadata()) {
+fn why_nobody_runs(cluster: &Cluster) -> Problem {
+    let (cause, advice) = match serving_state::closing(cluster.metadata()) {
         Some(_) => ("this cluster is handed over or superseded, and runs no links", "look at its successor"),
         None => (
             "no member runs the link: its local queue, or else the metadata, have no leader that answers",
             "if this lasts for more than a few seconds, bring the missing members back",
         ),
     };
-    Trouble { cause: cause.into(), advice: advice.into() }
+    Problem { cause: cause.into(), advice: advice.into() }
 }
 
 fn report_of(name: &LinkName, link: &Definition, own: Option<(MemberId, OwnLink)>, cluster: &Cluster) -> LinkReport {
-    let member = own.as_ref().and_then(|(member, _)| cluster.roster().name_of(*member));
+    let member = own.as_ref().and_then(|(member, _)| cluster.member_view().name_of(*member));
     let (mut status, forwarded, since_ms) =
         own.map(|(_, it)| (it.status, it.forwarded, it.since_ms)).unwrap_or_default();
     if link.paused.is_some() {
         status.state = State::Paused;
     } else if member.is_none() {
-        status.trouble = Some(why_nobody_runs(cluster));
+        status.problem = Some(why_nobody_runs(cluster));
     }
     if let (Ok(plan), true) = (&link.plan, status.source_uri.is_empty()) {
-        (status.source_uri, status.destination_uri) = shown_uris(name, plan);
+        (status.source_uri, status.destination_uri) = redacted_uris(name, plan);
     }
     let plan = link.plan.clone().ok().map(abridged);
     let warnings = link.plan.as_ref().map(Plan::warnings).unwrap_or_default();

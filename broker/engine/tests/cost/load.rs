@@ -5,7 +5,7 @@ use holdfast_amqp_codec::{
     ContentHeader, FieldTable, FieldValue, FrameDecoder, FrameKind, Method, PlainLogin, ShortStr,
 };
 use holdfast_engine::{ConnId, Input};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
 use super::trio::{Gauge, Trio};
@@ -139,10 +139,10 @@ impl Load {
             no_wait: false,
             arguments: FieldTable::default(),
         };
-        let mut founder = Client::logged_in(&mut trio, ConnId(1), 0);
-        founder.call_all(&mut trio, 1, queues.iter().map(declare));
-        founder.call_all(&mut trio, 1, queues.iter().map(bind));
-        assert!(trio.members[0].host().is_some_and(|host| host.is_leading(GroupId(1))));
+        let mut bootstrap_member = Client::logged_in(&mut trio, ConnId(1), 0);
+        bootstrap_member.call_all(&mut trio, 1, queues.iter().map(declare));
+        bootstrap_member.call_all(&mut trio, 1, queues.iter().map(bind));
+        assert!(trio.members[0].host().is_some_and(|host| host.is_leading(RaftGroupId(1))));
         let mut publisher = Client::logged_in(&mut trio, ConnId(2), shape.gateway);
         publisher.call(&mut trio, 1, Method::ConfirmSelect { no_wait: false });
         let mut consumer = Client::logged_in(&mut trio, ConnId(3), shape.gateway);

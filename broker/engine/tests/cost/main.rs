@@ -3,8 +3,8 @@
 //!
 //! This is a program of its own, because it needs an allocator that counts.
 
-mod holdings;
 mod load;
+mod memory_accounting;
 #[path = "../it/test_cluster/mod.rs"]
 mod test_cluster;
 mod trio;
@@ -35,12 +35,12 @@ fn check(name: &str, recorded: &Cost, shape: Shape, messages: u64) {
         cost.allocations[at] += counted.count_total as f64 / messages as f64;
         cost.bytes[at] += counted.bytes_total as f64 / messages as f64;
     });
-    let figures = |cost: &Cost| cost.allocations.into_iter().chain(cost.bytes);
+    let stats = |cost: &Cost| cost.allocations.into_iter().chain(cost.bytes);
     let Cost { allocations, bytes } = &cost;
     let line = format!("const {name}: Cost = Cost {{ allocations: {allocations:.2?}, bytes: {bytes:.1?} }};");
     println!("{line}");
     assert!(
-        figures(&cost).zip(figures(recorded)).all(|(now, recorded)| now <= recorded * 1.1),
+        stats(&cost).zip(stats(recorded)).all(|(now, recorded)| now <= recorded * 1.1),
         "a message costs over 10 % more than was recorded: {recorded:?}. `cargo bench -p holdfast-engine` helps to find the \
          cause. If the cost is intended, record it by replacing the constant in broker/engine/tests/cost/main.rs with:\n{line}"
     );

@@ -8,7 +8,7 @@ use holdfast_engine::admin::{AdminAction, AdminRequest, ExpectedMember, UserCred
 use holdfast_engine::identity::MemberUuid;
 use holdfast_engine::{AdminRequestId, ConnId, Input, LinkId, LinkOrigin, Member, MemberConfig, Output, Start};
 use holdfast_journal::{
-    Batch, CheckpointStored, EntryReader, Location, Op, ReadError, Recovered, Upkeep, Written, WrittenRecord,
+    Batch, CheckpointStored, EntryReader, Location, MaintenanceReport, Op, ReadError, Recovered, Written, WrittenRecord,
 };
 use holdfast_queue::ids::BootId;
 use holdfast_queue::time::{Duration, Instant};
@@ -158,7 +158,7 @@ impl Trio {
     fn write(&mut self, at: usize, batch: Batch) {
         let mut written = Written { batch: batch.id, ..Written::default() };
         self.writes += 1;
-        let mut upkeep = Upkeep::default();
+        let mut maintenance = MaintenanceReport::default();
         for op in batch.ops {
             match op {
                 Op::Entry { key, index, term, payload } => {
@@ -167,15 +167,15 @@ impl Trio {
                     written.records.push(WrittenRecord { key, index, term, body: false, location });
                 }
                 Op::Checkpoint { key, index, .. } => written.checkpoints.push((key, index)),
-                Op::CheckpointAside { key, id, .. } => {
-                    upkeep.checkpoints.push(CheckpointStored { key, id, stored: true });
+                Op::BackgroundCheckpoint { key, id, .. } => {
+                    maintenance.checkpoints.push(CheckpointStored { key, id, stored: true });
                 }
                 _ => {}
             }
         }
         self.input(at, Input::Written(written));
-        if !upkeep.checkpoints.is_empty() {
-            self.input(at, Input::Upkeep(upkeep));
+        if !maintenance.checkpoints.is_empty() {
+            self.input(at, Input::Maintenance(maintenance));
         }
     }
 }

@@ -2,7 +2,7 @@ use crate::test_cluster::{Cluster, declare, short};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, ExpectedMember, UserCredentials, UserReport};
 use holdfast_engine::identity::{Identity, MemberUuid, Membership};
-use holdfast_queue::ids::{GroupId, Incarnation, MemberId};
+use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId};
 use holdfast_queue::time::Duration;
 
 fn user(name: &str, password: &str) -> AdminAction {
@@ -74,11 +74,11 @@ fn draining_moves_leaderships_to_other_members() {
     let mut cluster = Cluster::ready(3);
     let mut client = cluster.client(0);
     client.declare(&mut cluster, "q");
-    let leader = cluster.leader_of(GroupId(1)).expect("a leader");
+    let leader = cluster.leader_of(RaftGroupId(1)).expect("a leader");
     let drained = cluster.admin(leader, AdminAction::DrainLeaders { deadline_ms: 5_000 });
     assert_eq!(drained, Ok(AdminReply::Drained { remaining: 0 }));
-    cluster.wait("another member leads", |cluster| cluster.leader_of(GroupId(1)).is_some_and(|at| at != leader));
-    let now = cluster.leader_of(GroupId(1)).expect("a leader");
+    cluster.wait("another member leads", |cluster| cluster.leader_of(RaftGroupId(1)).is_some_and(|at| at != leader));
+    let now = cluster.leader_of(RaftGroupId(1)).expect("a leader");
     let Ok(AdminReply::Groups(groups)) = cluster.admin(now, AdminAction::Groups { limit: 10 }) else {
         panic!("no groups");
     };
@@ -140,7 +140,7 @@ fn two_members_listed_with_wrong_addresses_connect_after_a_cut() {
     (0..3).for_each(|at| cluster.restart(at, |_| {}));
     cluster.wait("they have found the third one", |cluster| (0..3).all(|at| cluster.member(at).ready()));
     cluster.run(Duration::from_secs(5));
-    cluster.mend();
+    cluster.repair();
     cluster.run(Duration::from_secs(5));
     cluster.kill(1);
     cluster.run(Duration::from_secs(5));
@@ -160,11 +160,12 @@ fn a_request_refused_without_a_majority_is_not_carried_out_later() {
     let refused = cluster.admin(1, delete).expect_err("there is no majority");
     assert_eq!(refused.kind, AdminErrorKind::Unavailable);
     cluster.restart(0, |_| {});
-    cluster
-        .wait("there is one again", |cluster| cluster.leader_of(GroupId::META).is_some() && cluster.member(1).ready());
+    cluster.wait("there is one again", |cluster| {
+        cluster.leader_of(RaftGroupId::META).is_some() && cluster.member(1).ready()
+    });
     cluster.run(Duration::from_secs(5));
     assert_eq!(cluster.client(0).declare(&mut cluster, "q"), (0, 0));
-    assert!(cluster.member(1).host().expect("in a cluster").key(GroupId(1)).is_some(), "it is the queue of before");
+    assert!(cluster.member(1).host().expect("in a cluster").key(RaftGroupId(1)).is_some(), "it is the queue of before");
 }
 
 /// Regression: after a forced recovery, a member without the metadata was asked to bootstrap, and founded a cluster of
@@ -187,7 +188,7 @@ fn bootstrap_is_refused_while_metadata_exist_on_other_members() {
     cluster.restart(0, |_| {});
     let refused = cluster.bootstrap("c1").expect_err("the metadata are elsewhere");
     assert_eq!(refused.kind, AdminErrorKind::Unavailable);
-    assert!(cluster.member(0).host().is_some_and(|host| host.key(GroupId::META).is_none()));
+    assert!(cluster.member(0).host().is_some_and(|host| host.key(RaftGroupId::META).is_none()));
 }
 
 /// Regression: after the answer "no quorum answered in time", a part of the request was still carried out when the
@@ -196,7 +197,7 @@ fn bootstrap_is_refused_while_metadata_exist_on_other_members() {
 fn a_user_request_refused_without_a_majority_creates_no_user() {
     for (asked, other) in [(1, 0), (0, 1)] {
         let mut cluster = Cluster::ready(3);
-        assert_eq!(cluster.leader_of(GroupId::META), Some(0));
+        assert_eq!(cluster.leader_of(RaftGroupId::META), Some(0));
         cluster.kill(other);
         cluster.kill(2);
         cluster.run(Duration::from_secs(5));
@@ -204,7 +205,7 @@ fn a_user_request_refused_without_a_majority_creates_no_user() {
         assert_eq!(refused.error, "no quorum answered in time");
         cluster.restart(other, |_| {});
         cluster.wait("there is one again", |cluster| {
-            cluster.leader_of(GroupId::META).is_some() && cluster.member(asked).ready()
+            cluster.leader_of(RaftGroupId::META).is_some() && cluster.member(asked).ready()
         });
         cluster.run(Duration::from_secs(5));
         assert_eq!(users(&mut cluster, asked).len(), 1);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_amqp_codec::FieldValue;
-use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, Out, SASL_HEADER, Value, write_frame};
+use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, OutValue, SASL_HEADER, Value, write_frame};
 use holdfast_engine::{Input, Memory};
 use holdfast_queue::MachineVersion;
 
@@ -13,31 +13,37 @@ use crate::test_cluster::recovery::QUEUE;
 use crate::test_cluster::{Client, Cluster};
 
 const DATA: &[u8] = b"\0\x53\x75\xa0\x01x";
-const ACCEPTED: Out = Out::Composite(Kind::Accepted, &[]);
+const ACCEPTED: OutValue = OutValue::Composite(Kind::Accepted, &[]);
 
-fn frame(kind: Kind, fields: &[Out], payload: &[u8]) -> Vec<u8> {
+fn frame(kind: Kind, fields: &[OutValue], payload: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     write_frame(0, kind, fields, payload.len(), &mut bytes);
     [&bytes, payload].concat()
 }
 
 fn greeting() -> Vec<u8> {
-    let login = frame(Kind::SaslInit, &[Out::Symbol("PLAIN"), Out::Binary(b"\0guest\0guest")], &[]);
-    let begin = frame(Kind::Begin, &[Out::Null, Out::Uint(0), Out::Uint(0), Out::Uint(0)], &[]);
-    [SASL_HEADER, &login, AMQP_HEADER, &frame(Kind::Open, &[Out::Text("test")], &[]), &begin].concat()
+    let login = frame(Kind::SaslInit, &[OutValue::Symbol("PLAIN"), OutValue::Binary(b"\0guest\0guest")], &[]);
+    let begin = frame(Kind::Begin, &[OutValue::Null, OutValue::Uint(0), OutValue::Uint(0), OutValue::Uint(0)], &[]);
+    [SASL_HEADER, &login, AMQP_HEADER, &frame(Kind::Open, &[OutValue::Text("test")], &[]), &begin].concat()
 }
 
 /// `kind` is that of the broker's terminus.
 fn attach(handle: u32, kind: Kind, address: &str) -> Vec<u8> {
-    let (node, is_receiver) = (Out::Composite(kind, &[Out::Text(address)]), Out::Bool(kind == Kind::Source));
-    frame(Kind::Attach, &[Out::Text(address), Out::Uint(handle), is_receiver, Out::Null, Out::Null, node, node], &[])
+    let (node, is_receiver) =
+        (OutValue::Composite(kind, &[OutValue::Text(address)]), OutValue::Bool(kind == Kind::Source));
+    frame(
+        Kind::Attach,
+        &[OutValue::Text(address), OutValue::Uint(handle), is_receiver, OutValue::Null, OutValue::Null, node, node],
+        &[],
+    )
 }
 
 /// `more` has the fields from `more` on.
-fn transfer(handle: u32, id: u32, more: &[Out], payload: &[u8]) -> Vec<u8> {
+fn transfer(handle: u32, id: u32, more: &[OutValue], payload: &[u8]) -> Vec<u8> {
     frame(
         Kind::Transfer,
-        &[&[Out::Uint(handle), Out::Uint(id), Out::Binary(&[]), Out::Null, Out::Null], more].concat(),
+        &[&[OutValue::Uint(handle), OutValue::Uint(id), OutValue::Binary(&[]), OutValue::Null, OutValue::Null], more]
+            .concat(),
         payload,
     )
 }
@@ -46,13 +52,17 @@ fn transfer(handle: u32, id: u32, more: &[Out], payload: &[u8]) -> Vec<u8> {
 fn flow(handle: u32, window: u32, credit: u32, drains: bool) -> Vec<u8> {
     frame(
         Kind::Flow,
-        &[&[0, window, 0, 0, handle, 0, credit, 0].map(Out::Uint)[..], &[Out::Bool(drains)]].concat(),
+        &[&[0, window, 0, 0, handle, 0, credit, 0].map(OutValue::Uint)[..], &[OutValue::Bool(drains)]].concat(),
         &[],
     )
 }
 
-fn settle(first: u32, last: u32, state: Out) -> Vec<u8> {
-    frame(Kind::Disposition, &[Out::Bool(true), Out::Uint(first), Out::Uint(last), Out::Bool(true), state], &[])
+fn settle(first: u32, last: u32, state: OutValue) -> Vec<u8> {
+    frame(
+        Kind::Disposition,
+        &[OutValue::Bool(true), OutValue::Uint(first), OutValue::Uint(last), OutValue::Bool(true), state],
+        &[],
+    )
 }
 
 fn described(performative: Value) -> Option<String> {
@@ -120,10 +130,10 @@ fn a_drain_waits_for_the_window_and_brings_all_of_a_queue_or_stream() {
         assert_eq!(peer.say(cluster, &[flow(1, 2, 9, false)]), ["Transfer"; 2]);
         assert_eq!(peer.say(cluster, &[flow(1, 9, 3, false)]), ["Transfer"], "the credit was lowered");
         assert_eq!(peer.say(cluster, &[flow(1, 1499, 2000, true)]), ["Transfer"; 1496]);
-        let window = frame(Kind::Flow, &[0, 9999, 0, 0].map(Out::Uint), &[]);
+        let window = frame(Kind::Flow, &[0, 9999, 0, 0].map(OutValue::Uint), &[]);
         assert_eq!(peer.say(cluster, &[window]), ["Transfer", "credit 0"]);
         assert_eq!(peer.say(cluster, &[transfer(0, 1500, &[], DATA)]), ["Accepted 1500"]);
-        let detach = frame(Kind::Detach, &[Out::Uint(1)], &[]);
+        let detach = frame(Kind::Detach, &[OutValue::Uint(1)], &[]);
         let ranges = [settle(u32::MAX - 5, 7, ACCEPTED), settle(9, u32::MAX, ACCEPTED)].concat().repeat(1000);
         assert_eq!(peer.say(cluster, &[ranges, detach, attach(1, Kind::Source, queue)]), ["Detach ok", "Attach"]);
     }
@@ -132,10 +142,14 @@ fn a_drain_waits_for_the_window_and_brings_all_of_a_queue_or_stream() {
 
 /// A consumer that calls its unsettled deliveries failed, as Qpid JMS does.
 fn attach_as_jms(queue: &str) -> Vec<u8> {
-    let failed = Out::Composite(Kind::Modified, &[Out::Bool(true)]);
-    let fields = [&[Out::Text(queue)][..], &[Out::Null; 7], &[failed]].concat();
-    let source = Out::Composite(Kind::Source, &fields);
-    frame(Kind::Attach, &[Out::Text(queue), Out::Uint(0), Out::Bool(true), Out::Null, Out::Null, source], &[])
+    let failed = OutValue::Composite(Kind::Modified, &[OutValue::Bool(true)]);
+    let fields = [&[OutValue::Text(queue)][..], &[OutValue::Null; 7], &[failed]].concat();
+    let source = OutValue::Composite(Kind::Source, &fields);
+    frame(
+        Kind::Attach,
+        &[OutValue::Text(queue), OutValue::Uint(0), OutValue::Bool(true), OutValue::Null, OutValue::Null, source],
+        &[],
+    )
 }
 
 #[test]
@@ -152,13 +166,13 @@ fn what_is_released_after_a_detach_does_not_count_and_what_stays_unsettled_does(
         publish(cluster, ("", "q"), 3);
         let mut peer = Peer::attached(cluster, 1, &[]);
         peer.say(cluster, &[attach_as_jms("q"), flow(0, 9, 9, false)]);
-        peer.0.send_bytes(cluster, frame(Kind::Detach, &[Out::Uint(0), Out::Bool(true)], &[]).into());
+        peer.0.send_bytes(cluster, frame(Kind::Detach, &[OutValue::Uint(0), OutValue::Bool(true)], &[]).into());
         cluster.run(Duration::from_millis(500));
         assert_eq!(peer.hear(cluster), ["Detach ok"]);
-        let released = settle(1, 2, Out::Composite(Kind::Released, &[]));
+        let released = settle(1, 2, OutValue::Composite(Kind::Released, &[]));
         assert_eq!(peer.say(cluster, &[released, ending]), response.as_slice());
         if response.is_none() {
-            peer.say(cluster, &[settle(0, 0, Out::Composite(Kind::Released, &[]))]);
+            peer.say(cluster, &[settle(0, 0, OutValue::Composite(Kind::Released, &[]))]);
         }
         assert_eq!(cluster.take_all("q"), ["1", "2"]);
     }
@@ -187,7 +201,7 @@ fn deliveries_keep_their_order_when_credit_is_taken_back() {
 fn sasl_is_required_without_an_anonymous_user() {
     let cluster = &mut Cluster::ready(1);
     let mut peer = Peer(cluster.connect(0));
-    assert_eq!(peer.say(cluster, &[AMQP_HEADER.to_vec(), frame(Kind::Open, &[Out::Text("test")], &[])]), [""; 0]);
+    assert_eq!(peer.say(cluster, &[AMQP_HEADER.to_vec(), frame(Kind::Open, &[OutValue::Text("test")], &[])]), [""; 0]);
     assert!(peer.0.is_closed(cluster));
 }
 
@@ -195,7 +209,10 @@ fn sasl_is_required_without_an_anonymous_user() {
 fn transfers_interleave_and_may_be_aborted_or_malformed() {
     let cluster = &mut Cluster::ready(1);
     let mut peer = Peer::attached(cluster, 0, &[(Kind::Target, "q"), (Kind::Target, "q")]);
-    let (more, aborted) = ([Out::Bool(true)], [Out::Null, Out::Null, Out::Null, Out::Null, Out::Bool(true)]);
+    let (more, aborted) = (
+        [OutValue::Bool(true)],
+        [OutValue::Null, OutValue::Null, OutValue::Null, OutValue::Null, OutValue::Bool(true)],
+    );
     let frames = [
         transfer(0, 0, &more, &DATA[..2]),
         transfer(1, 1, &more, DATA),
@@ -213,7 +230,7 @@ fn half_sent_transfers_count_towards_the_budget() {
     let budgets = holdfast_engine::Budgets { assembling_bytes: 1 << 20, ..Default::default() };
     let cluster = &mut Cluster::ready_with(1, budgets);
     let mut peer = Peer::attached(cluster, 0, &[(Kind::Target, "q")]);
-    let pieces = transfer(0, 0, &[Out::Bool(true)], &vec![0; 100_000]).repeat(11);
+    let pieces = transfer(0, 0, &[OutValue::Bool(true)], &vec![0; 100_000]).repeat(11);
     assert_eq!(peer.say(cluster, &[pieces]), ["Close amqp:resource-limit-exceeded"]);
 }
 
@@ -226,7 +243,7 @@ fn an_alarm_takes_the_credit_of_publishers_and_lets_consumers_go_on() {
     cluster.run(Duration::from_secs(1));
     assert_eq!(peer.say(cluster, &[transfer(0, 0, &[], DATA)]), ["credit 0", "Accepted 0"]);
     assert_eq!(peer.say(cluster, &[flow(1, 9, 9, true)]), ["Transfer", "credit 0"]);
-    let large = Out::Described(Kind::Data, &Out::Binary(&vec![0; 100_000])).to_vec();
+    let large = OutValue::Described(Kind::Data, &OutValue::Binary(&vec![0; 100_000])).to_vec();
     peer.say(cluster, &(1..12).map(|id| transfer(0, id, &[], &large)).collect::<Vec<_>>());
     assert_eq!(peer.say(cluster, &[transfer(0, 12, &[], DATA)]), [""; 0], "a client that goes on is not read");
     cluster.input(0, memory(1));
@@ -235,12 +252,13 @@ fn an_alarm_takes_the_credit_of_publishers_and_lets_consumers_go_on() {
 
 /// With the links of [`MOVER`]: moves one message in a transaction, and closes without waiting.
 fn move_one() -> Vec<u8> {
-    let request = |kind, fields: &[Out]| Out::Described(Kind::Value, &Out::Composite(kind, fields)).to_vec();
-    let id = Out::Binary(&[0, 0, 0, 0, 0, 0, 0, 1]);
+    let request =
+        |kind, fields: &[OutValue]| OutValue::Described(Kind::Value, &OutValue::Composite(kind, fields)).to_vec();
+    let id = OutValue::Binary(&[0, 0, 0, 0, 0, 0, 0, 1]);
     [
         transfer(2, 0, &[], &request(Kind::Declare, &[])),
-        transfer(0, 1, &[Out::Null, Out::Null, Out::Composite(Kind::TransactionalState, &[id])], DATA),
-        settle(0, 0, Out::Composite(Kind::TransactionalState, &[id, ACCEPTED])),
+        transfer(0, 1, &[OutValue::Null, OutValue::Null, OutValue::Composite(Kind::TransactionalState, &[id])], DATA),
+        settle(0, 0, OutValue::Composite(Kind::TransactionalState, &[id, ACCEPTED])),
         transfer(2, 2, &[], &request(Kind::Discharge, &[id])),
         frame(Kind::Close, &[], &[]),
     ]
@@ -297,7 +315,8 @@ fn a_job_returns_if_a_quota_rejects_its_result_without_an_outcome() {
         publish(cluster, ("", "q"), 1);
         assert_eq!(peer.say(cluster, &[flow(1, 9, 1, false)]), ["Transfer"]);
         limit(cluster, stored(0));
-        let fields = [Out::Uint(0), Out::Uint(0), Out::Binary(&[]), Out::Null, Out::Bool(is_settled)];
+        let fields =
+            [OutValue::Uint(0), OutValue::Uint(0), OutValue::Binary(&[]), OutValue::Null, OutValue::Bool(is_settled)];
         let heard = peer.say(cluster, &[frame(Kind::Transfer, &fields, DATA), settle(0, 0, ACCEPTED)]);
         assert_eq!(heard, [if is_settled { "Close amqp:resource-limit-exceeded" } else { "Rejected 0" }]);
         peer.0.drop_connection(cluster);

@@ -7,14 +7,14 @@ use holdfast_amqp_codec::Method;
 use holdfast_archive::{Kind, Piece, Plan, Range, Reader, Target};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_engine::{ArchiveLane, ArchiveSettings, Input, MaxBacklog};
-use holdfast_journal::{Space, Upkeep};
-use holdfast_queue::ids::GroupId;
+use holdfast_journal::{MaintenanceReport, Space};
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
 
 use crate::test_cluster::{Client, Cluster, archive_settings, short};
 
-const QUEUE: GroupId = GroupId(1);
+const QUEUE: RaftGroupId = RaftGroupId(1);
 
 /// A cluster whose archive has the empty queue `q`, and a publisher with confirms.
 fn with_queue(settings: ArchiveSettings) -> (Cluster, Client) {
@@ -86,7 +86,7 @@ fn compacted(cluster: &Cluster) -> Vec<u64> {
 /// Begins a backup, or returns true if it is complete.
 fn back_up(cluster: &mut Cluster) -> bool {
     let action = AdminAction::ArchiveBackup { name: "b".into(), allow_partial: false };
-    match cluster.admin(cluster.leader_of(GroupId::META).unwrap(), action) {
+    match cluster.admin(cluster.leader_of(RaftGroupId::META).unwrap(), action) {
         Ok(AdminReply::ArchiveBackup(backup)) => backup.point.is_some(),
         other => panic!("{other:?}"),
     }
@@ -124,7 +124,10 @@ fn a_backlog_that_is_given_up_is_followed_by_a_state_with_only_the_missing_paylo
         cluster.archive.hanging = ArchiveLane::ALL.into();
         for at in (0..3).filter(|_| is_disk_short) {
             let space = Space { total_bytes: 1 << 40, free_bytes: 2 << 20, limit_bytes: 1 << 20, ..Space::default() };
-            cluster.input(at, Input::Upkeep(Upkeep { space: Some(space), ..Upkeep::default() }));
+            cluster.input(
+                at,
+                Input::Maintenance(MaintenanceReport { space: Some(space), ..MaintenanceReport::default() }),
+            );
         }
         publish(&mut cluster, &mut client, "new", 150, 1_000);
         run_s(&mut cluster, 7);
@@ -204,7 +207,7 @@ fn a_payload_that_a_member_cannot_read_is_repaired_and_still_archived() {
             run_s(&mut cluster, 1);
         }
         assert_eq!(read(&cluster, &plan(&cluster, &Target::Backup("b".into())).unwrap()).1.len(), 120);
-        (0..3).any(|at| cluster.member(at).metrics().replicas_mended == 1)
+        (0..3).any(|at| cluster.member(at).metrics().replicas_repaired == 1)
     });
     assert!(mended.contains(&true));
 }

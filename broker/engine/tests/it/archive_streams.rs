@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_amqp_codec::FieldValue;
-use holdfast_archive::{Piece, Reader, Target, names};
+use holdfast_archive::{Piece, Reader, Target, object_names};
 use holdfast_engine::admin::ArchiveState;
 use holdfast_engine::{ArchiveSettings, Budgets};
 use holdfast_queue::{AnyMachine, Machine, MachineVersion};
 
-use crate::archive_feed::ask_for_backup;
+use crate::archive_coordinator::ask_for_backup;
 use crate::test_cluster::recovery::QUEUE;
 use crate::test_cluster::{Cluster, archive_settings};
 
@@ -142,7 +142,7 @@ fn a_later_backup_reads_only_what_has_changed_on_any_member() {
 fn format_2_begins_with_machine_version_10_and_its_parts_go_with_their_stream() {
     let (builds, settings) =
         (vec![MachineVersion(9), MachineVersion::NEWEST, MachineVersion::NEWEST], archive_settings());
-    let mut cluster = Cluster::blank_archiving(builds, Budgets::default(), Some(settings)).founded();
+    let mut cluster = Cluster::blank_archiving(builds, Budgets::default(), Some(settings)).bootstrapped();
     let of_format_2 = |cluster: &Cluster, folder: &str| -> BTreeSet<String> {
         let all = cluster.archive.store.with_objects(|all| all.clone());
         all.into_iter()
@@ -159,13 +159,13 @@ fn format_2_begins_with_machine_version_10_and_its_parts_go_with_their_stream() 
     cluster.run_s(25);
     cluster.wait("the version is raised", |it| it.member(1).health().machine_version == Some(MachineVersion::NEWEST.0));
     pass_day(&mut cluster, 30);
-    let (first, page) = (of_format_2(&cluster, names::SHARED), cluster.head().page);
+    let (first, page) = (of_format_2(&cluster, object_names::SHARED), cluster.head().page);
     for day in 0..3 {
         cluster.lead(QUEUE, day);
         pass_day(&mut cluster, 3);
     }
-    assert!(!cluster.archive().has_page(page).unwrap() && !of_format_2(&cluster, names::PAGES).is_empty());
-    let left = of_format_2(&cluster, names::SHARED).intersection(&first).count();
+    assert!(!cluster.archive().has_page(page).unwrap() && !of_format_2(&cluster, object_names::PAGES).is_empty());
+    let left = of_format_2(&cluster, object_names::SHARED).intersection(&first).count();
     assert!(left > 0, "{first:?}");
     assert_eq!(cluster.archive().verify(&cluster.head()).unwrap().problems, []);
     assert_eq!(cluster.archived_messages(QUEUE, &Target::Latest), Some(49));
@@ -174,5 +174,5 @@ fn format_2_begins_with_machine_version_10_and_its_parts_go_with_their_stream() 
     let delete = holdfast_amqp_codec::Method::QueueDelete { queue, if_unused: false, if_empty: false, no_wait: false };
     cluster.client(0).call(&mut cluster, 1, delete);
     (0..2).for_each(|_| pass_day(&mut cluster, 1));
-    assert_eq!(of_format_2(&cluster, names::SHARED), BTreeSet::new());
+    assert_eq!(of_format_2(&cluster, object_names::SHARED), BTreeSet::new());
 }

@@ -2,14 +2,14 @@
 
 use crate::test_cluster::Cluster;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminErrorKind, AdminReply};
-use holdfast_engine::backup::{BarrierReport, BarrierRequest, HoldOrder};
+use holdfast_engine::backup::{BarrierReport, BarrierRequest, HoldCommand};
 use holdfast_engine::{AdminRequestId, Input};
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
 
-const QUEUE: GroupId = GroupId(1);
+const QUEUE: RaftGroupId = RaftGroupId(1);
 
 fn barrier(id: &str, allow_partial: bool) -> AdminAction {
     AdminAction::Barrier(BarrierRequest { id: id.into(), hold_seconds: 60, allow_partial })
@@ -176,7 +176,7 @@ fn invalid_barrier_requests_are_refused() {
 }
 
 /// The member of each order that `wanted` selects.
-fn orders(cluster: &Cluster, wanted: impl Fn(&HoldOrder) -> bool) -> Vec<usize> {
+fn orders(cluster: &Cluster, wanted: impl Fn(&HoldCommand) -> bool) -> Vec<usize> {
     cluster.holds.iter().filter(|(_, order)| wanted(order)).map(|(at, _)| *at).collect()
 }
 
@@ -184,11 +184,11 @@ fn orders(cluster: &Cluster, wanted: impl Fn(&HoldOrder) -> bool) -> Vec<usize> 
 fn all_members_hold_files_and_store_the_manifest_of_a_barrier() {
     let (mut cluster, _client) = loaded();
     let report = ask(&mut cluster, 1, "b1", false).expect("all are here");
-    let makes = orders(&cluster, |order| matches!(order, HoldOrder::Make { hold, .. } if hold == "b1"));
+    let makes = orders(&cluster, |order| matches!(order, HoldCommand::Make { hold, .. } if hold == "b1"));
     assert_eq!(makes.len(), 3);
     let file = report.manifest.to_file();
     assert_eq!(file.1, report.manifest_sha256);
-    let stores = orders(&cluster, |order| matches!(order, HoldOrder::Store { manifest, .. } if *manifest == file.0));
+    let stores = orders(&cluster, |order| matches!(order, HoldCommand::Store { manifest, .. } if *manifest == file.0));
     assert_eq!(stores.len(), 3);
     assert!(report.manifest.groups.iter().all(|group| group.holders == ["m0", "m1", "m2"]), "{report:?}");
 }
@@ -203,7 +203,7 @@ fn a_barrier_needs_a_majority_of_members_that_can_hold_files() {
     let error = ask(&mut cluster, 1, "b2", false).expect_err("one is not");
     assert!(error.error.contains("1 members hold all of it, and 2 should"), "{error:?}");
     cluster.settle();
-    let releases = orders(&cluster, |order| matches!(order, HoldOrder::Release { hold, .. } if hold == "b2"));
+    let releases = orders(&cluster, |order| matches!(order, HoldCommand::Release { hold, .. } if hold == "b2"));
     assert_eq!(releases.len(), 3);
     client.publish(&mut cluster, "q", "2");
     client.wait_confirmed(&mut cluster, 2);
@@ -238,7 +238,7 @@ fn a_second_barrier_can_run_while_members_read_their_holds() {
     cluster.wait("the first one is done", |cluster| cluster.answered(first));
     let report = cluster.answer(first);
     assert!(report.is_ok(), "{report:?}");
-    assert_eq!(orders(&cluster, |order| matches!(order, HoldOrder::Release { .. })), [0; 0]);
+    assert_eq!(orders(&cluster, |order| matches!(order, HoldCommand::Release { .. })), [0; 0]);
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn no_checkpoint_passes_a_barrier_that_still_needs_its_files() {
         }
         let second = cluster.unmade.take().expect("the orders of the second barrier");
         assert_eq!((first.len(), second.len()), (3, if is_cut { 3 } else { 0 }));
-        let hold = |cluster: &mut Cluster, orders: Vec<(usize, HoldOrder)>| {
+        let hold = |cluster: &mut Cluster, orders: Vec<(usize, HoldCommand)>| {
             orders.into_iter().for_each(|(at, order)| cluster.hold(at, order));
             cluster.settle();
         };
@@ -282,7 +282,7 @@ fn no_checkpoint_passes_a_barrier_that_still_needs_its_files() {
 #[test]
 fn holds_are_released_when_the_barrier_coordinator_dies() {
     let released = |cluster: &Cluster| {
-        let mut members = orders(cluster, |order| matches!(order, HoldOrder::Release { hold, .. } if hold == "b1"));
+        let mut members = orders(cluster, |order| matches!(order, HoldCommand::Release { hold, .. } if hold == "b1"));
         members.sort_unstable();
         members
     };
@@ -323,9 +323,9 @@ fn a_member_left_out_of_a_backup_releases_its_hold() {
     // Member 0's first report is lost. It repeats the report when its links work again.
     late.into_iter().for_each(|(member, part)| cluster.input(member, part));
     cluster.settle();
-    cluster.mend();
+    cluster.repair();
     cluster.run(Duration::from_secs(31));
-    assert_eq!(orders(&cluster, |order| matches!(order, HoldOrder::Release { hold, .. } if hold == "b1")), [0]);
+    assert_eq!(orders(&cluster, |order| matches!(order, HoldCommand::Release { hold, .. } if hold == "b1")), [0]);
 }
 
 #[test]

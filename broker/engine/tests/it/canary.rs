@@ -1,8 +1,8 @@
 //! The canary's queues and permissions, and members that hold the machine version.
 
-use holdfast_access::{Gate, Identity, Operation, Resource, Rights};
+use holdfast_access::{Gate, Identity, Operation, PermissionSource, Resource};
 use holdfast_engine::admin::{AdminAction, AdminReply, CanaryNeeds, CanaryReadiness};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{CANARY_VHOST, MetaMachine, Placement};
 use holdfast_queue::time::Duration;
 use holdfast_queue::{AnyMachine, Machine, MachineVersion};
@@ -10,13 +10,13 @@ use holdfast_queue::{AnyMachine, Machine, MachineVersion};
 use crate::test_cluster::Cluster;
 
 fn meta(cluster: &Cluster) -> &MetaMachine {
-    match cluster.member(0).host().and_then(|host| host.machine(GroupId::META)) {
+    match cluster.member(0).host().and_then(|host| host.machine(RaftGroupId::META)) {
         Some(AnyMachine::Meta(machine)) => machine,
         _ => panic!("m0 has no metadata"),
     }
 }
 
-fn group(cluster: &Cluster, at: usize) -> Option<GroupId> {
+fn group(cluster: &Cluster, at: usize) -> Option<RaftGroupId> {
     let queue = meta(cluster).vhost(CANARY_VHOST)?.queues.get(&format!("m{at}"))?;
     let Placement::Replicated { group } = meta(cluster).queue(*queue)?.placement else { return None };
     Some(group)
@@ -42,8 +42,10 @@ fn each_member_leads_its_canary_queue_at_the_oldest_machine_version() {
     for queue in ["a", "b", "c"] {
         client.declare(&mut cluster, queue);
     }
-    let next =
-        meta(&cluster).next_lead(&|_, _| true, &Default::default()).expect("all are up").expect("m0 leads too many");
+    let next = meta(&cluster)
+        .next_leader_move(&|_, _| true, &Default::default())
+        .expect("all are up")
+        .expect("m0 leads too many");
     assert_ne!(Some(next.group), group(&cluster, 0), "rebalancing moves another leader");
 
     cluster.lead(group(&cluster, 1).expect("a queue"), 0);
@@ -56,8 +58,8 @@ fn each_member_leads_its_canary_queue_at_the_oldest_machine_version() {
 
 #[test]
 fn the_canary_may_use_only_its_own_queue() {
-    let rights = Rights::Canary { member: "m0".into() };
-    let (canary, meta) = (Identity { rights, ..Identity::default() }, MetaMachine::new());
+    let rights = PermissionSource::Canary { member: "m0".into() };
+    let (canary, meta) = (Identity { permissions: rights, ..Identity::default() }, MetaMachine::new());
     let gate = Gate::new(&meta, &canary, CANARY_VHOST);
     let enters = |identity, vhost| Gate::new(&meta, identity, vhost).allows(Operation::Enter, Resource::Vhost);
     let may = |operation, name| gate.allows(operation, Resource::Queue(name));

@@ -2,10 +2,10 @@
 
 use crate::test_cluster::Cluster;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminErrorKind, AdminReply, ExpectedMember, RebalanceReport};
-use holdfast_engine::{Input, Usage};
-use holdfast_journal::{Space, Upkeep};
+use holdfast_engine::{Input, ResourceUsage};
+use holdfast_journal::{MaintenanceReport, Space};
 use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_queue::ids::{MemberId, RaftGroupId};
 use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::time::Duration;
 
@@ -20,7 +20,7 @@ fn expected(count: usize) -> Vec<ExpectedMember> {
 fn set_free(cluster: &mut Cluster, at: usize, mib: u64) {
     let space =
         Space { total_bytes: 20 << 20, free_bytes: mib << 20, limit_bytes: 1 << 20, low: mib < 1, ..Space::default() };
-    cluster.input(at, Input::Upkeep(Upkeep { space: Some(space), ..Upkeep::default() }));
+    cluster.input(at, Input::Maintenance(MaintenanceReport { space: Some(space), ..MaintenanceReport::default() }));
 }
 
 fn run(cluster: &mut Cluster, seconds: u64) {
@@ -67,12 +67,12 @@ fn held(cluster: &Cluster, at: usize) -> Option<u64> {
 }
 
 fn meta(cluster: &Cluster) -> &MetaMachine {
-    cluster.member(1).host().and_then(|host| host.machine(GroupId::META)?.meta()).expect("metadata")
+    cluster.member(1).host().and_then(|host| host.machine(RaftGroupId::META)?.meta()).expect("metadata")
 }
 
 fn ask_coordinator(cluster: &mut Cluster, action: AdminAction) -> Result<AdminReply, AdminError> {
-    cluster.wait("the metadata has a leader", |cluster| cluster.leader_of(GroupId::META).is_some());
-    cluster.admin(cluster.leader_of(GroupId::META).expect("led"), action)
+    cluster.wait("the metadata has a leader", |cluster| cluster.leader_of(RaftGroupId::META).is_some());
+    cluster.admin(cluster.leader_of(RaftGroupId::META).expect("led"), action)
 }
 
 fn report(cluster: &mut Cluster) -> RebalanceReport {
@@ -115,7 +115,7 @@ fn a_member_with_a_disk_alarm_loses_replicas_and_gets_no_new_one() {
     set_free(&mut cluster, 0, 0);
     run(&mut cluster, 5);
     cluster.client(0).declare(&mut cluster, "new");
-    assert!(!meta(&cluster).group(GroupId(7)).expect("the new group").concerns(MemberId(1)));
+    assert!(!meta(&cluster).group(RaftGroupId(7)).expect("the new group").concerns(MemberId(1)));
     run(&mut cluster, 60);
     assert_eq!((held(&cluster, 0), held(&cluster, 3)), (Some(0), Some(4)));
 }
@@ -137,7 +137,9 @@ fn a_removal_that_does_not_fit_is_rejected_with_the_missing_bytes() {
 #[test]
 fn what_replicas_take_besides_their_messages_must_fit_too() {
     let mut cluster = grown(Data::Streams, &[Some(6)]);
-    (0..3).for_each(|at| cluster.input(at, Input::Usage(Usage { live_bytes: 8 << 20, ..Usage::default() })));
+    (0..3).for_each(|at| {
+        cluster.input(at, Input::Usage(ResourceUsage { live_bytes: 8 << 20, ..ResourceUsage::default() }))
+    });
     run(&mut cluster, 2);
     let error = remove_first(&mut cluster).expect_err("no space");
     assert!(error.error.contains("'m3' lacks 4 MiB"), "{error:?}");

@@ -7,8 +7,8 @@ use bytes::BytesMut;
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method, ShortStr};
 use holdfast_engine::Input;
 use holdfast_engine::admin::{AdminAction, AdminReply, UserCredentials};
-use holdfast_journal::Upkeep;
-use holdfast_queue::ids::GroupId;
+use holdfast_journal::MaintenanceReport;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
 fn short(text: &str) -> ShortStr {
@@ -70,7 +70,7 @@ fn a_message_is_dead_lettered_once_when_the_leader_dies() {
         let mut setup = cluster.client(0);
         setup.declare(&mut cluster, "dead");
         assert!(matches!(declare_with(&mut setup, &mut cluster, "q", &to("", "dead")), Method::QueueDeclareOk { .. }));
-        let leader = cluster.leader_of(GroupId(2)).expect("led");
+        let leader = cluster.leader_of(RaftGroupId(2)).expect("led");
         let mut client = cluster.client((leader + 1) % 3);
         client.confirm_select(&mut cluster);
         for number in 0..50 {
@@ -242,7 +242,7 @@ fn a_gateway_that_lost_the_metadata_deletes_no_queue() {
     ["refused", "kept"].into_iter().for_each(|body| client.publish(&mut cluster, "q", body));
     cluster.run(Duration::from_millis(100));
     let message = client.get(&mut cluster, "q").expect("just published");
-    cluster.lead(GroupId::META, 1);
+    cluster.lead(RaftGroupId::META, 1);
     cluster.kill(4);
     cluster.run(Duration::from_secs(2));
     client.nack(&mut cluster, message.tag, false);
@@ -254,9 +254,9 @@ fn a_gateway_that_lost_the_metadata_deletes_no_queue() {
     cluster.ask(1, AdminAction::PutUser(user));
     cluster.run(Duration::from_millis(20));
     let damaged = cluster.rot(0, "rotten");
-    cluster.input(0, Input::Upkeep(Upkeep { damaged, ..Upkeep::default() }));
+    cluster.input(0, Input::Maintenance(MaintenanceReport { damaged, ..MaintenanceReport::default() }));
     cluster.settle();
-    assert!(cluster.member(0).host().expect("in a cluster").is_quarantined(GroupId::META));
+    assert!(cluster.member(0).host().expect("in a cluster").is_quarantined(RaftGroupId::META));
     cluster.run(Duration::from_millis(100));
     [2, 3].into_iter().for_each(|at| cluster.resume_disk(at));
     cluster.run(Duration::from_secs(1));
@@ -316,7 +316,7 @@ fn a_dead_letter_reaches_one_queue_when_bindings_and_leader_change() {
     let unbind = Method::QueueUnbind { queue, exchange, routing_key, arguments: FieldTable::default() };
     assert_eq!(client.call(&mut cluster, 1, unbind), Method::QueueUnbindOk {});
     assert_eq!(client.call(&mut cluster, 1, bind("second", "x", "k")), Method::QueueBindOk {});
-    let group = GroupId(3);
+    let group = RaftGroupId(3);
     let leader = cluster.leader_of(group).expect("led");
     let to = format!("m{}", (leader + 1) % 3);
     assert_eq!(cluster.admin(leader, AdminAction::Transfer { group, to }), Ok(AdminReply::Done));
@@ -391,9 +391,9 @@ fn unroutable_dead_letters_do_not_block_routable_ones() {
     cluster.run(Duration::from_secs(3));
     let good = drain(&mut client, &mut cluster, "dead");
     assert!(good.len() as u64 == GOOD && good.keys().all(|body| body.starts_with("good")), "{}", good.len());
-    let leader = cluster.leader_of(GroupId(2)).expect("led");
+    let leader = cluster.leader_of(RaftGroupId(2)).expect("led");
     let to = format!("m{}", (leader + 1) % 3);
-    assert_eq!(cluster.admin(leader, AdminAction::Transfer { group: GroupId(2), to }), Ok(AdminReply::Done));
+    assert_eq!(cluster.admin(leader, AdminAction::Transfer { group: RaftGroupId(2), to }), Ok(AdminReply::Done));
     cluster.run(Duration::from_secs(3));
     assert_eq!(client.call(&mut cluster, 1, bind("dead", "x", "bad")), Method::QueueBindOk {});
     cluster.run(Duration::from_secs(10));

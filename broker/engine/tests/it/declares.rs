@@ -1,6 +1,6 @@
 use crate::test_cluster::{Client, Cluster, bind, declare, exchange};
 use holdfast_amqp_codec::Method;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
 /// The reply code with which the broker closed the channel.
@@ -87,7 +87,7 @@ fn restart(cluster: &mut Cluster, at: usize) {
 #[test]
 fn a_transient_exchange_survives_a_rolling_restart() {
     let mut cluster = with_exchanges(3);
-    let leader = cluster.leader_of(GroupId::META).expect("led");
+    let leader = cluster.leader_of(RaftGroupId::META).expect("led");
     for at in [leader, (leader + 1) % 3, (leader + 2) % 3, leader] {
         cluster.kill(at);
         restart(&mut cluster, at);
@@ -126,7 +126,7 @@ fn clients_are_closed_when_their_transient_exchanges_are_gone() {
     cluster.wait("they are ready again", |cluster| (0..2).all(|at| cluster.member(at).ready()));
     let mut early = cluster.client(0);
     assert_eq!(leads_to_queue(&mut cluster, &mut early, "brief"), None);
-    cluster.mend();
+    cluster.repair();
     let told = client.method_within(&mut cluster, Duration::from_secs(3));
     let Some(Method::ConnectionClose { reply_code: 320, reply_text, .. }) = told else { panic!("{told:?}") };
     assert!(reply_text.as_str().contains("exchanges that are not durable are gone"), "{reply_text}");

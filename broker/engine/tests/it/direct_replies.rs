@@ -1,8 +1,8 @@
 //! Answers without a queue: `amq.rabbitmq.reply-to`.
 
-use crate::limits::expect_declared;
 use crate::management::clients;
 use crate::test_cluster::{Client, Cluster, consume, declare, short};
+use crate::ttl_and_max_length::expect_declared;
 use bytes::BytesMut;
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method};
 use holdfast_engine::Budgets;

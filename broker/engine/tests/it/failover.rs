@@ -5,10 +5,10 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::Input;
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_journal::{Corruption, Recovered};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
-const QUEUE: GroupId = GroupId(1);
+const QUEUE: RaftGroupId = RaftGroupId(1);
 
 /// The two members that do not lead the queue, and then its leader.
 fn others(cluster: &Cluster) -> (usize, usize, usize) {
@@ -140,7 +140,7 @@ fn an_unheard_member_delivers_no_settled_message_when_resumed() {
     let mut cluster = Cluster::ready(3);
     cluster.client(0).declare(&mut cluster, "q");
     let leads =
-        |cluster: &Cluster, at: usize| [QUEUE, GroupId::META].iter().any(|it| cluster.leader_of(*it) == Some(at));
+        |cluster: &Cluster, at: usize| [QUEUE, RaftGroupId::META].iter().any(|it| cluster.leader_of(*it) == Some(at));
     let unheard = (0..3).find(|at| !leads(&cluster, *at)).expect("two of three lead at most");
     let others: Vec<usize> = (0..3).filter(|at| *at != unheard).collect();
     let mut late = cluster.client(unheard);
@@ -336,7 +336,7 @@ fn a_member_with_damaged_metadata_does_not_delay_declares() {
 #[test]
 fn a_metadata_leader_that_restarts_damaged_is_replaced() {
     let mut cluster = Cluster::ready(3);
-    let broken = cluster.leader_of(GroupId::META).expect("led");
+    let broken = cluster.leader_of(RaftGroupId::META).expect("led");
     cluster.run(Duration::from_secs(3));
     cluster.kill(broken);
     cluster.restart(broken, lose_records);
@@ -376,7 +376,7 @@ fn a_damaged_replica_does_not_count_as_in_sync() {
 }
 
 fn metadata_generation(cluster: &Cluster, at: usize) -> Option<u32> {
-    cluster.member(at).host().and_then(|host| host.generation(GroupId::META)).flatten()
+    cluster.member(at).host().and_then(|host| host.generation(RaftGroupId::META)).flatten()
 }
 
 /// The member crashes after its new replica of the metadata is on disk, and before its identity has the generation of
@@ -413,13 +413,13 @@ fn a_metadata_replica_is_not_created_twice_with_one_generation() {
 #[test]
 fn a_member_accepts_a_metadata_replica_replaced_while_it_was_down() {
     let mut cluster = Cluster::ready(3);
-    let leader = cluster.leader_of(GroupId::META).expect("a leader");
+    let leader = cluster.leader_of(RaftGroupId::META).expect("a leader");
     let at = (leader + 1) % 3;
     let first = metadata_generation(&cluster, at).expect("a replica");
     cluster.kill(at);
     cluster.restart(at, lose_records);
     cluster.wait("another replica is wanted, and the first one let go", |cluster| {
-        let status = cluster.member(leader).host().and_then(|host| host.status(GroupId::META)).expect("it leads");
+        let status = cluster.member(leader).host().and_then(|host| host.status(RaftGroupId::META)).expect("it leads");
         let here = status.peers.iter().filter(|peer| peer.replica.member.0 == at as u64 + 1);
         here.map(|peer| peer.replica.generation).min() > Some(first)
     });
@@ -436,7 +436,7 @@ fn a_stalled_member_delays_declares_by_at_most_one_lease() {
     let mut cluster = Cluster::ready(3);
     let mut client = cluster.client(0);
     client.declare(&mut cluster, "before");
-    let stuck = (0..3).find(|at| cluster.leader_of(GroupId::META) != Some(*at) && *at != 0).expect("three members");
+    let stuck = (0..3).find(|at| cluster.leader_of(RaftGroupId::META) != Some(*at) && *at != 0).expect("three members");
     cluster.stall_disk(stuck);
     let asked = cluster.now;
     for number in 0..8 {
@@ -502,7 +502,7 @@ fn a_leader_with_old_metadata_does_not_end_a_running_boot() {
     publisher.declare(&mut cluster, "q");
     publisher.confirm_select(&mut cluster);
     let (gateway, meta, behind) = (1, 0, 2);
-    cluster.lead(GroupId::META, meta);
+    cluster.lead(RaftGroupId::META, meta);
     // Member `behind` receives nothing more from the leader of group 0, so its metadata fall behind. It can still lead
     // a queue with the vote of the third member.
     cluster.losses.push((meta, behind, 0));
@@ -555,7 +555,7 @@ fn a_pending_consume_of_an_ended_boot_leaves_no_consumer() {
 fn a_gateway_keeps_its_sequence_to_a_member_without_transient_queues() {
     let mut cluster = Cluster::ready(3);
     let (owner, gateway) = (1, 2);
-    cluster.lead(GroupId::META, 0);
+    cluster.lead(RaftGroupId::META, 0);
     let mut churner = cluster.client(0);
     let mut holder = cluster.client(owner);
     let mut publisher = cluster.client(gateway);
@@ -579,15 +579,15 @@ fn a_gateway_keeps_its_sequence_to_a_member_without_transient_queues() {
     // The gateway is cut off until the log of group 0 is compacted. It then gets the metadata as a Raft snapshot.
     cluster.cut(gateway, 0);
     cluster.cut(gateway, owner);
-    let applied = |cluster: &Cluster, at: usize| cluster.member(at).host().expect("started").applied(GroupId::META);
+    let applied = |cluster: &Cluster, at: usize| cluster.member(at).host().expect("started").applied(RaftGroupId::META);
     let (behind, cut_at) = (applied(&cluster, gateway), cluster.now);
     for number in 0..250 {
         transient(&mut cluster, &mut churner, &format!("churn{number}"));
     }
-    let compacted = cluster.member(0).host().expect("started").status(GroupId::META).expect("there").compacted;
+    let compacted = cluster.member(0).host().expect("started").status(RaftGroupId::META).expect("there").compacted;
     assert!(compacted > behind, "{compacted} is above {behind}");
     assert!(cluster.now.since(cut_at) < Duration::from_secs(9), "the gateway's run lives");
-    cluster.mend();
+    cluster.repair();
     cluster.wait("it has caught up", |cluster| applied(cluster, gateway) == applied(cluster, 0));
     transient(&mut cluster, &mut holder, "second");
     publisher.publish(&mut cluster, "second", "kept");

@@ -7,10 +7,10 @@ use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply, LinkReport};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{ApplyTo, Component, LinkCommand, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
-use holdfast_shovel::plan::LinkKind;
+use holdfast_shovel::link_config::LinkKind;
 use holdfast_shovel::status::State;
 use serde_json::json;
 
@@ -96,7 +96,7 @@ fn two_regions_get_each_others_messages_once_and_catch_up_after_a_cut() {
     publish(&mut regions[1], ("x", "k"), &["e"]);
     assert_eq!([0, 1].map(|region| arrived(&mut regions, region, 1)), [["d"], ["e"]]);
     assert_eq!(link(&mut regions, 0).status.state, State::Down);
-    regions.mend();
+    regions.repair();
     assert_eq!([0, 1].map(|region| arrived(&mut regions, region, 1)), [["e"], ["d"]]);
     let counts = link(&mut regions, 0).status.counts;
     assert_eq!((counts.forwarded, counts.dropped), (2, 0), "the upstream keeps back what is not wanted");
@@ -129,7 +129,7 @@ fn what_no_queue_wants_any_more_is_acknowledged_and_counted() {
     publish(&mut regions[1], ("x", "k"), &["a", "b"]);
     let (queue, exchange, routing_key) = (short("q"), short("x"), short("k"));
     call(&mut regions[0], [Method::QueueUnbind { queue, exchange, routing_key, arguments: FieldTable::default() }]);
-    regions.mend();
+    regions.repair();
     regions.wait("both are dropped", |it| link(it, 0).status.counts.dropped == 2);
     regions.run(A_WHILE);
     regions.cut(0, 1);
@@ -143,19 +143,19 @@ fn no_message_is_lost_or_doubled_while_a_link_restarts_moves_and_fails_over() {
     federate(&mut regions, "x", (0, 1), 1);
     let mut sent = Vec::new();
     for round in 0..4 {
-        let leader = regions[0].leader_of(GroupId::META).unwrap();
+        let leader = regions[0].leader_of(RaftGroupId::META).unwrap();
         match round {
             0 => {
                 drop(regions[0].change_links(LinkCommand::Restart { name: parameter_name(Component::Upstream, "up") }))
             }
-            1 => regions[0].lead(GroupId::META, (leader + 1) % 3),
+            1 => regions[0].lead(RaftGroupId::META, (leader + 1) % 3),
             2 => {
                 // The runner will die with messages that have arrived, and whose acknowledgements have not.
                 regions.stalled.push((0, 1));
             }
             _ => {
                 regions[0].kill(leader);
-                regions.mend();
+                regions.repair();
             }
         }
         for step in 0..15 {
@@ -215,9 +215,9 @@ fn the_first_link_beyond_the_limit_says_so_and_the_others_are_left_out() {
     set_policy(cluster, "^many-", "federation-upstream-set", "s");
     regions.run(A_WHILE);
     let links = regions[0].link_reports();
-    let troubles: Vec<_> = links.iter().filter_map(|link| link.status.trouble.as_ref()).collect();
-    assert_eq!((links.len(), troubles.len()), (10_001, 1));
-    assert!(troubles[0].cause.contains("10000 federation links"), "{troubles:?}");
+    let problems: Vec<_> = links.iter().filter_map(|link| link.status.problem.as_ref()).collect();
+    assert_eq!((links.len(), problems.len()), (10_001, 1));
+    assert!(problems[0].cause.contains("10000 federation links"), "{problems:?}");
 }
 
 #[test]
@@ -307,7 +307,7 @@ fn both_regions_get_every_message_of_a_hash_exchange() {
 #[test]
 fn a_link_of_a_hash_exchange_drains_its_queue_and_waits_for_the_upgrade_of_its_upstream() {
     let mut regions =
-        Regions::founded(vec![Cluster::blank(1), Cluster::blank_of(vec![MachineVersion::LINKS], <_>::default())]);
+        Regions::bootstrapped(vec![Cluster::blank(1), Cluster::blank_of(vec![MachineVersion::LINKS], <_>::default())]);
     (0..2).for_each(|region| declare_hashed(&mut regions[region]));
     // What a link of the previous release has left.
     let (queue, collector) = ("federation: h -> r0", "federation: h -> r0 B");
@@ -321,7 +321,7 @@ fn a_link_of_a_hash_exchange_drains_its_queue_and_waits_for_the_upgrade_of_its_u
     assert!(taken > 0);
 
     federate(&mut regions, "h", (0, 1), 1);
-    let cause = wait_for_state(&mut regions, State::Down).status.trouble.unwrap().cause;
+    let cause = wait_for_state(&mut regions, State::Down).status.problem.unwrap().cause;
     assert!(cause.contains("cannot federate the exchange 'h' of type x-modulus-hash"), "{cause}");
     assert_eq!((regions[0].take_all("q").len(), regions[1].queue_counts(queue)), (taken, Some((0, 0))));
     assert_eq!(publish_hashed(&mut regions[1], "b"), arrived(&mut regions, 1, 10));
@@ -336,12 +336,12 @@ fn a_link_of_a_hash_exchange_drains_its_queue_and_waits_for_the_upgrade_of_its_u
 #[test]
 fn links_that_do_not_fit_into_memory_with_their_bindings_are_down() {
     let budgets = Budgets { link_state_bytes: 110 << 10, ..Budgets::default() };
-    let mut regions = Regions::founded(vec![Cluster::blank_with(1, budgets), Cluster::blank(1)]);
+    let mut regions = Regions::bootstrapped(vec![Cluster::blank_with(1, budgets), Cluster::blank(1)]);
     let running = |regions: &mut Regions| {
         regions.run(Duration::from_secs(2));
         let runs = |link: LinkReport| {
             let runs = link.status.state == State::Running;
-            assert!(runs || link.status.trouble.unwrap().cause.contains("memory for links"));
+            assert!(runs || link.status.problem.unwrap().cause.contains("memory for links"));
             runs
         };
         regions[0].link_reports().into_iter().map(runs).collect::<Vec<_>>()
@@ -358,5 +358,5 @@ fn links_that_do_not_fit_into_memory_with_their_bindings_are_down() {
     set_policy(&mut regions[0], "^d", "federation-upstream", "up");
     regions.run(A_WHILE);
     assert_eq!(regions[0].link_reports().len(), 9);
-    assert!(link(&mut regions, 0).status.trouble.unwrap().cause.contains("has 8 federation links"));
+    assert!(link(&mut regions, 0).status.problem.unwrap().cause.contains("has 8 federation links"));
 }

@@ -6,8 +6,8 @@ use holdfast_queue::MachineVersion;
 use holdfast_queue::meta::Component;
 use serde_json::json;
 
-use crate::dialects;
-use crate::flow::{disk, is_paused};
+use crate::flow_control::{disk, is_paused};
+use crate::stomp_and_mqtt;
 use crate::test_cluster::{Cluster, bind, declare};
 
 fn with_full_disk(mut cluster: Cluster) -> Cluster {
@@ -160,8 +160,8 @@ fn stomp_and_mqtt_publishers_wait_likewise() {
     ];
     for (protocol, login, publish, stored) in table {
         let cluster = &mut with_full_disk(Cluster::ready(3));
-        let client = &mut dialects::connect(cluster, 1, protocol);
-        [login, publish, publish].into_iter().for_each(|bytes| _ = dialects::exchange(cluster, client, bytes));
+        let client = &mut stomp_and_mqtt::connect(cluster, 1, protocol);
+        [login, publish, publish].into_iter().for_each(|bytes| _ = stomp_and_mqtt::exchange(cluster, client, bytes));
         assert_eq!(count(cluster, "free") + count(cluster, "full"), stored, "{}", publish.escape_ascii());
         disk(cluster, 2, false);
         assert_eq!(count(cluster, "free") + count(cluster, "full"), 2, "{}", publish.escape_ascii());

@@ -7,7 +7,7 @@ use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression, Unpacked};
 use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
 use crate::test_cluster::Cluster;
@@ -65,7 +65,7 @@ fn only_a_full_disk_of_its_partition_rejects_a_batch() {
     for (at, is_full, sequence, expected) in
         [(1, true, 0, Ok(0)), (0, true, 1, Err(Code::NOT_ENOUGH_REPLICAS)), (0, false, 1, Ok(1))]
     {
-        crate::flow::disk(cluster, at, is_full);
+        crate::flow_control::disk(cluster, at, is_full);
         assert_eq!(produce(cluster, &client, sequence), Some(expected));
     }
 }
@@ -94,8 +94,8 @@ fn clients_are_not_served_while_a_member_runs_the_last_release() {
 }
 
 /// The groups of the stream, and of the queue of consumer groups.
-const STREAM: GroupId = GroupId(1);
-const OFFSETS: GroupId = GroupId(2);
+const STREAM: RaftGroupId = RaftGroupId(1);
+const OFFSETS: RaftGroupId = RaftGroupId(2);
 
 fn commit(offset: i64) -> Request {
     let topics = only(ToCommit { offset, ..Default::default() });
@@ -121,7 +121,7 @@ fn a_request_that_has_waited_in_a_frozen_member_undoes_no_later_commit() {
     for (late, frozen_s) in [(commit(5), 2), (commit(5), 4), (delete_offset, 2), (delete_group, 2)] {
         let (ref mut cluster, first) = with_client(Cluster::ready(3));
         assert_eq!(code_of_commit(first.call(cluster, &commit(1))), Code::NONE);
-        [GroupId::META, OFFSETS].into_iter().for_each(|group| cluster.lead(group, 1));
+        [RaftGroupId::META, OFFSETS].into_iter().for_each(|group| cluster.lead(group, 1));
         cluster.run(Duration::from_secs(1));
         cluster.stand_still(0);
         let second = KafkaClient::connect(cluster, 2);
@@ -212,7 +212,7 @@ fn compact(cluster: &mut Cluster, client: &KafkaClient) {
 fn neither_a_replica_that_is_behind_nor_the_cache_serves_a_deleted_key() {
     for is_behind in [true, false] {
         let (ref mut cluster, writer) = with_client(Cluster::ready(3));
-        [GroupId::META, STREAM].into_iter().for_each(|group| cluster.lead(group, 0));
+        [RaftGroupId::META, STREAM].into_iter().for_each(|group| cluster.lead(group, 0));
         compact(cluster, &writer);
         ["deleted", "kept"].into_iter().for_each(|key| put(cluster, &writer, key, Some(b"v")));
         cluster.run(Duration::from_secs(1));

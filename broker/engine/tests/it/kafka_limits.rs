@@ -1,13 +1,15 @@
 //! What Kafka clients can make a member keep or do, and who is held up at a limit.
 
-use holdfast_engine::admin::{AdminAction, AdminReply, Holding, ManagementAction, ManagementReply, PermissionRecord};
-use holdfast_engine::{Budgets, Input, KafkaTurns, Memory};
+use holdfast_engine::admin::{
+    AdminAction, AdminReply, ManagementAction, ManagementReply, MemoryKind, PermissionRecord,
+};
+use holdfast_engine::{Budgets, Input, KafkaJobScheduler, Memory};
 use holdfast_kafka::Code;
 use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::NewUser;
 use holdfast_queue::time::Duration;
 
@@ -54,7 +56,7 @@ fn held(cluster: &mut Cluster, kind: &str, user: &str) -> u64 {
     own.map(|(_, it)| it.bytes).sum()
 }
 
-fn free(cluster: &mut Cluster, kind: Holding, user: &str) {
+fn free(cluster: &mut Cluster, kind: MemoryKind, user: &str) {
     manage(cluster, ManagementAction::FreeHoldings { kind, vhost: "a".into(), user: Some(user.into()) });
 }
 
@@ -181,7 +183,7 @@ fn producers_that_are_freed_or_a_day_old_still_get_15_minutes_of_service() {
             assert_eq!(produce(cluster, &client, small(id, 0)), Ok(id));
         }
         if is_freed {
-            free(cluster, Holding::KafkaProducers, "ann");
+            free(cluster, MemoryKind::KafkaProducers, "ann");
         } else {
             cluster.kill(0);
             cluster.clocks[0] += 25 * 3_600_000;
@@ -230,8 +232,8 @@ fn random_group_ids_stop_only_the_new_groups_of_their_user_until_they_are_freed(
     assert_eq!(commit(cluster, &other, "g0", 0), Code::NONE);
     // New coordinators know the owners, and hear of each other.
     for to in [0, 1] {
-        cluster.lead(GroupId(5), to);
-        cluster.lead(GroupId(6), to + 1);
+        cluster.lead(RaftGroupId(5), to);
+        cluster.lead(RaftGroupId(6), to + 1);
     }
     cluster.run(Duration::from_secs(8));
     assert_eq!(join(cluster, &ann, "new"), Code::GROUP_MAX_SIZE_REACHED);
@@ -240,7 +242,7 @@ fn random_group_ids_stop_only_the_new_groups_of_their_user_until_they_are_freed(
     }
     assert!((5..=11).contains(&fill_groups(cluster, &other)), "all virtual hosts have one limit");
     let of_bob = held(cluster, "kafka-groups", "bob");
-    free(cluster, Holding::KafkaGroups, "ann");
+    free(cluster, MemoryKind::KafkaGroups, "ann");
     cluster.run(Duration::from_secs(20));
     assert!((1..3_000).contains(&held(cluster, "kafka-groups", "ann")), "a group with members stays");
     assert!(held(cluster, "kafka-groups", "bob") >= of_bob.max(1));
@@ -254,7 +256,7 @@ fn members_have_a_limit_of_their_own_and_can_be_freed() {
     assert!((0..30).any(|_| join(cluster, &ann, "g") == Code::GROUP_MAX_SIZE_REACHED));
     assert_warned(cluster, "ann", "new members");
     assert_eq!(join(cluster, &bob, "h"), Code::NONE);
-    free(cluster, Holding::KafkaMembers, "ann");
+    free(cluster, MemoryKind::KafkaMembers, "ann");
     cluster.run(Duration::from_secs(2));
     assert_eq!(["ann", "bob"].map(|user| held(cluster, "kafka-members", user) > 0), [false, true]);
 }
@@ -384,7 +386,7 @@ fn only_permitted_batches_are_decompressed_and_virtual_hosts_and_users_take_turn
         cluster.run(Duration::from_millis(100));
         client
     });
-    let (mut turns, mut steps) = (KafkaTurns::default(), Vec::new());
+    let (mut turns, mut steps) = (KafkaJobScheduler::default(), Vec::new());
     cluster.kafka_jobs.take().into_iter().flatten().flat_map(|job| job.of_client()).for_each(|job| turns.push(job));
     while let Some(mut job) = turns.begin() {
         steps.push(clients.each_ref().map(|client| u8::from(client.has_response(cluster))));

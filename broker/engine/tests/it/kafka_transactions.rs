@@ -7,7 +7,7 @@ use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression};
 use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::queue::BatchHeader;
 use holdfast_queue::time::Duration;
 
@@ -140,7 +140,7 @@ fn a_new_connection_commits_at_once_after_a_lookup_even_if_the_coordinator_dies(
         let client = KafkaClient::connect(cluster, 1);
         let commit = Commit::of_second_transaction(cluster, &client);
         // The stream has the first group, and the coordinator the second.
-        cluster.lead(GroupId(2), 2);
+        cluster.lead(RaftGroupId(2), 2);
         cluster.run(Duration::from_secs(1));
         if looks_up {
             client.call(cluster, &lookup());

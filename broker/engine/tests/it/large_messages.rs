@@ -2,11 +2,11 @@
 
 use crate::test_cluster::{Cluster, declare};
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
-const QUEUE: GroupId = GroupId(1);
-const OTHER: GroupId = GroupId(2);
+const QUEUE: RaftGroupId = RaftGroupId(1);
+const OTHER: RaftGroupId = RaftGroupId(2);
 /// The speed of a line of 100 Mbit/s.
 const LINE_BYTES_PER_MS: usize = 12_500;
 /// A message of this size needs 1 s to the leader, and 2 s from there to two followers.
@@ -24,13 +24,13 @@ fn a_large_message_on_a_slow_link_causes_no_leader_change() {
     other.declare(&mut cluster, "other");
     publisher.confirm_select(&mut cluster);
     other.confirm_select(&mut cluster);
-    for group in [QUEUE, OTHER, GroupId::META] {
+    for group in [QUEUE, OTHER, RaftGroupId::META] {
         cluster.lead(group, 0);
     }
     cluster.run(Duration::from_secs(1));
     let terms = |cluster: &Cluster| {
         let host = cluster.member(0).host().expect("in a cluster");
-        [QUEUE, OTHER, GroupId::META].map(|group| (host.is_leading(group), host.term(group)))
+        [QUEUE, OTHER, RaftGroupId::META].map(|group| (host.is_leading(group), host.term(group)))
     };
     let before = terms(&cluster);
     cluster.lines.bytes_per_ms.extend((0..3).map(|at| (at, LINE_BYTES_PER_MS)));
@@ -57,7 +57,7 @@ fn leaderships_are_handed_over_while_a_large_message_is_sent() {
     publisher.declare(&mut cluster, "large");
     other.declare(&mut cluster, "other");
     other.confirm_select(&mut cluster);
-    for group in [QUEUE, OTHER, GroupId::META] {
+    for group in [QUEUE, OTHER, RaftGroupId::META] {
         cluster.lead(group, 0);
     }
     cluster.run(Duration::from_secs(1));
@@ -82,7 +82,7 @@ fn a_large_message_does_not_delay_the_leases_of_its_receiver() {
     publisher.declare(&mut cluster, "large");
     other.declare(&mut cluster, "other");
     other.confirm_select(&mut cluster);
-    for (group, leader) in [(QUEUE, 0), (OTHER, 2), (GroupId::META, 0)] {
+    for (group, leader) in [(QUEUE, 0), (OTHER, 2), (RaftGroupId::META, 0)] {
         cluster.lead(group, leader);
     }
     cluster.run(Duration::from_secs(1));

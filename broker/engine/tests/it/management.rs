@@ -4,10 +4,10 @@ use crate::test_cluster::{Cluster, bind, declare, short};
 use holdfast_access::Identity;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{
-    AdminAction, AdminErrorKind, AdminReply, ClientsReport, ManagementAction, ManagementReply, PathEnd,
-    PermissionRecord, QueueDetail, Vhosts, Which,
+    AdminAction, AdminErrorKind, AdminReply, ClientsReport, ManagementAction, ManagementReply, NameSelector, PathEnd,
+    PermissionRecord, QueueDetail, Vhosts,
 };
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::NewUser;
 use holdfast_queue::time::Duration;
 
@@ -47,12 +47,12 @@ fn every_member_lists_queue_counts_and_names_silent_members() {
     for at in 0..3 {
         for name in [None, Some("q")] {
             let found = queues(&mut cluster, at, name);
-            let figures = found[0].figures.expect("the leader answers");
-            assert_eq!((found.len(), figures.ready, figures.unacked), (1, 2, 1), "member {at}, {name:?}");
+            let stats = found[0].stats.expect("the leader answers");
+            assert_eq!((found.len(), stats.ready, stats.unacked), (1, 2, 1), "member {at}, {name:?}");
         }
         assert_eq!(clients(&mut cluster, at).clients.len(), 1);
     }
-    let leader = cluster.leader_of(GroupId(1)).expect("a leader");
+    let leader = cluster.leader_of(RaftGroupId(1)).expect("a leader");
     let other = (leader + 1) % 3;
     cluster.kill(leader);
     // The other members have not noticed yet that this member is dead. The report lists it because it does not answer.
@@ -63,7 +63,7 @@ fn every_member_lists_queue_counts_and_names_silent_members() {
 
 /// A member on a busy machine may be too slow to report, but its queues still have a leader.
 #[test]
-fn the_last_figures_of_a_slow_member_are_shown_with_their_time() {
+fn the_last_stats_of_a_slow_member_are_shown_with_their_time() {
     let mut cluster = Cluster::ready(3);
     let mut client = cluster.client(1);
     for number in 0..100 {
@@ -72,7 +72,7 @@ fn the_last_figures_of_a_slow_member_are_shown_with_their_time() {
     client.publish(&mut cluster, "q7", "m");
     let of = |cluster: &mut Cluster| {
         let found = queues(cluster, 0, None).into_iter().find(|queue| queue.info.name == "q7").expect("it is listed");
-        (found.figures.map(|figures| figures.ready), found.stale_since_ms, found.is_late)
+        (found.stats.map(|stats| stats.ready), found.stale_since_ms, found.is_late)
     };
     assert_eq!(of(&mut cluster), (Some(1), None, false));
     let counted_ms = cluster.now.0 / 1000;
@@ -119,13 +119,13 @@ fn the_rates_of_a_queue_without_a_majority_fall() {
     let mut cluster = Cluster::ready(3);
     let mut client = cluster.client(0);
     client.declare(&mut cluster, "q");
-    cluster.lead(GroupId(1), 1);
+    cluster.lead(RaftGroupId(1), 1);
     client.confirm_select(&mut cluster);
     (0..50).for_each(|_| client.publish(&mut cluster, "q", "m"));
     client.wait_confirmed(&mut cluster, 50);
     let published = |cluster: &mut Cluster| {
-        let figures = queues(cluster, 0, None)[0].figures.expect("they are known");
-        (figures.ready, figures.published.total, figures.published.per_1000_s > 0)
+        let stats = queues(cluster, 0, None)[0].stats.expect("they are known");
+        (stats.ready, stats.published.total, stats.published.per_1000_s > 0)
     };
     assert_eq!(published(&mut cluster), (50, 50, true));
     (1..3).for_each(|at| cluster.kill(at));
@@ -136,7 +136,7 @@ fn the_rates_of_a_queue_without_a_majority_fall() {
     else {
         panic!("no totals")
     };
-    assert_eq!(totals[0].figures.map(|it| (it.ready, it.published.per_1000_s)), Some((50, 0)));
+    assert_eq!(totals[0].stats.map(|it| (it.ready, it.published.per_1000_s)), Some((50, 0)));
 }
 
 #[test]
@@ -197,9 +197,9 @@ fn the_messages_of_clients_and_exchanges_are_counted() {
             other => panic!("{other:?} instead of exchanges"),
         }
     };
-    let figures = of(&mut cluster, true).figures.expect("they were asked for");
-    assert_eq!((figures.published.total, figures.routed.total), (3, 6));
-    assert_eq!(of(&mut cluster, false).figures, None);
+    let stats = of(&mut cluster, true).stats.expect("they were asked for");
+    assert_eq!((stats.published.total, stats.routed.total), (3, 6));
+    assert_eq!(of(&mut cluster, false).stats, None);
     assert_eq!(cluster.member(1).metrics().confirmed, 0, "the client has not asked for confirms");
 }
 
@@ -290,7 +290,7 @@ fn a_member_that_is_frozen_for_most_of_each_second_says_so() {
     let mut cluster = Cluster::ready(3);
     let still = |cluster: &mut Cluster| {
         let ManagementReply::Members(report) = ask(cluster, 0, ManagementAction::Members) else { panic!() };
-        report.members.into_iter().map(|member| member.figures.still_ms).collect::<Vec<_>>()
+        report.members.into_iter().map(|member| member.stats.still_ms).collect::<Vec<_>>()
     };
     cluster.run(Duration::from_secs(10));
     assert_eq!(still(&mut cluster), [0, 0, 0]);
@@ -356,12 +356,12 @@ fn a_report_on_one_user_or_virtual_host_has_nothing_of_the_others() {
     }
     // Each case: what is asked for, and the numbers of users, virtual hosts and permissions in the report.
     let cases = [
-        (Which::named("app"), Which::named("shop"), [1, 1, 1]),
-        (Which::named("guest"), Which::named("shop"), [1, 1, 0]),
-        (Which::named("app"), Which::None, [1, 0, 0]),
-        (Which::named("app"), Which::All, [1, 2, 2]),
-        (Which::All, Which::named("/"), [2, 1, 2]),
-        (Which::named("nobody"), Which::named("nowhere"), [0, 0, 0]),
+        (NameSelector::named("app"), NameSelector::named("shop"), [1, 1, 1]),
+        (NameSelector::named("guest"), NameSelector::named("shop"), [1, 1, 0]),
+        (NameSelector::named("app"), NameSelector::None, [1, 0, 0]),
+        (NameSelector::named("app"), NameSelector::All, [1, 2, 2]),
+        (NameSelector::All, NameSelector::named("/"), [2, 1, 2]),
+        (NameSelector::named("nobody"), NameSelector::named("nowhere"), [0, 0, 0]),
     ];
     for (users, vhosts, expected) in cases {
         let asked = ManagementAction::AccessOf { users, vhosts };
@@ -376,13 +376,15 @@ fn a_replaced_user_keeps_its_permissions() {
     let user = NewUser { name: "guest".into(), hash: "$other".into(), tags: vec!["monitoring".into()] };
     let put = AdminAction::Manage(ManagementAction::PutUser(user.clone()));
     assert_eq!(cluster.admin(0, put), Ok(AdminReply::Done));
-    let ManagementReply::Caller(caller) =
-        ask(&mut cluster, 0, ManagementAction::Caller { user: Identity::stored("guest", &[]), vhosts: Which::All })
-    else {
+    let ManagementReply::Caller(caller) = ask(
+        &mut cluster,
+        0,
+        ManagementAction::Caller { user: Identity::stored("guest", &[]), vhosts: NameSelector::All },
+    ) else {
         panic!("no caller")
     };
     assert_eq!(caller.vhosts, [("/".into(), true)]);
-    let guest = ManagementAction::AccessOf { users: Which::named("guest"), vhosts: Which::None };
+    let guest = ManagementAction::AccessOf { users: NameSelector::named("guest"), vhosts: NameSelector::None };
     assert!(matches!(ask(&mut cluster, 0, guest), ManagementReply::Access(report) if report.users == [user]));
 }
 
@@ -394,8 +396,8 @@ fn the_last_hour_of_a_queue_is_known_whoever_led_it() {
     cluster.run(Duration::from_secs(60));
     for minute in 0..4 {
         if minute == 2 {
-            let next = (cluster.leader_of(GroupId(1)).expect("a leader") + 1) % 3;
-            cluster.lead(GroupId(1), next);
+            let next = (cluster.leader_of(RaftGroupId(1)).expect("a leader") + 1) % 3;
+            cluster.lead(RaftGroupId(1), next);
         }
         (0..10).for_each(|_| client.publish(&mut cluster, "q", "m"));
         cluster.run(Duration::from_secs(60));
@@ -422,10 +424,10 @@ fn no_message_counts_twice_when_a_member_leads_a_queue_again() {
     let mut cluster = Cluster::ready(3);
     let mut client = cluster.client(0);
     client.declare(&mut cluster, "q");
-    let first = cluster.leader_of(GroupId(1)).expect("a leader");
+    let first = cluster.leader_of(RaftGroupId(1)).expect("a leader");
     cluster.run(Duration::from_secs(60));
     for leader in [first, first, (first + 1) % 3, (first + 1) % 3, first] {
-        cluster.lead(GroupId(1), leader);
+        cluster.lead(RaftGroupId(1), leader);
         (0..10).for_each(|_| client.publish(&mut cluster, "q", "m"));
         cluster.run(Duration::from_secs(1));
         let queue = Some(("/".to_owned(), "q".to_owned()));

@@ -3,7 +3,7 @@
 use crate::test_cluster::{Cluster, consume, declare, short};
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method, ShortStr};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
 #[test]
@@ -12,8 +12,8 @@ fn bootstrap_forms_a_cluster_and_can_be_repeated() {
     assert!(cluster.now.0 < 3_000_000, "ready only after {} µs", cluster.now.0 - 1_000_000);
     assert!(cluster.bootstrap("c1").is_ok());
     assert!(cluster.bootstrap("c2").is_err());
-    let leader = cluster.leader_of(GroupId::META).expect("group 0 is led");
-    let status = cluster.member(leader).host().expect("started").status(GroupId::META).expect("here");
+    let leader = cluster.leader_of(RaftGroupId::META).expect("group 0 is led");
+    let status = cluster.member(leader).host().expect("started").status(RaftGroupId::META).expect("here");
     assert_eq!(status.voters.len(), 3);
     assert!(cluster.member(leader).health().zone_fault_tolerant);
 }
@@ -247,7 +247,7 @@ fn deleting_a_queue_cancels_consumers_and_removes_replicas() {
     assert_eq!(refusal(&other.call(&mut cluster, 1, delete(true))), 406);
     assert_eq!(client.call(&mut cluster, 1, delete(false)), Method::QueueDeleteOk { message_count: 0 });
     assert!(matches!(consumer.method(&mut cluster).1, Method::BasicCancel { .. }));
-    let group = GroupId(1);
+    let group = RaftGroupId(1);
     cluster.run(Duration::from_secs(1));
     for at in 0..3 {
         assert!(cluster.member(at).host().expect("started").key(group).is_none(), "the replica is gone");

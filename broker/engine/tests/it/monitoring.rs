@@ -9,7 +9,7 @@ use holdfast_engine::admin::{
     ClientsReport, ConsumerActivity, ManagementAction, ManagementReply, MemberCounters, QueueDetail, QueueUsage, Vhosts,
 };
 use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
 /// Adds arguments to a `queue.declare` or a `basic.consume`.
@@ -36,7 +36,7 @@ fn stamped(timestamp: u64) -> BasicProperties {
 
 /// The queue `q`, as a member sees it that does not lead it.
 fn queue(cluster: &mut Cluster) -> QueueDetail {
-    let other = cluster.leader_of(GroupId(1)).map_or(1, |leader| (leader + 1) % cluster.size());
+    let other = cluster.leader_of(RaftGroupId(1)).map_or(1, |leader| (leader + 1) % cluster.size());
     queues(cluster, other, Some("q")).remove(0)
 }
 
@@ -73,7 +73,7 @@ fn the_bytes_of_a_queue_are_those_of_its_bodies() {
         client.call(&mut cluster, 1, declare("q", durable, false));
         (0..30).for_each(|_| client.publish(&mut cluster, "q", &"x".repeat(100)));
         publish(&mut client, &mut cluster, stamped(7));
-        let bytes = |cluster: &mut Cluster| queue(cluster).figures.map(|it| (it.ready_bytes, it.unacked_bytes));
+        let bytes = |cluster: &mut Cluster| queue(cluster).stats.map(|it| (it.ready_bytes, it.unacked_bytes));
         assert_eq!(bytes(&mut cluster), Some((3000, 0)));
         let tags = [(); 2].map(|()| client.get(&mut cluster, "q").expect("a message").tag);
         assert_eq!(bytes(&mut cluster), Some((2800, 200)));
@@ -139,7 +139,7 @@ fn the_first_message_counts_until_it_is_acknowledged_and_is_read_from_the_disk()
     (0..3).for_each(|at| cluster.kill(at));
     (0..3).for_each(|at| cluster.restart(at, |_| {}));
     cluster.wait("all members are ready", |cluster| (0..3).all(|at| cluster.member(at).ready()));
-    cluster.wait("the queue is led", |cluster| cluster.leader_of(GroupId(1)).is_some());
+    cluster.wait("the queue is led", |cluster| cluster.leader_of(RaftGroupId(1)).is_some());
     (0..3).for_each(|at| cluster.disk(at).cool_down());
     assert_ne!(usage(&mut cluster).head_timestamp, Some(None), "what is unknown is not said to be missing");
     cluster.run(Duration::from_millis(100));
@@ -154,7 +154,7 @@ fn capacity_and_growth_follow_a_consumer_that_falls_behind_and_catches_up() {
     let after = |cluster: &mut Cluster, seconds| {
         cluster.run(Duration::from_secs(seconds));
         let queue = queue(cluster);
-        let growth = queue.figures.and_then(|it| it.growth).expect("it is reported");
+        let growth = queue.stats.and_then(|it| it.growth).expect("it is reported");
         (
             (queue.usage.expect("it is reported").capacity() * 10.0).round(),
             growth.ready.signum(),
@@ -213,7 +213,7 @@ fn a_page_of_queues_costs_no_reports_of_the_others() {
     else {
         panic!("no queues")
     };
-    let page: Vec<_> = page.iter().map(|it| (it.info.name.as_str(), it.figures.map(|it| it.ready))).collect();
+    let page: Vec<_> = page.iter().map(|it| (it.info.name.as_str(), it.stats.map(|it| it.ready))).collect();
     assert_eq!((names.len(), page), (100, vec![("q07", Some(1)), ("q03", Some(0))]));
 }
 
@@ -259,7 +259,7 @@ fn details_pass_between_members_only_once_all_know_them() {
     (0..2).for_each(|_| client.publish(&mut cluster, "q", "four"));
     cluster.run(Duration::from_millis(100));
     let found = queue(&mut cluster);
-    assert_eq!((found.usage, found.figures.map(|it| (it.ready_bytes, it.growth))), (None, Some((7, None))));
+    assert_eq!((found.usage, found.stats.map(|it| (it.ready_bytes, it.growth))), (None, Some((7, None))));
     let report = consumers_of_q(&mut cluster, 0);
     assert_eq!(report.clients[0].1.details, None);
     assert_eq!(activities(report), [("c".to_owned(), Some(ConsumerActivity::Up))]);
@@ -273,6 +273,6 @@ fn details_pass_between_members_only_once_all_know_them() {
     cluster.run(Duration::from_millis(100));
     let found = queue(&mut cluster);
     // The two earlier messages still count with their properties.
-    assert_eq!((found.usage.is_some(), found.figures.map(|it| it.ready_bytes)), (true, Some(7 + 7 + 4)));
+    assert_eq!((found.usage.is_some(), found.stats.map(|it| it.ready_bytes)), (true, Some(7 + 7 + 4)));
     assert_eq!(counters(&mut cluster, 0).len(), 3);
 }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use holdfast_engine::{Budgets, Input, Memory, OfflineRules, Protocol};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::{Machine, MachineVersion};
 
-use crate::dialects::connect_under;
+use crate::stomp_and_mqtt::connect_under;
 use crate::test_cluster::{Client, Cluster, bind};
 
 const CLEAN: u8 = 2;
@@ -114,8 +114,8 @@ fn an_absent_session_keeps_what_its_listener_allows() {
     let messages = [(1, "t/1", "a"), (0, "t/1", "b"), (1, "t/0", "c"), (1, "t/1", "d")];
     let messages = messages.map(|(qos, topic, body)| publish(qos, 1, topic, body)).concat();
     for (rules, kept) in [
-        (OfflineRules { most_messages: Some(3), ..all }, "bcd"),
-        (OfflineRules { most_bytes: Some(300), ..all }, "cd"),
+        (OfflineRules { max_messages: Some(3), ..all }, "bcd"),
+        (OfflineRules { max_bytes: Some(300), ..all }, "cd"),
         (OfflineRules { skips_qos_0: true, ..all }, "ad"),
         (all, "abcd"),
     ] {
@@ -171,7 +171,7 @@ fn marks_give_way_and_no_message_does() {
         Device::new(cluster, &id.to_string(), PERSISTENT).send(cluster, publish(2, 1, "t", "x"));
     }
     cluster.run(Duration::from_secs(5));
-    let machine = cluster.member(0).host().unwrap().machine(GroupId(1)).unwrap().queue().unwrap();
+    let machine = cluster.member(0).host().unwrap().machine(RaftGroupId(1)).unwrap().queue().unwrap();
     let (queue, stats) = machine.queues().next().unwrap();
     assert!(machine.mqtt_bytes(queue).marks <= 1000);
     assert_eq!((stats.ready, cluster.logged("forget unfinished QoS 2 exchanges")), (10, 0));
@@ -186,7 +186,7 @@ fn unfinished_exchanges_are_forgotten_only_if_they_alone_exceed_the_limit() {
         client.declare_with_one_replica(cluster, "away");
         client.call(cluster, 1, bind("q", "amq.topic", "#"));
         client.call(cluster, 1, bind("away", "amq.topic", "both"));
-        assert_eq!(cluster.leader_of(GroupId(2)), Some(2));
+        assert_eq!(cluster.leader_of(RaftGroupId(2)), Some(2));
         let mut devices: Vec<_> =
             (0..unfinished + 10).map(|id| Device::new(cluster, &format!("u{id}"), PERSISTENT)).collect();
         cluster.kill(2);
@@ -216,7 +216,7 @@ fn unfinished_exchanges_are_forgotten_only_if_they_alone_exceed_the_limit() {
 fn a_blocked_client_acknowledges_and_deletes_retained_messages() {
     let cluster = &mut Cluster::ready(1);
     let mut device = Device::new(cluster, "c", PERSISTENT).subscribed(cluster, "t", 1);
-    let in_session = |cluster: &Cluster| cluster.member(0).host().unwrap().machine(GroupId(1)).unwrap().records();
+    let in_session = |cluster: &Cluster| cluster.member(0).host().unwrap().machine(RaftGroupId(1)).unwrap().records();
     let all = |body| (0..1100).flat_map(|n| retain(&n.to_string(), body)).collect::<Vec<u8>>();
     device.send(cluster, all("x"));
     raise_alarm(cluster, true);

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use holdfast_engine::Protocol;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 
-use crate::dialects::{connect, exchange};
+use crate::stomp_and_mqtt::{connect, exchange};
 use crate::test_cluster::{Client, Cluster};
 
 const RESUME: &[u8] = b"\x10\x0d\0\x04MQTT\x04\0\0\0\0\x01c";
@@ -18,7 +18,7 @@ const SESSION_QUEUE: &str = "mqtt-subscription-cqos1";
 
 fn cluster() -> Cluster {
     let mut cluster = Cluster::ready(3);
-    cluster.lead(GroupId::META, 0);
+    cluster.lead(RaftGroupId::META, 0);
     cluster
 }
 

@@ -4,10 +4,10 @@ use crate::test_cluster::streams::{consume_with, from};
 use crate::test_cluster::{Client, Cluster, bind, exchange, short};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::{Budgets, Input, Memory};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
-const STREAM: GroupId = GroupId(1);
+const STREAM: RaftGroupId = RaftGroupId(1);
 
 fn worker(cluster: &mut Cluster, at: usize, stream: &str, start: &str) -> Client {
     let tracked = ("x-stream-automatic-offset-tracking", FieldValue::Bool(true));

@@ -3,10 +3,10 @@
 use crate::management::queues;
 use crate::test_cluster::{Client, Cluster, short};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
-const QUEUE: GroupId = GroupId(1);
+const QUEUE: RaftGroupId = RaftGroupId(1);
 
 /// A cluster and the leader of its queue. The queue has `count` messages, and none of them is in any member's memory.
 /// The queue's dead letters go to the queue `dead`.
@@ -138,9 +138,9 @@ fn a_leader_whose_disk_hangs_on_a_read_hands_over_the_lead() {
         assert_eq!(consumer.receive(&mut cluster).body, number.to_string());
     }
     // When the disk reports a read error for the message, that copy is repaired.
-    assert_eq!(cluster.member(leader).metrics().replicas_mended, 0);
+    assert_eq!(cluster.member(leader).metrics().replicas_repaired, 0);
     cluster.go_on_reading();
-    cluster.wait("the copy is mended", |cluster| cluster.member(leader).metrics().replicas_mended == 1);
+    cluster.wait("the copy is mended", |cluster| cluster.member(leader).metrics().replicas_repaired == 1);
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn the_age_of_an_old_message_is_known_after_all_members_have_restarted() {
     let (mut cluster, leader) = on_cold_disks(3, 300);
     let age = |cluster: &mut Cluster| {
         let found = queues(cluster, (leader + 1) % 3, Some("q"));
-        found[0].figures.expect("the leader answers").oldest_age_ms
+        found[0].stats.expect("the leader answers").oldest_age_ms
     };
     cluster.run(Duration::from_secs(3600));
     assert_eq!(age(&mut cluster), None, "it must be read from the disk");
@@ -195,6 +195,6 @@ fn damage_found_while_looking_up_an_age_is_repaired() {
     let (mut cluster, leader) = on_cold_disks(3, 300);
     assert!(!cluster.rot(leader, "1").is_empty());
     queues(&mut cluster, (leader + 1) % 3, Some("q"));
-    cluster.wait("the copy is mended", |cluster| cluster.member(leader).metrics().replicas_mended == 1);
+    cluster.wait("the copy is mended", |cluster| cluster.member(leader).metrics().replicas_repaired == 1);
     assert!(cluster.events.iter().any(|event| event.contains("cannot be read")), "{:?}", cluster.events);
 }

@@ -5,12 +5,12 @@ use std::ops::{Range, RangeInclusive};
 use crate::test_cluster::streams::from;
 use crate::test_cluster::{Client, Cluster, declare, exchange};
 use holdfast_amqp_codec::{FieldValue, Method};
-use holdfast_engine::{Budgets, Compression, Savings};
+use holdfast_engine::{Budgets, Compression, TrafficSavings};
 use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
-const GROUP: GroupId = GroupId(1);
+const GROUP: RaftGroupId = RaftGroupId(1);
 const LEADER: usize = 0;
 const GATEWAY: usize = 1;
 const THIRD: usize = 2;
@@ -69,7 +69,7 @@ fn expect(consumer: &mut Client, cluster: &mut Cluster, numbers: RangeInclusive<
     }
 }
 
-fn savings(cluster: &Cluster, at: usize) -> Savings {
+fn savings(cluster: &Cluster, at: usize) -> TrafficSavings {
     cluster.member(at).counters().savings
 }
 
@@ -117,7 +117,7 @@ fn a_gateway_without_a_replica_gets_the_messages_unasked() {
     let mut cluster = Cluster::ready(3);
     cluster.client(LEADER).declare_with_one_replica(&mut cluster, "q");
     assert_eq!(trips_between(&mut cluster, LEADER, GATEWAY), 1);
-    assert_eq!(savings(&cluster, GATEWAY), Savings::default());
+    assert_eq!(savings(&cluster, GATEWAY), TrafficSavings::default());
 }
 
 #[test]
@@ -205,10 +205,10 @@ fn neither_the_metadata_nor_the_batches_for_transient_queues_are_compressed() {
         let long_name = exchange(&at.to_string().repeat(255), "direct", false, true);
         assert_eq!(cluster.client(at).call(&mut cluster, 1, long_name), Method::ExchangeDeclareOk {});
     }
-    assert!((0..3).all(|at| savings(&cluster, at) == Savings::default()));
+    assert!((0..3).all(|at| savings(&cluster, at) == TrafficSavings::default()));
     cluster.client(LEADER).call(&mut cluster, 1, declare("q", false, false));
     assert_eq!(trips_between(&mut cluster, THIRD, GATEWAY), 1, "each delivery is compressed alone");
-    assert_eq!(savings(&cluster, THIRD), Savings::default());
+    assert_eq!(savings(&cluster, THIRD), TrafficSavings::default());
 }
 
 #[test]

@@ -5,11 +5,11 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, QueueReport};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
 
-const QUEUE: GroupId = GroupId(1);
+const QUEUE: RaftGroupId = RaftGroupId(1);
 
 fn put(kind: PolicyKind, pattern: &str, definition: Arguments) -> AdminAction {
     let policy = NewPolicy { pattern: pattern.into(), apply_to: ApplyTo::Queues, priority: 0, definition };
@@ -140,8 +140,8 @@ fn a_balanced_queue_is_not_led_by_the_declaring_member() {
         arguments: FieldTable::from_entries([("x-queue-leader-locator", locator)]).expect("short names"),
     };
     assert!(matches!(client.call(&mut cluster, 1, declare), Method::QueueDeclareOk { .. }));
-    cluster.wait("the queue is led", |cluster| cluster.leader_of(GroupId(2)).is_some());
-    assert_ne!(cluster.leader_of(GroupId(2)), Some(0));
+    cluster.wait("the queue is led", |cluster| cluster.leader_of(RaftGroupId(2)).is_some());
+    assert_ne!(cluster.leader_of(RaftGroupId(2)), Some(0));
     client.confirm_select(&mut cluster);
     client.publish(&mut cluster, "there", "message");
     client.wait_confirmed(&mut cluster, 1);

@@ -6,9 +6,9 @@ use holdfast_engine::admin::{AdminAction, AdminReply, ArchiveState};
 use holdfast_engine::{Input, Protocol};
 use holdfast_queue::meta::{Component, Quotas};
 
-use crate::dialects::{connect, exchange};
 use crate::quotas::{MQTT_LOGIN, SECOND, close, limit, messages, push, stored, used, with_queue};
 use crate::shovels::{HERE, declare_with, shovel};
+use crate::stomp_and_mqtt::{connect, exchange};
 use crate::test_cluster::recovery::QUEUE;
 use crate::test_cluster::{Client, Cluster, archive_settings, bind, consume, declare, publish_frames, short};
 

@@ -10,12 +10,12 @@ use holdfast_kafka::messages::{OfTopic, ProduceRequest, ProduceResponse, ToProdu
 use holdfast_kafka::records::{Builder, Compression};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::codec::Codec;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{Component, Limits, Quotas};
 use holdfast_queue::time::Duration;
 
-use crate::dialects::{connect, exchange};
 use crate::shovels::{HERE, refusing, shovel};
+use crate::stomp_and_mqtt::{connect, exchange};
 use crate::test_cluster::kafka::KafkaClient;
 use crate::test_cluster::{Client, Cluster, bind, declare, publish_frames, short};
 
@@ -148,7 +148,7 @@ fn the_rate_follows_the_load_and_a_dead_member_leaves_its_part_to_the_others() {
     assert_near(in_ten_seconds(cluster, |cluster, step| push(cluster, &mut clients[step / 50 % 3], 3, 10)), 1_000);
     let mut flood = |cluster: &mut Cluster, _| clients.iter_mut().for_each(|it| push(cluster, it, 10, 10));
     assert_near(in_ten_seconds(cluster, &mut flood), 1_000);
-    cluster.kill(cluster.leader_of(GroupId::META).expect("a leader"));
+    cluster.kill(cluster.leader_of(RaftGroupId::META).expect("a leader"));
     assert_near(in_ten_seconds(cluster, &mut flood), 1_000);
 }
 
@@ -272,9 +272,10 @@ fn a_flood_on_all_members_stops_at_the_storage_quota_which_outlasts_a_leader() {
     let full = used(cluster, 4);
     assert!((400_000..440_000).contains(&full), "{full}");
 
-    let leader =
-        (1..5).find(|at| cluster.member(*at).host().is_some_and(|it| it.is_present(GroupId(1)))).expect("a replica");
-    cluster.lead(GroupId(1), leader);
+    let leader = (1..5)
+        .find(|at| cluster.member(*at).host().is_some_and(|it| it.is_present(RaftGroupId(1))))
+        .expect("a replica");
+    cluster.lead(RaftGroupId(1), leader);
     cluster.kill(leader);
     assert_eq!(in_ten_seconds(cluster, |_, _| {}), 0);
     cluster.restart(leader, |_| {});

@@ -6,12 +6,12 @@ use crate::test_cluster::{Client, Cluster};
 use holdfast_engine::admin::{AdminAction, AdminReply, ExpectedMember, MoveState, RebalanceReport};
 use holdfast_journal::Corruption;
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
 
 fn report(cluster: &mut Cluster) -> RebalanceReport {
-    let coordinator = cluster.leader_of(GroupId::META).expect("led");
+    let coordinator = cluster.leader_of(RaftGroupId::META).expect("led");
     match cluster.admin(coordinator, AdminAction::Rebalance) {
         Ok(AdminReply::Rebalance(report)) => *report,
         other => panic!("{other:?} instead of a report"),
@@ -21,7 +21,7 @@ fn report(cluster: &mut Cluster) -> RebalanceReport {
 /// For each member: how many queues have a voter on it, and how many it leads.
 fn shares(cluster: &Cluster, queues: u64) -> (Vec<usize>, Vec<usize>) {
     let (mut voters, mut leaders) = (vec![0; 4], vec![0; 4]);
-    for group in (1..=queues).map(GroupId) {
+    for group in (1..=queues).map(RaftGroupId) {
         let Some(leader) = cluster.leader_of(group) else { continue };
         let status = cluster.member(leader).host().and_then(|host| host.status(group)).expect("it leads");
         leaders[leader] += 1;
@@ -110,7 +110,7 @@ fn leaderships_return_after_a_failover_despite_a_slow_move() {
     assert!(under_way(&mut cluster), "{:#?}", report(&mut cluster));
 }
 
-const QUEUE: GroupId = GroupId(1);
+const QUEUE: RaftGroupId = RaftGroupId(1);
 
 #[test]
 fn a_leader_with_a_stalled_disk_gets_no_lead_back_for_ten_minutes() {
@@ -247,7 +247,7 @@ fn leaders_of_queues_from_one_connection_are_spread_evenly() {
     assert_eq!(shares(&cluster, QUEUES).1, [3, 3, 3, 0]);
     assert!(why.contains("'m1' leads"), "{why}");
     let terms = |cluster: &Cluster| {
-        (1..=QUEUES).map(|group| cluster.member(0).host().map(|host| host.term(GroupId(group)))).collect::<Vec<_>>()
+        (1..=QUEUES).map(|group| cluster.member(0).host().map(|host| host.term(RaftGroupId(group)))).collect::<Vec<_>>()
     };
     let rests = terms(&cluster);
     cluster.run(Duration::from_secs(300));
@@ -281,10 +281,10 @@ fn with_four_to_move(text: &str) -> Cluster {
     cluster
 }
 
-const OTHER: GroupId = GroupId(5);
+const OTHER: RaftGroupId = RaftGroupId(5);
 
 /// The members with voters of a group, and the generations of these replicas.
-fn voters_of(cluster: &Cluster, group: GroupId) -> Vec<(u64, u32)> {
+fn voters_of(cluster: &Cluster, group: RaftGroupId) -> Vec<(u64, u32)> {
     let Some(leader) = cluster.leader_of(group) else { return Vec::new() };
     let status = cluster.member(leader).host().and_then(|host| host.status(group)).expect("it leads");
     status.voters.iter().map(|voter| (voter.member.0 - 1, voter.generation)).collect()
@@ -328,7 +328,7 @@ fn moves_without_progress_let_others_go_first() {
     assert!(waits.why.contains("others go first"), "{waits:?}");
     cluster.losses.clear();
     cluster.wait("all have moved", |cluster| {
-        (1..=4).all(|group| voters_of(cluster, GroupId(group)).iter().any(|(member, _)| *member == 3))
+        (1..=4).all(|group| voters_of(cluster, RaftGroupId(group)).iter().any(|(member, _)| *member == 3))
     });
 }
 
@@ -349,7 +349,7 @@ fn a_destroyed_replica_is_not_created_again_with_its_generation() {
         client.publish(&mut cluster, "q", "kept");
         client.wait_confirmed(&mut cluster, tag);
     }
-    assert_eq!((cluster.leader_of(GroupId::META), cluster.leader_of(QUEUE)), (Some(0), Some(1)));
+    assert_eq!((cluster.leader_of(RaftGroupId::META), cluster.leader_of(QUEUE)), (Some(0), Some(1)));
     // Member 1 leads the queue. When it reports to the metadata that a replica was added, the report is lost because of
     // its size. Heartbeats are smaller and arrive, so member 1 does not send its reports through a third member.
     cluster.losses.push((1, 0, 30));
@@ -365,7 +365,7 @@ fn a_destroyed_replica_is_not_created_again_with_its_generation() {
     cluster.kill(3);
     cluster.restart(3, |_| {});
     cluster.wait("the next leader has it recorded", |cluster| {
-        let meta = cluster.member(0).host().and_then(|host| host.machine(GroupId::META)?.meta()).expect("metadata");
+        let meta = cluster.member(0).host().and_then(|host| host.machine(RaftGroupId::META)?.meta()).expect("metadata");
         meta.group(QUEUE).is_some_and(|info| info.learners.iter().any(|learner| learner.generation == first))
     });
     place(&mut cluster, "q", &[0, 1, 2, 3]);

@@ -3,10 +3,10 @@
 
 use crate::test_cluster::{Client, Cluster};
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
-const QUEUE: GroupId = GroupId(1);
+const QUEUE: RaftGroupId = RaftGroupId(1);
 /// After this time, lost messages between members have been sent again.
 const TOLD_AGAIN: Duration = Duration::from_secs(8);
 
@@ -20,7 +20,7 @@ fn cut_in_part(one_way: bool) -> (Cluster, usize, usize, usize) {
     // The first member that reaches both of them is the relay.
     let (relay, gateway, leader) = (0, 1, 4);
     cluster.lead(QUEUE, leader);
-    cluster.lead(GroupId::META, 2);
+    cluster.lead(RaftGroupId::META, 2);
     match one_way {
         true => cluster.losses.push((leader, gateway, 0)),
         false => cluster.cut(leader, gateway),

@@ -1,13 +1,13 @@
 //! What a queue keeps on disk does not grow with what has passed through it.
 
 use holdfast_engine::Input;
-use holdfast_journal::{Space, Upkeep};
+use holdfast_journal::{MaintenanceReport, Space};
 use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 
 use crate::test_cluster::{Client, Cluster, publish_frames};
 
-const QUEUE: GroupId = GroupId(1);
+const QUEUE: RaftGroupId = RaftGroupId(1);
 const BATCH: usize = 20;
 const BODY_BYTES: usize = 2000;
 
@@ -106,7 +106,10 @@ fn repacking_neither_fills_the_disk_of_a_follower_nor_raises_its_alarm() {
     for (free_mib, low, repacks) in [(5, false, false), (2, true, false), (3, true, true)] {
         let space =
             Space { total_bytes: 1 << 30, free_bytes: free_mib << 20, limit_bytes: 4 << 20, reserve_bytes: 0, low };
-        cluster.input(follower, Input::Upkeep(Upkeep { space: Some(space), ..Upkeep::default() }));
+        cluster.input(
+            follower,
+            Input::Maintenance(MaintenanceReport { space: Some(space), ..MaintenanceReport::default() }),
+        );
         cluster.run_s(35);
         assert_eq!((0..3).any(|at| cluster.member(at).metrics().repacked_bytes > 0), repacks, "{space:?}");
     }

@@ -4,19 +4,19 @@ use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::AdminAction;
 use holdfast_queue::MachineVersion;
 use holdfast_queue::codec::Message;
-use holdfast_queue::ids::GroupId;
-use holdfast_queue::in_place::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{MetaMachine, Vhost};
+use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
 
-use crate::delays::declare_exchange;
-use crate::limits::expect_declared;
+use crate::delays_and_ack_timeouts::declare_exchange;
 use crate::test_cluster::{Cluster, bind, exchange};
+use crate::ttl_and_max_length::expect_declared;
 
 const COPY: &str = "copy";
 const DELAYED: &str = "amq.delayed.later";
 
 fn metadata(cluster: &Cluster) -> &MetaMachine {
-    cluster.member(0).host().unwrap().machine(GroupId::META).unwrap().meta().unwrap()
+    cluster.member(0).host().unwrap().machine(RaftGroupId::META).unwrap().meta().unwrap()
 }
 
 /// The ready messages of a restored queue. Unlike a client's question, this does not count as a use of the queue.

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Method};
 use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
 fn connection_close() -> Method {
@@ -93,7 +93,7 @@ fn a_channel_drops_everything_after_a_failed_publish() {
     publisher.publish(&mut cluster, "q", "before");
     publisher.publish_to(&mut cluster, "none", "k", false, "nowhere");
     publisher.publish(&mut cluster, "q", "after");
-    cluster.mend();
+    cluster.repair();
     assert_eq!(refusal(&publisher.method(&mut cluster).1).0, 404);
     let mut reader = cluster.client(1);
     assert_eq!(reader.get(&mut cluster, "q").map(|message| message.body).as_deref(), Some("before"));
@@ -147,7 +147,7 @@ fn publish_until_heard(cluster: &mut Cluster, publisher: &mut Client, other: &mu
 #[test]
 fn a_get_answered_without_a_lease_is_delivered_with_the_next_lease() {
     let mut cluster = Cluster::ready(3);
-    let metadata = cluster.leader_of(GroupId::META).expect("a leader");
+    let metadata = cluster.leader_of(RaftGroupId::META).expect("a leader");
     let (gateway, holder) = ((metadata + 1) % 3, (metadata + 2) % 3);
     let mut owner = cluster.client(holder);
     owner.declare_with_one_replica(&mut cluster, "q");
@@ -178,7 +178,7 @@ fn a_lost_get_answer_is_repeated_while_others_publish() {
     let mut owner = cluster.client(0);
     owner.declare(&mut cluster, "q");
     owner.publish(&mut cluster, "q", &"x".repeat(2_000));
-    let leader = cluster.leader_of(GroupId(1)).expect("a leader");
+    let leader = cluster.leader_of(RaftGroupId(1)).expect("a leader");
     let gateway = (leader + 1) % 3;
     let (mut getter, mut publisher) = (cluster.client(gateway), cluster.client(gateway));
     publisher.confirm_select(&mut cluster);
@@ -197,7 +197,7 @@ fn deliveries_lost_with_a_cancel_ok_return_to_the_queue() {
     let mut publisher = cluster.client(0);
     publisher.declare(&mut cluster, "q");
     publisher.confirm_select(&mut cluster);
-    let leader = cluster.leader_of(GroupId(1)).expect("a leader");
+    let leader = cluster.leader_of(RaftGroupId(1)).expect("a leader");
     let (gateway, third) = ((leader + 1) % 3, (leader + 2) % 3);
     let mut consumer = cluster.client(gateway);
     consumer.consume(&mut cluster, "q", "c", false);
@@ -311,7 +311,7 @@ fn consume_ok_precedes_the_first_message_even_when_it_was_lost() {
     let mut cluster = Cluster::ready(3);
     let mut publisher = cluster.client(0);
     publisher.declare(&mut cluster, "q");
-    let leader = cluster.leader_of(GroupId(1)).expect("a leader");
+    let leader = cluster.leader_of(RaftGroupId(1)).expect("a leader");
     let gateway = (leader + 1) % 3;
     let mut publisher = cluster.client(leader);
     let mut consumer = cluster.client(gateway);

@@ -2,7 +2,7 @@
 
 use holdfast_engine::admin::AdminAction;
 use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{Component, LinkCommand};
 use holdfast_queue::time::Duration;
 use holdfast_shovel::status::State;
@@ -41,7 +41,7 @@ fn unblock(regions: &mut Regions) {
 
 fn backlog_queues(cluster: &Cluster) -> usize {
     let host = cluster.member(cluster.first_alive()).host().expect("it is in a cluster");
-    host.machine(GroupId::META).and_then(|it| it.meta()).expect("the metadata").backlog_queues().count()
+    host.machine(RaftGroupId::META).and_then(|it| it.meta()).expect("the metadata").backlog_queues().count()
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn the_backlog_lasts_as_long_as_the_shovel() {
         |cluster| {
             drop(cluster.change_links(LinkCommand::Restart { name: parameter_name(Component::Shovel, "s") }).unwrap())
         },
-        |cluster| cluster.restart_as(cluster.leader_of(GroupId::META).unwrap(), MachineVersion::NEWEST),
+        |cluster| cluster.restart_as(cluster.leader_of(RaftGroupId::META).unwrap(), MachineVersion::NEWEST),
     ];
     for interrupt in interruptions {
         let mut regions = blocked(Cluster::ready(3));

@@ -6,7 +6,7 @@ use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction, PermissionRecord};
 use holdfast_queue::meta::{Author, Component, Limits, NewUser};
 use holdfast_queue::time::Duration;
-use holdfast_shovel::guard::Standing;
+use holdfast_shovel::egress_guard::AuthorRole;
 use holdfast_shovel::status::State;
 use serde_json::json;
 
@@ -38,9 +38,9 @@ fn by_ann(destination: &str) -> Regions {
     regions
 }
 
-fn wait_for_trouble(regions: &mut Regions, text: &str) {
+fn wait_for_problem(regions: &mut Regions, text: &str) {
     wait_for_link(regions, |link| {
-        link.status.state != State::Running && link.status.trouble.as_ref().is_some_and(|it| it.cause.contains(text))
+        link.status.state != State::Running && link.status.problem.as_ref().is_some_and(|it| it.cause.contains(text))
     });
 }
 
@@ -52,27 +52,27 @@ fn a_link_has_the_present_permissions_of_its_author() {
         permit_ann(&mut regions[0], write, read);
         regions.run(Duration::from_millis(200));
         regions[0].fill(0, "a", 1);
-        wait_for_trouble(&mut regions, refused);
+        wait_for_problem(&mut regions, refused);
         assert_eq!(regions[0].queue_counts("b"), Some((0, 0)));
         permit_ann(&mut regions[0], ".*", ".*");
         wait_for_messages(&mut regions, 0, "b", 1);
         regions[0].take_all("b");
     }
     manage(&mut regions[0], ManagementAction::ClearPermissions { vhost: "/".into(), user: "ann".into() });
-    wait_for_trouble(&mut regions, "access to vhost '/' refused for user 'ann'");
+    wait_for_problem(&mut regions, "access to vhost '/' refused for user 'ann'");
 }
 
 #[test]
 fn a_link_has_the_present_standing_of_its_author() {
     let mut regions = by_ann(&Regions::uri(1));
-    assert_eq!(regions.dials.last().unwrap().3, Standing::Policymaker);
+    assert_eq!(regions.dials.last().unwrap().3, AuthorRole::Policymaker);
     tag_ann(&mut regions[0], "administrator");
-    regions.wait("it dials again", |it| it.dials.last().unwrap().3 == Standing::Administrator);
+    regions.wait("it dials again", |it| it.dials.last().unwrap().3 == AuthorRole::Administrator);
     tag_ann(&mut regions[0], "monitoring");
-    wait_for_trouble(&mut regions, "user 'ann', who has set the link, is neither");
+    wait_for_problem(&mut regions, "user 'ann', who has set the link, is neither");
     regions.wait("it has disconnected", |it| it.open_connections() == 0);
     assert_eq!(regions[0].admin(0, AdminAction::DeleteUser { name: "ann".into() }), Ok(AdminReply::Done));
-    wait_for_trouble(&mut regions, "does not exist any more");
+    wait_for_problem(&mut regions, "does not exist any more");
     assert_eq!(regions[0].logged("shovel 's' in vhost '/': user 'ann'"), 2);
 }
 
@@ -84,7 +84,7 @@ fn only_an_administrators_link_passes_the_user_id_of_another() {
     Method::BasicPublish { exchange, routing_key, mandatory: false, immediate: false }.encode(1, &mut frames);
     ContentHeader::encode(1, 0, b"\x00\x10\x05guest", &mut frames);
     regions[0].client(0).send_bytes(&mut regions[0], frames.freeze());
-    wait_for_trouble(&mut regions, "user_id");
+    wait_for_problem(&mut regions, "user_id");
     assert_eq!(regions[0].queue_counts("b"), Some((0, 0)));
     tag_ann(&mut regions[0], "administrator");
     wait_for_messages(&mut regions, 0, "b", 1);
@@ -104,7 +104,8 @@ fn localhost_needs_the_password_of_its_user_and_no_socket() {
 
 #[test]
 fn local_ends_count_for_no_limit_of_connections() {
-    let mut regions = Regions::founded(vec![Cluster::blank_with(1, Budgets { connections: 1, ..Budgets::default() })]);
+    let mut regions =
+        Regions::bootstrapped(vec![Cluster::blank_with(1, Budgets { connections: 1, ..Budgets::default() })]);
     let limits = Limits { connections: Some(1), ..Limits::default() };
     manage(&mut regions[0], ManagementAction::SetVhostLimits { vhost: "/".into(), limits });
     let mut first = regions[0].client(0);
@@ -153,7 +154,7 @@ fn a_blocked_link_keeps_its_messages_beyond_the_timeout_for_consumers() {
 fn blocked_links_hold_no_more_than_the_budget_and_stop_no_other_link() {
     const BUDGET: u64 = 200_000;
     let budgets = Budgets { link_bytes: BUDGET, client_backlog_bytes: 30_000, ..Budgets::default() };
-    let mut regions = Regions::founded(vec![Cluster::blank_with(1, budgets)]);
+    let mut regions = Regions::bootstrapped(vec![Cluster::blank_with(1, budgets)]);
     let cluster = &mut regions[0];
     declare_full(cluster, "full");
     let mut client = cluster.client(0);

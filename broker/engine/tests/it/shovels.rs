@@ -6,7 +6,7 @@ use holdfast_archive::Target;
 use holdfast_engine::admin::{AdminAction, AdminReply, ArchiveState, HandOverStage, LinkReport};
 use holdfast_engine::{Input, Memory};
 use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{Author, Component, LinkCommand, LinkParameter, Pause};
 use holdfast_queue::time::Duration;
 use holdfast_shovel::status::State;
@@ -97,10 +97,10 @@ fn a_shovel_fails_over_with_its_queue_within_two_seconds() {
     regions.stalled.push((0, 1));
     regions[0].fill(0, "q", 30);
     let leader = regions[0].leader_of(QUEUE).unwrap();
-    regions[0].lead(GroupId::META, leader);
+    regions[0].lead(RaftGroupId::META, leader);
     wait_for_link(&mut regions, |link| link.status.pending == 30);
     regions[0].kill(leader);
-    regions.mend();
+    regions.repair();
     regions.run(Duration::from_secs(2));
     let successor = regions[0].leader_of(QUEUE).unwrap();
     assert!(runs_at(&regions[0].link_reports()[0], successor));
@@ -113,7 +113,7 @@ fn a_member_without_a_lease_stops_its_links() {
     let mut regions = Regions::ready(&[3, 1]);
     let far = Regions::uri(1);
     regions[0].put_link(Component::Shovel, "s", shovel((&far, "a"), (&far, "b")));
-    let leader = regions[0].leader_of(GroupId::META).unwrap();
+    let leader = regions[0].leader_of(RaftGroupId::META).unwrap();
     wait_for_link(&mut regions, |link| runs_at(link, leader));
     (0..3).filter(|at| *at != leader).for_each(|other| regions[0].cut(leader, other));
     regions.run(Duration::from_secs(8));
@@ -128,7 +128,7 @@ fn a_short_lack_of_the_lease_does_not_restart_a_link() {
     regions[0].fill(0, "q", 0);
     push(&mut regions);
     regions[0].lead(QUEUE, 0);
-    regions[0].lead(GroupId::META, 2);
+    regions[0].lead(RaftGroupId::META, 2);
     wait_for_link(&mut regions, |link| runs_at(link, 0));
     let dials = regions.dials.len();
     regions[0].kill(2);
@@ -202,7 +202,7 @@ fn an_alarm_blocks_a_link_at_its_local_destination() {
     regions.run(Duration::from_millis(500));
     regions[1].fill(0, "q", 50);
     let link = wait_for_state(&mut regions, State::Blocked);
-    assert!(link.status.trouble.unwrap().cause.contains("memory"));
+    assert!(link.status.problem.unwrap().cause.contains("memory"));
     regions.run(Duration::from_secs(20));
     regions[0].input(0, memory(1));
     wait_for_messages(&mut regions, 0, "q", 50);
@@ -227,7 +227,7 @@ fn a_member_stops_only_when_its_links_have_acknowledged_what_is_confirmed() {
     regions[0].input(0, Input::Shutdown);
     regions.run(Duration::from_millis(1_500));
     assert_eq!(regions[0].exits, []);
-    regions.mend();
+    regions.repair();
     regions.wait("it exits", |it| !it[0].exits.is_empty());
     assert_eq!((regions[0].member(0).metrics().messages_ready, regions.open_connections()), (0, 0));
     assert_eq!(regions[0].member(0).metrics().messages_unacked, 0);
@@ -251,12 +251,12 @@ fn a_hand_over_waits_for_the_links_and_its_end_starts_them_again() {
     push_unconfirmed(&mut regions);
     assert_eq!(regions[0].admin(0, AdminAction::HandOver { id: Some("1".into()) }), Ok(AdminReply::Done));
     regions.run(Duration::from_secs(1));
-    regions.mend();
+    regions.repair();
     let is_over =
         |it: &mut Regions| it[0].archive_status(0).hand_over.is_some_and(|it| it.stage == HandOverStage::HandedOver);
     regions.wait("it is handed over", is_over);
     assert_eq!((regions[0].archived_messages(QUEUE, &Target::Latest), regions.open_connections()), (Some(0), 0));
-    assert!(regions[0].link_reports().remove(0).status.trouble.unwrap().cause.contains("handed over"));
+    assert!(regions[0].link_reports().remove(0).status.problem.unwrap().cause.contains("handed over"));
     assert_eq!(regions[0].admin(0, AdminAction::HandOver { id: None }), Ok(AdminReply::Done));
     wait_for_state(&mut regions, State::Running);
 }
@@ -304,7 +304,7 @@ fn a_member_that_was_declared_dead_runs_its_links_again() {
     wait_for_link(&mut regions, |link| link.status.pending == 10);
     let boot = regions[0].member(2).boot();
     regions[0].stand_still(2);
-    regions.mend();
+    regions.repair();
     regions.run(Duration::from_secs(13));
     regions[0].go_on(2);
     regions.run(Duration::from_secs(5));
@@ -413,13 +413,13 @@ fn what_a_blocked_shovel_returns_does_not_count_towards_the_delivery_limit() {
         regions[0].client(0).call(&mut regions[0], 1, refusing("full", "reject-publish"));
         regions[0].put_link(Component::Shovel, "s", shovel((&uri, "q"), (HERE, "full")));
         for command in [None, Some(LinkCommand::Restart { name }), Some(LinkCommand::Pause { only: None })] {
-            let trouble = wait_for_state(&mut regions, State::Blocked).status.trouble.unwrap();
-            assert!(!trouble.advice.contains("delivery limit"), "{trouble:?}");
+            let problem = wait_for_state(&mut regions, State::Blocked).status.problem.unwrap();
+            assert!(!problem.advice.contains("delivery limit"), "{problem:?}");
             match command {
                 Some(command) => assert!(regions[0].change_links(command).is_ok()),
                 None => regions.cut(0, 1),
             }
-            regions.mend();
+            regions.repair();
             regions.run(Duration::from_secs(1));
         }
         assert_eq!(regions[source].queue_counts("q"), Some((9, 0)));

@@ -1,10 +1,10 @@
 //! Where leaders go while a member reports a slow disk. The simulator has members that really are slow.
 
 use holdfast_engine::admin::{AdminAction, AdminReply};
-use holdfast_engine::{Input, Usage};
+use holdfast_engine::{Input, ResourceUsage};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
 
@@ -14,7 +14,7 @@ fn run(cluster: &mut Cluster, seconds: u64, slow: &[usize]) {
     for _ in 0..seconds {
         for at in 0..cluster.size() {
             let write_us = if slow.contains(&at) { 50_000 } else { 400 };
-            cluster.input(at, Input::Usage(Usage { writes: 20, write_us, ..Usage::default() }));
+            cluster.input(at, Input::Usage(ResourceUsage { writes: 20, write_us, ..ResourceUsage::default() }));
         }
         cluster.run(Duration::from_secs(1));
     }
@@ -31,7 +31,7 @@ fn with_queues(mut cluster: Cluster, queues: u64) -> Cluster {
 
 /// How many queues each member leads.
 fn shares(cluster: &Cluster) -> Vec<usize> {
-    let leaders: Vec<usize> = (1..).map_while(|group| cluster.leader_of(GroupId(group))).collect();
+    let leaders: Vec<usize> = (1..).map_while(|group| cluster.leader_of(RaftGroupId(group))).collect();
     (0..cluster.size()).map(|at| leaders.iter().filter(|leader| **leader == at).count()).collect()
 }
 
@@ -44,7 +44,7 @@ fn a_slow_member_spreads_its_leaderships_and_is_named_until_it_is_down() {
     let mut cluster = with_queues(Cluster::ready(3), 150);
     run(&mut cluster, 7, &[0]);
     assert_eq!(shares(&cluster), [0, 75, 75]);
-    assert_ne!(cluster.leader_of(GroupId::META), Some(0));
+    assert_ne!(cluster.leader_of(RaftGroupId::META), Some(0));
     assert_eq!([0, 1, 2].map(|at| named_by(&cluster, at)), [["m0"]; 3]);
     assert_eq!([0, 1].map(|at| cluster.member(at).metrics().slow.map(|it| it.name())), [Some("disk"), None]);
     let warning = "slow (disk) and hands its leaderships over: a write takes 50.0 ms, compared with 0.4 ms";
@@ -66,7 +66,7 @@ fn a_preferred_zone_gets_its_leaders_back_only_after_the_recovery_and_slowly() {
     run(&mut cluster, 50, &[0]);
     run(&mut cluster, 28, &[]);
     assert_eq!(shares(&cluster), [0, 0, 8]);
-    assert_eq!(cluster.member(2).host().map(|host| host.term(GroupId(1))), Some(2));
+    assert_eq!(cluster.member(2).host().map(|host| host.term(RaftGroupId(1))), Some(2));
     run(&mut cluster, 10, &[]);
     assert!((1..=5).contains(&shares(&cluster)[0]), "{:?}", shares(&cluster));
     run(&mut cluster, 30, &[]);
@@ -80,8 +80,8 @@ fn a_slow_member_gets_no_leader_by_a_declaration_a_transfer_or_a_drain() {
     let mut cluster = with_queues(cluster, 8);
     run(&mut cluster, 2, &[0]);
     assert_eq!(shares(&cluster), [0, 4, 4]);
-    (1..=8).for_each(|group| cluster.lead(GroupId(group), 1));
-    let rejected = cluster.admin(1, AdminAction::Transfer { group: GroupId(1), to: "m0".into() });
+    (1..=8).for_each(|group| cluster.lead(RaftGroupId(group), 1));
+    let rejected = cluster.admin(1, AdminAction::Transfer { group: RaftGroupId(1), to: "m0".into() });
     assert!(rejected.is_err_and(|it| it.error.contains("'m0' is slow")));
     assert!(cluster.admin(1, AdminAction::DrainLeaders { deadline_ms: 5_000 }).is_ok());
     assert_eq!(shares(&cluster), [0, 0, 8]);
@@ -123,7 +123,7 @@ fn leaders_stay_if_the_setting_is_off_or_a_member_is_too_old() {
     let mut mixed = Cluster::ready_of(vec![MachineVersion(10); 3]);
     mixed.restart_as(0, MachineVersion::NEWEST);
     mixed.wait("it is back", |cluster| cluster.member(0).ready());
-    for cluster in [off.founded(), mixed] {
+    for cluster in [off.bootstrapped(), mixed] {
         let mut cluster = with_queues(cluster, 1);
         run(&mut cluster, 15, &[0]);
         assert_eq!((shares(&cluster), named_by(&cluster, 0)), (vec![1, 0, 0], vec![]));

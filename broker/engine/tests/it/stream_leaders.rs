@@ -1,17 +1,17 @@
 //! What the leader of a stream does: packing, retention, and taking messages from transactions and other queues.
 
-use crate::limits::expect_declared;
 use crate::management::queues;
 use crate::test_cluster::{Client, Cluster};
+use crate::ttl_and_max_length::expect_declared;
 use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::queue::Stream;
 use holdfast_queue::time::Duration;
 
-const STREAM: GroupId = GroupId(1);
+const STREAM: RaftGroupId = RaftGroupId(1);
 
 /// A cluster of three with the stream `s`, and a client that gets confirms.
 fn with_stream(limit: Option<(&str, FieldValue)>) -> (Cluster, Client) {

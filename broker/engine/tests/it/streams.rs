@@ -6,10 +6,10 @@ use crate::test_cluster::{Client, Cluster, short};
 use holdfast_access::Identity;
 use holdfast_amqp_codec::{FieldArray, FieldValue, Method};
 use holdfast_engine::admin::{ManagementAction, ManagementReply, StreamStart};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
-const STREAM: GroupId = GroupId(1);
+const STREAM: RaftGroupId = RaftGroupId(1);
 const READER: (&str, &str) = ("s", "c");
 
 /// Three members with the stream `s`, which member 0 leads, and its publisher there.
@@ -261,7 +261,7 @@ fn a_damaged_replica_is_read_around_and_repaired() {
     assert!(!cluster.disk(1).rot("rotten").is_empty());
     let mut reader = cluster.reader(1, READER, 9, &[from("first")]);
     assert_eq!([(); 3].map(|()| reader.read(&mut cluster).body), ["before", "rotten", "after"]);
-    cluster.wait("the replica is repaired", |cluster| cluster.member(1).metrics().replicas_mended > 0);
+    cluster.wait("the replica is repaired", |cluster| cluster.member(1).metrics().replicas_repaired > 0);
 }
 
 #[test]

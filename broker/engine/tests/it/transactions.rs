@@ -1,7 +1,7 @@
-use crate::limits::expect_declared;
 use crate::test_cluster::{Client, Cluster, bind, exchange};
+use crate::ttl_and_max_length::expect_declared;
 use holdfast_amqp_codec::{FieldValue, Method};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 
 fn select(client: &mut Client, cluster: &mut Cluster) {
@@ -73,7 +73,7 @@ fn a_commit_stores_all_its_messages_in_a_queue_or_none() {
         let leader = {
             let mut client = cluster.client(0);
             client.declare(&mut cluster, "q");
-            cluster.leader_of(GroupId(1)).expect("a leader")
+            cluster.leader_of(RaftGroupId(1)).expect("a leader")
         };
         let gateway = (leader + 1) % 3;
         let mut client = cluster.client(gateway);
@@ -164,7 +164,7 @@ fn a_commit_acks_a_task_only_after_storing_its_result() {
         let mut client = cluster.client(0);
         for (number, queue) in (1..).zip(["results", "work"]) {
             client.declare(&mut cluster, queue);
-            cluster.lead(GroupId(number), number as usize);
+            cluster.lead(RaftGroupId(number), number as usize);
         }
         client.publish(&mut cluster, "work", "task");
         cluster.run(Duration::from_millis(100));

@@ -4,16 +4,16 @@ use crate::test_cluster::{Cluster, declare};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
 use holdfast_queue::{AnyMachine, Machine, MachineVersion};
 
 const OLD: MachineVersion = MachineVersion::OLDEST;
 const NEW: MachineVersion = MachineVersion::NEWEST;
-const QUEUE: GroupId = GroupId(1);
+const QUEUE: RaftGroupId = RaftGroupId(1);
 
-fn versions(cluster: &Cluster, group: GroupId) -> Vec<MachineVersion> {
+fn versions(cluster: &Cluster, group: RaftGroupId) -> Vec<MachineVersion> {
     let version = |at| match cluster.member(at).host().and_then(|host| host.machine(group)) {
         Some(AnyMachine::Meta(machine)) => machine.version(),
         Some(AnyMachine::Queue(machine)) => machine.version(),
@@ -23,7 +23,7 @@ fn versions(cluster: &Cluster, group: GroupId) -> Vec<MachineVersion> {
 }
 
 /// Checks that all replicas of a group have the same state.
-fn expect_agreement(cluster: &mut Cluster, group: GroupId) {
+fn expect_agreement(cluster: &mut Cluster, group: RaftGroupId) {
     cluster.run(Duration::from_secs(1));
     let digest = |at| cluster.member(at).host().and_then(|host| host.machine(group)).map(Machine::digest);
     assert_eq!([digest(1), digest(2)], [digest(0), digest(0)], "the replicas of group {group} differ");
@@ -61,26 +61,26 @@ fn mixed_builds_use_the_old_version_until_all_members_are_new() {
     assert_eq!([0, 1, 2].map(|at| takes_a_type(&mut cluster, at)), [false; 3], "the old build would refuse it");
     cluster.run(Duration::from_secs(60));
     expect_agreement(&mut cluster, QUEUE);
-    assert_eq!([versions(&cluster, GroupId::META), versions(&cluster, QUEUE)], [[OLD; 3], [OLD; 3]]);
+    assert_eq!([versions(&cluster, RaftGroupId::META), versions(&cluster, QUEUE)], [[OLD; 3], [OLD; 3]]);
     // Until the version rises, a member can return to the old build.
     roll(&mut cluster, 1, OLD);
     roll(&mut cluster, 1, NEW);
 
     roll(&mut cluster, 0, NEW);
     cluster.run(Duration::from_secs(25));
-    assert_eq!(versions(&cluster, GroupId::META), [OLD; 3], "right after the roll, members may still go back");
+    assert_eq!(versions(&cluster, RaftGroupId::META), [OLD; 3], "right after the roll, members may still go back");
     // Meanwhile, group 0 gets its preferred leader back. The new leader waits for the full time again before it raises
     // the versions.
     cluster.run(Duration::from_secs(35));
-    assert_eq!([versions(&cluster, GroupId::META), versions(&cluster, QUEUE)], [[NEW; 3], [NEW; 3]]);
+    assert_eq!([versions(&cluster, RaftGroupId::META), versions(&cluster, QUEUE)], [[NEW; 3], [NEW; 3]]);
     let mut client = cluster.client(0);
     client.publish(&mut cluster, "q", "late");
     assert_eq!([0, 1, 2].map(|at| takes_a_type(&mut cluster, at)), [true; 3]);
     client.declare(&mut cluster, "another");
     expect_agreement(&mut cluster, QUEUE);
-    expect_agreement(&mut cluster, GroupId(2));
-    expect_agreement(&mut cluster, GroupId::META);
-    assert_eq!(versions(&cluster, GroupId(2)), [NEW; 3]);
+    expect_agreement(&mut cluster, RaftGroupId(2));
+    expect_agreement(&mut cluster, RaftGroupId::META);
+    assert_eq!(versions(&cluster, RaftGroupId(2)), [NEW; 3]);
 
     cluster.restart_as(2, OLD);
     cluster.run(Duration::from_secs(5));

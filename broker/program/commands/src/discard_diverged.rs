@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use holdfast_admin::{CallError, calls};
 use holdfast_server::config::Config;
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use tokio::time::{Instant, sleep};
 
-use crate::members::RETRY_EVERY;
+use crate::cluster_client::RETRY_EVERY;
 use crate::pre_stop::local_client;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub async fn discard_diverged(config: &Config) -> Result<(), Failure> {
     let (client, name) = (local_client(config)?, &config.member.name);
@@ -18,12 +18,12 @@ pub async fn discard_diverged(config: &Config) -> Result<(), Failure> {
         let problem = format!("cannot discard the diverged replicas of {name}: {error}");
         Failure::new(ExitKind::Temporary, problem, "check that the member runs, and try again")
     };
-    let Some(diverged) = client.ask(calls::GetHealth {}, PATIENCE).await.map_err(failed)?.diverged else {
+    let Some(diverged) = client.request(calls::GetHealth {}, TIMEOUT).await.map_err(failed)?.diverged else {
         println!("{name} has no diverged replicas");
         return Ok(());
     };
-    let until = Instant::now() + PATIENCE;
-    while let Err(error) = client.ask(calls::DiscardDiverged {}, PATIENCE).await {
+    let until = Instant::now() + TIMEOUT;
+    while let Err(error) = client.request(calls::DiscardDiverged {}, TIMEOUT).await {
         let CallError::Refused { status: 409, error, hint } = error else { return Err(failed(error)) };
         if Instant::now() >= until {
             return Err(Failure::new(ExitKind::Config, format!("{name}: {error}"), hint));

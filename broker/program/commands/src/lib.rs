@@ -1,17 +1,17 @@
 //! The commands of `holdfast-broker` besides `run`: tools for the data directories of stopped members, for backups and
-//! archives, `rabbitmqctl` and its relatives, `migrate`, `convert-mosquitto`, `pre-stop`, `dev` and `single`. They reach a
+//! archives, `rabbitmqctl` and its relatives, `migrate`, `convert-mosquitto`, `pre-stop`, `dev` and `single_node`. They reach a
 //! running member only through its HTTP APIs.
 
 pub mod archive;
 pub mod backup;
+mod cluster_client;
 pub mod dev;
 pub mod discard_diverged;
-pub mod journal;
-mod members;
+pub mod inspect_journal;
 pub mod migrate;
 pub mod mosquitto;
 pub mod pre_stop;
 pub mod rabbitmqctl;
 pub mod recovery;
 pub mod reload;
-pub mod single;
+pub mod single_node;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use holdfast_admin::{AdminClient, Drain, calls};
 use holdfast_server::config::{Config, host_and_port};
-use holdfast_server::failure::{ExitKind, Failure};
-use holdfast_server::network::listen::from_here;
+use holdfast_server::fatal_error::{ExitKind, Failure};
+use holdfast_server::network::listen::local_address;
 use holdfast_server::security::tls::Certificates;
 
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -14,14 +14,14 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
 /// When a pod is deleted, Kubernetes runs this command, and at the same time removes the pod from its Services. Until
 /// every node has noticed the removal, new connections still arrive at this member, and would fail if it had stopped.
 /// So this takes at least `serve_for`, during which the member serves clients.
-pub async fn pre_stop(config: &Config, patience: Duration, serve_for: Duration) -> Result<(), Failure> {
+pub async fn pre_stop(config: &Config, timeout: Duration, serve_for: Duration) -> Result<(), Failure> {
     let transfer = async {
-        let health = local_client(config)?.ask(calls::GetHealth {}, HEALTH_TIMEOUT).await;
+        let health = local_client(config)?.request(calls::GetHealth {}, HEALTH_TIMEOUT).await;
         if health.is_ok_and(|health| health.members.len() == 1) {
             return Ok(());
         }
         // This is no failure: a queue may have one replica, or all members may stop together.
-        if !transfer_leaders(config, patience).await? {
+        if !transfer_leaders(config, timeout).await? {
             println!("some leaderships remain, since no other member has taken them over");
         }
         Ok(())
@@ -30,14 +30,14 @@ pub async fn pre_stop(config: &Config, patience: Duration, serve_for: Duration) 
 }
 
 /// Fails unless the local member leads nothing within `patience`.
-pub(crate) async fn drain(config: &Config, patience: Duration) -> Result<(), Failure> {
-    transfer_leaders(config, patience).await?.then_some(()).ok_or_else(|| unfinished("leaderships remain"))
+pub(crate) async fn drain(config: &Config, timeout: Duration) -> Result<(), Failure> {
+    transfer_leaders(config, timeout).await?.then_some(()).ok_or_else(|| unfinished("leaderships remain"))
 }
 
 /// Asks the local member to drain, until it leads nothing or `patience` is over, and returns whether it leads nothing.
 /// While it drains, the member accepts no leaderships.
-async fn transfer_leaders(config: &Config, patience: Duration) -> Result<bool, Failure> {
-    let until = Instant::now() + patience;
+async fn transfer_leaders(config: &Config, timeout: Duration) -> Result<bool, Failure> {
+    let until = Instant::now() + timeout;
     let client = local_client(config)?;
     loop {
         let left = until.saturating_duration_since(Instant::now());
@@ -45,7 +45,7 @@ async fn transfer_leaders(config: &Config, patience: Duration) -> Result<bool, F
             return Ok(false);
         }
         let body = Drain { deadline_ms: left.as_millis() as u64 };
-        match client.ask(calls::DrainLeaders { body }, left + Duration::from_secs(1)).await {
+        match client.request(calls::DrainLeaders { body }, left + Duration::from_secs(1)).await {
             Ok(answer) if answer.remaining == 0 => return Ok(true),
             Ok(_) => {}
             Err(error) => return Err(unfinished(&error.to_string())),
@@ -59,7 +59,7 @@ pub(crate) fn local_client(config: &Config) -> Result<AdminClient, Failure> {
     let off = || Failure::new(ExitKind::Config, "listeners.admin is off", "this command needs the admin listener");
     let listens = config.listeners.admin.address().ok_or_else(off)?;
     let (host, _) = host_and_port(&config.advertise.peer).unwrap_or_default();
-    Ok(AdminClient::at(from_here(listens), host, Certificates::load(&config.tls)?.client()?))
+    Ok(AdminClient::at(local_address(listens), host, Certificates::load(&config.tls)?.client()?))
 }
 
 fn unfinished(why: &str) -> Failure {

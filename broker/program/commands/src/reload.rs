@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use holdfast_admin::{CallError, Reloaded, calls};
 use holdfast_server::config::Config;
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 
 use crate::pre_stop::local_client;
 
@@ -25,7 +25,7 @@ pub async fn reload(config: &Config) -> Result<bool, Failure> {
         ),
     };
     let Reloaded { applied, restart_required } =
-        local_client(config)?.ask(calls::Reload {}, TIMEOUT).await.map_err(failed)?;
+        local_client(config)?.request(calls::Reload {}, TIMEOUT).await.map_err(failed)?;
     match applied.is_empty() {
         true => println!(
             "{name}: no live setting has changed in the file that the member was started with (environment variables, \

@@ -2,29 +2,29 @@
 //!
 //! | folder | holds |
 //! |---|---|
-//! | `requests`, `answers` | what every route shares: log-in, permissions and bodies; lists, fields and errors |
+//! | `requests`, `responses` | what every route shares: log-in, permissions and bodies; lists, fields and errors |
 //! | `users` | users and virtual hosts, with their permissions and limits |
 //! | `topology` | exchanges, bindings, queues and super streams |
 //! | `settings` | policies, parameters and feature flags |
 //! | `links` | shovels and federation: their parameters, status and control |
-//! | `traffic` | publishing, getting, moving and deleting messages; pauses, unacknowledged messages, message groups |
+//! | `messages` | publishing, getting, moving and deleting messages; pauses, unacknowledged messages, message groups |
 //! | `streams` | lists of streams and of named consumers; messages from an offset, stored offsets, trimming |
 //! | `clients` | connections, channels and consumers |
 //! | `definitions` | export and import |
 //! | `monitoring` | the cluster, its members, and health checks |
 //! | `console` | serves the files of the web console, which are in `broker/program/management/console` |
 
-mod answers;
 mod clients;
 mod console;
 mod definitions;
 mod links;
+mod messages;
 mod monitoring;
 mod requests;
+mod responses;
 mod settings;
 mod streams;
 mod topology;
-mod traffic;
 mod users;
 
 use std::net::SocketAddr;
@@ -36,23 +36,23 @@ use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
-use holdfast_engine::admin::{AdminAction, Ask, DryRun, ManagementAction};
+use holdfast_engine::admin::{AdminAction, DryRun, ManagementAction, TypedRequest};
 use holdfast_server::monitoring::audited_requests::audit_management;
 use holdfast_server::network::clients::Clients;
 use holdfast_server::network::listen::client_listeners;
 use holdfast_server::run::Running;
 use holdfast_server::security::authenticator::Authenticator;
-use holdfast_server::security::renewal::CurrentTls;
+use holdfast_server::security::certificate_reload::CurrentTls;
 use holdfast_server::threads::inbox::Inbox;
-use holdfast_shovel::guard::Guard;
+use holdfast_shovel::egress_guard::Guard;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 use tower::ServiceExt;
 
-use crate::answers::refusal::Refusal;
-use crate::monitoring::expiration::{TlsListener, tls_listeners};
+use crate::monitoring::certificate_expiry::{TlsListener, tls_listeners};
 use crate::requests::admission::{Admission, admit};
-use crate::requests::caller::RefusedCallers;
+use crate::requests::authentication::RefusedCallers;
+use crate::responses::errors::Refusal;
 
 #[derive(Clone)]
 struct Management {
@@ -74,7 +74,7 @@ struct Management {
 }
 
 type Shared = State<Arc<Management>>;
-type Answer = Result<Response, Refusal>;
+type ApiResult = Result<Response, Refusal>;
 
 /// Returns the routes for a running member, and begins to import its file of definitions if it has one.
 pub fn start(running: Running<'_>) -> Router {
@@ -104,21 +104,21 @@ pub fn start(running: Running<'_>) -> Router {
 /// The routes under `/api`, and the console.
 fn router(management: Arc<Management>) -> Router {
     let api = Router::new()
-        .merge(users::access::router())
+        .merge(users::access_control::router())
         .merge(users::logins::router())
-        .merge(users::tenants::router())
+        .merge(users::limits_and_topic_permissions::router())
         .merge(settings::policies::router())
         .merge(topology::exchanges::router())
         .merge(topology::bindings::router())
         .merge(topology::queues::router())
         .merge(topology::super_streams::router())
-        .merge(traffic::messages::router())
-        .merge(clients::holdings::router())
+        .merge(messages::publish_get_purge::router())
+        .merge(clients::memory_usage::router())
         .merge(streams::lists::router())
-        .merge(streams::places::router())
-        .merge(streams::config::router())
+        .merge(streams::offsets::router())
+        .merge(streams::topic_config::router())
         .merge(clients::connections::router())
-        .merge(clients::closing::router())
+        .merge(clients::close_connections::router())
         .merge(definitions::router())
         .merge(monitoring::overview::router())
         .merge(settings::parameters::router())
@@ -126,12 +126,12 @@ fn router(management: Arc<Management>) -> Router {
         .merge(settings::feature_flags::router())
         .merge(links::status::router())
         .merge(links::control::router())
-        .merge(links::transfer::router())
-        .merge(monitoring::cluster::router())
-        .merge(monitoring::about::router())
-        .merge(monitoring::archive::router())
-        .merge(traffic::moving::router())
-        .merge(traffic::steering::router())
+        .merge(links::ownership_transfer::router())
+        .merge(monitoring::cluster_status::router())
+        .merge(monitoring::console_info::router())
+        .merge(monitoring::archive_status::router())
+        .merge(messages::browse_move_delete::router())
+        .merge(messages::delivery_control::router())
         .merge(monitoring::health::router())
         .route_layer(from_fn_with_state(Admission::new(management.clone()), admit))
         .merge(users::logins::open_router())
@@ -166,14 +166,14 @@ fn without_last_slash(mut request: Request) -> Request {
 }
 
 impl Management {
-    async fn ask<A: Ask>(&self, ask: A) -> Result<A::Reply, Refusal> {
+    async fn ask<A: TypedRequest>(&self, ask: A) -> Result<A::Reply, Refusal> {
         match &self.dry_run {
             Some(copy) => self.ask_in_dry_run(copy, ask).await,
             None => self.ask_member(ask).await,
         }
     }
 
-    async fn ask_member<A: Ask>(&self, ask: A) -> Result<A::Reply, Refusal> {
+    async fn ask_member<A: TypedRequest>(&self, ask: A) -> Result<A::Reply, Refusal> {
         Ok(A::reply(self.ask_until_decided(ask.into_action()).await?)?)
     }
 
@@ -189,16 +189,16 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
     serde_json::from_slice(body).map_err(|error| Refusal::bad(format!("the body does not fit: {error}")))
 }
 
-fn json(value: Json) -> Answer {
+fn json(value: Json) -> ApiResult {
     Ok(([("cache-control", "no-cache")], axum::Json(value)).into_response())
 }
 
 /// Answers a `PUT`. The status says whether the object is new.
-fn put(was_there: bool) -> Answer {
+fn put(was_there: bool) -> ApiResult {
     Ok(if was_there { StatusCode::NO_CONTENT } else { StatusCode::CREATED }.into_response())
 }
 
-fn done() -> Answer {
+fn done() -> ApiResult {
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

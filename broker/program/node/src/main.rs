@@ -11,15 +11,15 @@ use clap::{Args, Parser, Subcommand};
 use holdfast_commands::archive::standby::{self, StandbyCommand};
 use holdfast_commands::archive::{self, ArchiveCommand};
 use holdfast_commands::backup::restore::{self, RestoreCommand};
-use holdfast_commands::journal::{self, JournalCommand};
+use holdfast_commands::inspect_journal::{self, JournalCommand};
 use holdfast_commands::migrate::{self, MigrateArgs};
 use holdfast_commands::rabbitmqctl::{self, Tool};
 use holdfast_commands::recovery::cluster::{self, RecoverCommand};
-use holdfast_commands::{dev, discard_diverged, mosquitto, pre_stop, reload, single};
+use holdfast_commands::{dev, discard_diverged, mosquitto, pre_stop, reload, single_node};
 use holdfast_server::config::Config;
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::monitoring::{log_output, logging};
-use holdfast_server::network::descriptors;
+use holdfast_server::network::fd_budget;
 use holdfast_server::run;
 use holdfast_server::security::passwords;
 
@@ -44,7 +44,7 @@ enum Command {
     /// Run a single member with its console, as the image does without arguments (user guest, password guest, unless
     /// RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS are set).
     #[command(alias = SERVER)]
-    Single(single::SingleArgs),
+    Single(single_node::SingleArgs),
     /// Start a cluster on this machine, to try it out or for tests (user guest, password guest).
     Dev(Box<dev::DevArgs>),
     /// Prepare a graceful shutdown: transfer this member's leaders, and wait until load balancers send no more
@@ -124,7 +124,7 @@ impl ConfigArgs {
 
 fn main() -> ExitCode {
     allocator::configure();
-    descriptors::raise_limit();
+    fd_budget::raise_limit();
     let called = std::env::args_os().next().map(PathBuf::from).unwrap_or_default();
     if let Some(tool) = called.file_name().and_then(|name| Tool::named(name.to_str()?)) {
         return rabbitmqs(tool);
@@ -144,7 +144,7 @@ fn main() -> ExitCode {
 /// What this program does when it is called by the name of one of RabbitMQ's tools.
 fn rabbitmqs(tool: Tool) -> ExitCode {
     let asked = tool.read_command_line();
-    let of_single = || single::config_in_image().filter(|_| !Path::new(DEFAULT_CONFIG).exists());
+    let of_single = || single_node::config_in_image().filter(|_| !Path::new(DEFAULT_CONFIG).exists());
     let config = || {
         let file = std::env::var_os("HOLDFAST_CONFIG").map(PathBuf::from).or_else(of_single);
         ConfigArgs { config: file.unwrap_or_else(|| DEFAULT_CONFIG.into()) }.load()
@@ -168,7 +168,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
     let done = match command {
         Command::Run { config, with_parent } => {
             logging::start("info");
-            logging::tell_of_guarded_panics();
+            logging::log_guarded_panics();
             if with_parent {
                 end_with_parent()?;
             }
@@ -176,14 +176,14 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
         }
         Command::Single(args) => {
             logging::start("info");
-            logging::tell_of_guarded_panics();
-            single::single(&args, holdfast_management::start)
+            logging::log_guarded_panics();
+            single_node::single(&args, holdfast_management::start)
         }
         Command::Dev(args) => dev::dev(*args),
         Command::PreStop { config, timeout, serve_for } => {
             let config = config.load()?;
-            let (patience, serve_for) = (Duration::from_secs(timeout), Duration::from_secs(serve_for));
-            small_runtime()?.block_on(pre_stop::pre_stop(&config, patience, serve_for))
+            let (timeout, serve_for) = (Duration::from_secs(timeout), Duration::from_secs(serve_for));
+            small_runtime()?.block_on(pre_stop::pre_stop(&config, timeout, serve_for))
         }
         Command::Reload { config } => {
             let reloaded = small_runtime()?.block_on(reload::reload(&config.load()?));
@@ -193,7 +193,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
             small_runtime()?.block_on(discard_diverged::discard_diverged(&config.load()?))
         }
         Command::Journal { command } => {
-            return journal::journal(&command).map(|sound| ExitCode::from(u8::from(!sound)));
+            return inspect_journal::journal(&command).map(|sound| ExitCode::from(u8::from(!sound)));
         }
         Command::Recover { command } => {
             return cluster::recover(&command).map(|healthy| ExitCode::from(u8::from(!healthy)));
@@ -230,13 +230,13 @@ fn small_runtime() -> Result<tokio::runtime::Runtime, Failure> {
 }
 
 fn hash_password() -> Result<(), Failure> {
-    let trouble = |text: String| Failure::new(ExitKind::Data, text, "write the password to standard input");
+    let problem = |text: String| Failure::new(ExitKind::Data, text, "write the password to standard input");
     let mut password = String::new();
-    std::io::stdin().read_to_string(&mut password).map_err(|error| trouble(error.to_string()))?;
+    std::io::stdin().read_to_string(&mut password).map_err(|error| problem(error.to_string()))?;
     let password = password.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
-        return Err(trouble("the password is empty".into()));
+        return Err(problem("the password is empty".into()));
     }
-    println!("{}", passwords::hash(password.as_bytes()).map_err(|error| trouble(error.to_string()))?);
+    println!("{}", passwords::hash(password.as_bytes()).map_err(|error| problem(error.to_string()))?);
     Ok(())
 }

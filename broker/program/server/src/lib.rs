@@ -18,7 +18,7 @@ pub mod backup;
 pub mod canary;
 pub mod clock;
 pub mod config;
-pub mod failure;
+pub mod fatal_error;
 pub mod monitoring;
 pub mod network;
 mod reconfiguration;

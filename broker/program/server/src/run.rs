@@ -10,7 +10,7 @@ use holdfast_engine::identity::{Identity, MemberUuid, Membership};
 use holdfast_engine::{Input, Member, MemberConfig, Start};
 use holdfast_journal::{Journal, JournalConfig, JournalError, RealFileSystem, Recovered};
 use holdfast_queue::ids::BootId;
-use holdfast_shovel::guard::Guard;
+use holdfast_shovel::egress_guard::Guard;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
@@ -18,16 +18,16 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin;
-use crate::archive::source::{Source, Surroundings};
+use crate::archive::source::{Source, SourceContext};
 use crate::archive::threads::ArchiveThreads;
-use crate::backup::holds::HoldKeeper;
+use crate::backup::hold_manager::HoldManager;
 use crate::backup::restored_journal;
 use crate::canary::{self, Canary, CanaryLogin};
 use crate::clock::{Clock, random_u64, random_u128, wall_ms};
 use crate::config::archive::ArchiveConfig;
 use crate::config::listeners::ExtraListener;
 use crate::config::{ClientTls, Config, Listen, host_and_port};
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::audit;
 use crate::monitoring::audited_requests::audit_admin;
 use crate::monitoring::log_output;
@@ -35,33 +35,33 @@ use crate::monitoring::memory::{self, Watermark};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::monitoring::probes;
 use crate::monitoring::queue_metrics;
-use crate::monitoring::startup::{LateRoutes, Startup};
-use crate::monitoring::usage;
+use crate::monitoring::resource_usage;
+use crate::monitoring::startup_progress::{LateRoutes, Startup};
 use crate::network::clients::Clients;
-use crate::network::descriptors::Budget;
+use crate::network::fd_budget::Budget;
 use crate::network::http_server;
 use crate::network::listen::{MANAGEMENT, listen, on_ipv6_too};
-use crate::network::peers::{Peers, most_queued};
-use crate::network::remote::Remotes;
-use crate::reconfiguration::targets::{Targets, engine_config};
+use crate::network::peers::{Peers, max_queued};
+use crate::network::remote_brokers::Remotes;
+use crate::reconfiguration::apply_settings::{Targets, engine_config};
 use crate::reconfiguration::{Reconfiguration, initial_config};
 use crate::recovery;
 use crate::security::authenticator::Authenticator;
+use crate::security::certificate_reload::{CurrentTls, Renewal};
 use crate::security::passwords::Passwords;
 use crate::security::providers::Providers;
-use crate::security::renewal::{CurrentTls, Renewal};
+use crate::storage::clone_detection::{self, Pod};
 use crate::storage::data_dir::DataDir;
-use crate::storage::demoted;
-use crate::storage::disk_figures::{DiskFigures, measure};
-use crate::storage::journal_thread::{self, JournalBrake, LAST_CHECKPOINTS_WITHIN};
-use crate::storage::measured_files::{DiskMeter, MeasuredFiles};
-use crate::storage::whereabouts::{self, Pod};
-use crate::threads::core::{Core, Ended, Services};
-use crate::threads::crew::{Threads, default_workers};
-use crate::threads::encoder::Encoder;
+use crate::storage::demotion_cleanup;
+use crate::storage::disk_metrics::{DiskMeter, MeasuredFiles};
+use crate::storage::disk_stats::{DiskStats, measure};
+use crate::storage::journal_thread::{self, JournalPauser, LAST_CHECKPOINTS_WITHIN};
+use crate::threads::disk_readers::Readers;
+use crate::threads::event_loop::{Core, Ended, Services};
 use crate::threads::inbox::{Arrival, Inbox, Lanes};
-use crate::threads::readers::Readers;
+use crate::threads::raft_worker_pool::{WorkerThreads, default_workers};
 use crate::threads::runtimes::Runtimes;
+use crate::threads::snapshot_encoder::Encoder;
 
 /// How long an orderly stop waits for the journal's thread to write the last batches and close the journal.
 const JOURNAL_ENDS_WITHIN: Duration = Duration::from_secs(2);
@@ -131,9 +131,9 @@ fn run_from<F: Future<Output = Result<(), Failure>> + Send + 'static>(
     if let Some(pod) = Pod::own() {
         pod.claim(data_dir.path(), &config.advertise, !belongs_to_a_cluster(&recovered))?;
     }
-    if let Some(own) = membership_of(&recovered).filter(|own| demoted::is_demoted(&own.cluster_id)) {
+    if let Some(own) = membership_of(&recovered).filter(|own| demotion_cleanup::is_demoted(&own.cluster_id)) {
         drop((journal, recovered));
-        demoted::drop_journal(&data_dir, &own.cluster_id)?;
+        demotion_cleanup::drop_journal(&data_dir, &own.cluster_id)?;
         (journal, recovered) = open_journal(&data_dir, config, metrics.disk.clone())?;
     }
     for finding in &recovered.findings {
@@ -142,14 +142,14 @@ fn run_from<F: Future<Output = Result<(), Failure>> + Send + 'static>(
     refuse_other_cluster(&data_dir, config, &recovered)?;
     refuse_old_epoch(&data_dir, config, &recovered)?;
     let is_blank = !belongs_to_a_cluster(&recovered);
-    restored_journal::tidy_at_start(data_dir.path(), is_blank)?;
+    restored_journal::clean_up_at_start(data_dir.path(), is_blank)?;
     if let Some(own) = membership_of(&recovered) {
-        recovery::dirs::tidy_at_start(data_dir.path(), own.cluster_epoch);
+        recovery::data_dirs::clean_up_at_start(data_dir.path(), own.cluster_epoch);
     }
     let opened = CancellationToken::new();
     let open = opened.clone();
     let opening = async move { opening.await.map_or_else(end_process, |()| open.cancel()) };
-    runtimes.http.spawn(stop.told.clone().run_until_cancelled_owned(opening));
+    runtimes.http.spawn(stop.requested.clone().run_until_cancelled_owned(opening));
     let process = Process {
         file,
         config,
@@ -244,12 +244,12 @@ type OpenJournal = Journal<MeasuredFiles>;
 
 fn open_journal(data_dir: &DataDir, config: &Config, meter: DiskMeter) -> Result<(OpenJournal, Recovered), Failure> {
     let path = data_dir.journal();
-    let trouble = |kind, error: &dyn std::fmt::Display, remedy: &str| {
+    let to_failure = |kind, error: &dyn std::fmt::Display, remedy: &str| {
         let problem = format!("the data directory {} cannot be used: {error}", data_dir.path().display());
         Failure::new(kind, problem, format!("{remedy}; nothing was deleted"))
     };
-    let files =
-        RealFileSystem::new(path).map_err(|error| trouble(ExitKind::Io, &error, "check the volume and its owner"))?;
+    let files = RealFileSystem::new(path)
+        .map_err(|error| to_failure(ExitKind::Io, &error, "check the volume and its owner"))?;
     let nonce = random_u64().map_err(|error| internal("no random numbers", &error))?;
     let segment_bytes = config.limits.journal_segment_mib << 20;
     let layout = JournalConfig {
@@ -263,21 +263,21 @@ fn open_journal(data_dir: &DataDir, config: &Config, meter: DiskMeter) -> Result
     let opened = Journal::open(files.clone(), layout);
     files.started();
     opened.map_err(|error| match error {
-        JournalError::IdentityDamaged | JournalError::LogMissing => trouble(
+        JournalError::IdentityDamaged | JournalError::LogMissing => to_failure(
             ExitKind::Data,
             &error,
             "replace this member's volume by an empty one: it joins again, and gets its data from the others",
         ),
         JournalError::UnknownVersion { .. } => {
-            trouble(ExitKind::Data, &error, "start the version of holdfast-broker that wrote it")
+            to_failure(ExitKind::Data, &error, "start the version of holdfast-broker that wrote it")
         }
-        error if error.lacks_descriptors() => trouble(
+        error if error.lacks_descriptors() => to_failure(
             ExitKind::Io,
             &error,
             "let this process have more file descriptors (ulimit -n, LimitNOFILE): it needs one for each segment of its log",
         ),
-        JournalError::NoSpace { .. } => trouble(ExitKind::Io, &error, "free space on the volume, or make it larger"),
-        _ => trouble(ExitKind::Io, &error, "check the volume"),
+        JournalError::NoSpace { .. } => to_failure(ExitKind::Io, &error, "free space on the volume, or make it larger"),
+        _ => to_failure(ExitKind::Io, &error, "check the volume"),
     })
 }
 
@@ -357,8 +357,8 @@ struct SharedParts {
 
 /// What only the admin API works with.
 struct AdminParts {
-    brake: JournalBrake,
-    holds: HoldKeeper<MeasuredFiles>,
+    pauser: JournalPauser,
+    holds: HoldManager<MeasuredFiles>,
     watermark: Watermark,
     source: Source,
     reconfiguration: Arc<Reconfiguration>,
@@ -390,10 +390,10 @@ impl Process<'_> {
             let remedy = "start the version of holdfast-broker that wrote it; nothing was deleted";
             Failure::new(ExitKind::Data, format!("{}: {error}", self.data_dir.path().display()), remedy)
         })?;
-        let threads = Threads::start(self.workers(), metrics.worker_rounds.clone())
+        let threads = WorkerThreads::start(self.workers(), metrics.worker_rounds.clone())
             .map_err(|error| internal("cannot start the workers' threads", &error))?;
-        let mut member = member.with_crew(Box::new(threads));
-        let holds = HoldKeeper::start(journal.file_system().clone(), inbox.control.clone())
+        let mut member = member.with_worker_pool(Box::new(threads));
+        let holds = HoldManager::start(journal.file_system().clone(), inbox.control.clone())
             .map_err(|error| internal("cannot start the thread of holds", &error))?;
         let (control, kept) = (inbox.control.clone(), holds.clone());
         let scrub_interval = Duration::from_secs(self.config.limits.scrub_interval_seconds);
@@ -403,18 +403,18 @@ impl Process<'_> {
         let (own_host, _) = host_and_port(&self.config.advertise.peer).unwrap_or_default();
         let watermark = Watermark::new(self.config.limits.memory_high_watermark_bytes, memory_limit, inbox.clone());
         self.runtimes.sockets.spawn(watermark.clone().watch());
-        self.runtimes.sockets.spawn(usage::watch(metrics.clone(), inbox.clone()));
-        let peers = Peers::new(inbox.clone(), self.tls.clone(), own_host, most_queued(watermark.bytes()));
+        self.runtimes.sockets.spawn(resource_usage::watch(metrics.clone(), inbox.clone()));
+        let peers = Peers::new(inbox.clone(), self.tls.clone(), own_host, max_queued(watermark.bytes()));
         let passwords = Passwords::new(random("secret")?);
         passwords.set_connections(self.config.limits.connections);
         let authenticator = self.authenticator(passwords.clone(), &inbox)?;
         let source_scrub_seconds = Arc::new(AtomicU64::new(scrub_interval.as_secs()));
-        let surroundings = Surroundings {
+        let surroundings = SourceContext {
             config: self.config.clone(),
             scrub_seconds: source_scrub_seconds.clone(),
             inbox: inbox.clone(),
             metrics: metrics.clone(),
-            brake: journal.brake(),
+            pauser: journal.pauser(),
             end_process,
         };
         let (source, joins_only) = Source::start(surroundings, is_blank)?;
@@ -439,7 +439,7 @@ impl Process<'_> {
         };
         let reconfiguration = Reconfiguration::new(self.file, self.config, memory_limit, targets);
         self.runtimes.http.spawn(reconfiguration.clone().watch());
-        let admin = AdminParts { brake: journal.brake(), holds, watermark, source, reconfiguration };
+        let admin = AdminParts { pauser: journal.pauser(), holds, watermark, source, reconfiguration };
         let shared = SharedParts { clock, budget, authenticator: authenticator.clone(), clients, guard };
         self.serve(listeners, &inbox, &peers, &metrics, shared, admin)?;
         let encoder = Encoder::start(inbox.control.clone())
@@ -466,9 +466,9 @@ impl Process<'_> {
         tracing::info!(member = name, %data_dir, "the member runs");
         let ended = start_core(Core::new(member, services), lanes, self.startup.clone())?;
         self.stop.runs.store(true, Ordering::Relaxed);
-        let patience = Duration::from_secs(self.config.limits.shutdown_seconds);
+        let timeout = Duration::from_secs(self.config.limits.shutdown_seconds);
         self.runtimes.sockets.block_on(async {
-            let ended = until_ended(self.stop.told.clone(), inbox, ended, patience).await;
+            let ended = until_ended(self.stop.requested.clone(), inbox, ended, timeout).await;
             let joined = tokio::task::spawn_blocking(|| drop(journal_thread.join()));
             let _ = tokio::time::timeout(LAST_CHECKPOINTS_WITHIN + JOURNAL_ENDS_WITHIN, joined).await;
             ended
@@ -485,7 +485,7 @@ impl Process<'_> {
     ) -> Result<Authenticator, Failure> {
         let Some(config) = self.config.canary else {
             let removal = self.once_opened(canary::remove_leftovers(inbox.clone()));
-            self.runtimes.sockets.spawn(self.stop.told.clone().run_until_cancelled_owned(removal));
+            self.runtimes.sockets.spawn(self.stop.requested.clone().run_until_cancelled_owned(removal));
             return Ok(authenticator);
         };
         let login = Arc::new(CanaryLogin::new(&self.config.member.name, random("secret")?));
@@ -500,7 +500,9 @@ impl Process<'_> {
             login: login.clone(),
             metrics: self.metrics.clone(),
         };
-        self.runtimes.sockets.spawn(self.stop.told.clone().run_until_cancelled_owned(self.once_opened(canary.run())));
+        self.runtimes
+            .sockets
+            .spawn(self.stop.requested.clone().run_until_cancelled_owned(self.once_opened(canary.run())));
         Ok(authenticator.with_canary(login))
     }
 
@@ -524,13 +526,13 @@ impl Process<'_> {
             zone: self.config.member.zone.clone(),
             advertise_peer: self.config.advertise.peer.clone(),
             advertise_others: self.config.advertise.others.clone(),
-            site: whereabouts::site(self.data_dir.path()),
+            site: clone_detection::site(self.data_dir.path()),
             amqp_port: self.config.listeners.amqp.address().map_or(5672, |address| address.port()),
             version: env!("CARGO_PKG_VERSION").into(),
             workers: self.workers(),
             holds_version: self.config.canary.is_some_and(|canary| canary.hold_machine_version),
             recover_after: self.config.recover_after(),
-            recovered_with: recovery::dirs::recovered_with(self.data_dir.path()),
+            recovered_with: recovery::data_dirs::recovered_with(self.data_dir.path()),
             anonymous_user: self.config.clients.as_ref().and_then(|clients| clients.anonymous_user.clone()),
             anonymous_password: self.config.clients.as_ref().and_then(|clients| clients.anonymous_password.clone()),
             accepts_tokens: self.config.accepts_tokens(),
@@ -558,13 +560,13 @@ impl Process<'_> {
         peers: &Peers,
         metrics: &Arc<NodeMetrics>,
         SharedParts { clock, budget, authenticator, clients, guard }: SharedParts,
-        AdminParts { brake, holds, watermark, source, reconfiguration }: AdminParts,
+        AdminParts { pauser: brake, holds, watermark, source, reconfiguration }: AdminParts,
     ) -> Result<(), Failure> {
         let Runtimes { sockets, links, http, .. } = self.runtimes;
         let _context = http.enter();
         let data_dir: PathBuf = self.data_dir.path().into();
         let measured = data_dir.clone();
-        let disk = DiskFigures::start(move || measure(&measured))
+        let disk = DiskStats::start(move || measure(&measured))
             .map_err(|error| internal("cannot start the thread that measures the disk", &error))?;
         let management = (self.management)(Running {
             config: self.config,
@@ -602,17 +604,18 @@ impl Process<'_> {
         }
         if self.config.listeners.admin != Listen::Off {
             let router = admin::routes::router(inbox.clone(), data_dir.clone(), disk.clone())
-                .merge(admin::recovery::router(inbox.clone(), data_dir.clone(), brake.clone(), end_process));
+                .merge(admin::cluster_recovery::router(inbox.clone(), data_dir.clone(), brake.clone(), end_process));
             let restore = admin::restore::router(inbox.clone(), data_dir.clone(), brake, end_process)?;
             let router = router.merge(restore);
-            let router = router.merge(admin::in_place::router(inbox.clone(), data_dir.clone()));
+            let router = router.merge(admin::restore_in_place::router(inbox.clone(), data_dir.clone()));
             let router = router.merge(admin::backup::router(inbox.clone(), data_dir.clone(), holds));
-            let router = router.merge(admin::process::router(watermark)).layer(Extension(metrics.clone()));
-            let router = router.merge(admin::source::router(inbox.clone(), data_dir.clone())).layer(Extension(source));
+            let router = router.merge(admin::process_control::router(watermark)).layer(Extension(metrics.clone()));
+            let router =
+                router.merge(admin::archive_source::router(inbox.clone(), data_dir.clone())).layer(Extension(source));
             let router = router.layer(Extension(reconfiguration));
             // The management API is served here too, so that users, permissions and limits can be managed if its own
             // port is off.
-            let router = http_server::beside(router.layer(axum::middleware::from_fn(audit_admin)), management);
+            let router = http_server::share_port(router.layer(axum::middleware::from_fn(audit_admin)), management);
             listeners.admin_routes.get_or_init(|| router);
         }
         let probes = probes::router(inbox.clone(), metrics.clone(), clock, disk.clone());
@@ -644,7 +647,7 @@ where
 /// Whether the process was told to stop. Before the member runs, a signal ends the process directly. Even that needs a
 /// signal handler, because the first process of a container ignores signals without one.
 struct Stop {
-    told: CancellationToken,
+    requested: CancellationToken,
     runs: Arc<AtomicBool>,
 }
 
@@ -652,8 +655,8 @@ fn listen_for_stop(runtime: &Runtime) -> Result<Stop, Failure> {
     let _entered = runtime.enter();
     let listen_for = |kind| signal(kind).map_err(|error| internal("cannot listen for signals", &error));
     let (mut term, mut interrupt) = (listen_for(SignalKind::terminate())?, listen_for(SignalKind::interrupt())?);
-    let stop = Stop { told: CancellationToken::new(), runs: Arc::default() };
-    let (told, runs) = (stop.told.clone(), stop.runs.clone());
+    let stop = Stop { requested: CancellationToken::new(), runs: Arc::default() };
+    let (told, runs) = (stop.requested.clone(), stop.runs.clone());
     runtime.spawn(async move {
         tokio::select! {
             _ = term.recv() => {}
@@ -674,7 +677,7 @@ async fn until_ended(
     stop: CancellationToken,
     inbox: Inbox,
     mut ended: oneshot::Receiver<Ended>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Ended, Failure> {
     let early = tokio::select! {
         ended = &mut ended => Some(ended),
@@ -686,8 +689,8 @@ async fn until_ended(
             tracing::info!("told to stop");
             let _ = inbox.control.send(Arrival::Input(Input::Shutdown), 0).await;
             let late =
-                || Ok(Ended { clean: true, left_behind: false, reason: format!("not drained within {patience:?}") });
-            tokio::time::timeout(patience, ended).await.unwrap_or_else(|_| late())
+                || Ok(Ended { clean: true, left_behind: false, reason: format!("not drained within {timeout:?}") });
+            tokio::time::timeout(timeout, ended).await.unwrap_or_else(|_| late())
         }
     };
     ended.map_err(|_| internal("the core thread panicked", &"see the message before this one"))

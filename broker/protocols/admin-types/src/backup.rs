@@ -43,7 +43,7 @@ pub struct Barrier {
     /// SHA-256 of the manifest, hexadecimal. All members that hold files have the same manifest.
     pub manifest_sha256: String,
     pub totals: BarrierTotals,
-    pub missing: Vec<MissingGroup>,
+    pub missing: Vec<MissingRaftGroup>,
     /// Members that hold files.
     pub members: BTreeSet<String>,
     /// For the metadata and each queue, the set of members with a complete replica. Equal sets are listed once.
@@ -79,7 +79,7 @@ pub struct BarrierTotals {
 /// A group that the barrier left out because the group had no majority.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct MissingGroup {
+pub struct MissingRaftGroup {
     pub group: u64,
     /// Its queues, as `vhost/name`.
     pub queues: Vec<String>,

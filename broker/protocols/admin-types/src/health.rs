@@ -71,7 +71,7 @@ pub struct Health {
     pub metadata_leader: Option<String>,
     /// Whether the metadata lease is fresh, which proves that a majority was heard recently.
     pub quorum: bool,
-    pub groups: GroupCounts,
+    pub groups: RaftGroupCounts,
     /// By member, the number of groups led by this broker in which that member is silent or far behind.
     pub behind: BTreeMap<String, u64>,
     /// The broker's replicas that have committed entries which the cluster lacks; see the call `DiscardDiverged`.
@@ -138,7 +138,7 @@ pub struct ZoneFault {
 /// leads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct GroupCounts {
+pub struct RaftGroupCounts {
     pub total: u64,
     pub leading: u64,
     pub without_leader: u64,

@@ -8,49 +8,49 @@
 //! - Brokers refuse a body with an unknown field. So a new field of a body is left out unless it is set.
 
 mod archive;
+mod archive_source;
 mod backup;
 mod canary;
-mod capacity;
-mod groups;
+mod disk_capacity;
 mod health;
+mod live_settings;
 mod membership;
+mod memory_watermark;
 mod policies;
-mod process;
-mod profile;
 mod queues;
+mod raft_groups;
 mod recovery;
 mod restore;
-mod settings;
-mod slowness;
-mod source;
+mod settings_profile;
+mod slow_members;
 mod users;
 
 pub use archive::{
     ArchiveBackup, ArchiveBackupRequest, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, HandOver,
     HandOverRequest, HandOverStage, NamedQueues, Promotion, Superseded,
 };
-pub use backup::{Barrier, BarrierRequest, BarrierTotals, Hold, HoldRenewal, Holds, MissingGroup};
+pub use archive_source::{ApplySourceRequest, SourceOrder, SourceProblem, SourceProgress, SourceStage, Until};
+pub use backup::{Barrier, BarrierRequest, BarrierTotals, Hold, HoldRenewal, Holds, MissingRaftGroup};
 pub use canary::{CANARY_FEATURE, Canary, CanaryState};
-pub use capacity::{MemberData, SpaceShortage};
-pub use groups::{Drain, Drained, Group, Groups, Replica, Transfer, Without};
+pub use disk_capacity::{MemberData, SpaceShortage};
 pub use health::{
-    Alarm, CatchingUp, Failover, GroupCounts, Health, KnownMember, MemberState, ProviderHealth, ZoneFault,
+    Alarm, CatchingUp, Failover, Health, KnownMember, MemberState, ProviderHealth, RaftGroupCounts, ZoneFault,
 };
+pub use live_settings::{LIVE_SETTINGS_FILE, LiveLimits, LiveSettings, Reloaded, SettingsStatus};
 pub use membership::{
     Bootstrap, ExpectedMember, ExpectedMembers, KnownMembers, Move, MoveState, Rebalance, Replication,
 };
+pub use memory_watermark::{WantedWatermark, Watermark};
 pub use policies::{ListedPolicy, Policies, Policy};
-pub use process::{WantedWatermark, Watermark};
-pub use profile::{Profile, Profiles};
 pub use queues::{ClosedQueues, Queue, QueueAction, QueueReplica, Queues};
+pub use raft_groups::{Drain, Drained, RaftGroupInfo, RaftGroupList, Replica, StopImpact, Transfer};
 pub use recovery::{
-    Freeze, Frozen, PartDone, PartRequest, PersonNeeded, PlanRequest, PlannedCluster, PlannedGroup, PlannedPosition,
-    PlannedQueue, QueueRecovery, QueueRecoveryPlan, RecoveryPlan, Survey, begun_under,
+    ApprovalNeeded, Freeze, Frozen, PartDone, PartRequest, PlanRequest, PlannedCluster, PlannedPosition, PlannedQueue,
+    PlannedRaftGroup, QueueRecovery, QueueRecoveryPlan, RawInventory, RecoveryPlan, begun_under,
 };
 pub use restore::{
     LostProgress, ReceivedFile, ReceivedFiles, RestoreId, RestoreProgress, RestoreState, StepDone, StreamsProgress,
 };
-pub use settings::{LIVE_SETTINGS_FILE, LiveLimits, LiveSettings, Reloaded, SettingsStatus};
-pub use slowness::{SLOW_MEMBERS_FEATURE, SlowCause, SlowMember};
-pub use source::{ApplySourceRequest, SourceOrder, SourceProgress, SourceStage, SourceTrouble, Until};
+pub use settings_profile::{Profile, Profiles};
+pub use slow_members::{SLOW_MEMBERS_FEATURE, SlowCause, SlowMember};
 pub use users::{Credentials, Password, User, Users};

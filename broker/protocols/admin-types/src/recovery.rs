@@ -7,7 +7,7 @@ use serde_json::{Value, value::RawValue};
 
 /// What a member's disk holds. The JSON has kilobytes for each queue, and only brokers read it. So the operator does
 /// not parse it, which saves memory.
-pub type Survey = Box<RawValue>;
+pub type RawInventory = Box<RawValue>;
 
 /// Nothing becomes durable on the member for this time; 0 ends the freeze.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub struct Frozen {
     pub frozen_for_seconds: u64,
 }
 
-/// `S` is a list of surveys: parsed in a broker, and of [`Survey`]s elsewhere.
+/// `S` is a list of surveys: parsed in a broker, and of [`RawInventory`]s elsewhere.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PlanRequest<S> {
@@ -78,7 +78,7 @@ pub struct QueueRecoveryPlan {
 }
 
 /// The nonce of an interrupted recovery with the same plan, if the surveyed disk has already applied its part.
-pub fn begun_under(plan_hash: &str, survey: &Survey) -> Option<u64> {
+pub fn begun_under(plan_hash: &str, survey: &RawInventory) -> Option<u64> {
     #[derive(Deserialize)]
     struct Surveyed {
         record: Option<Record>,
@@ -103,7 +103,7 @@ pub struct RecoveryPlan<P = PlannedCluster> {
     pub needed: bool,
     /// May confirmed messages or metadata be lost?
     pub may_lose: bool,
-    pub person_needed: PersonNeeded,
+    pub person_needed: ApprovalNeeded,
     pub plan: P,
 }
 
@@ -111,12 +111,12 @@ pub struct RecoveryPlan<P = PlannedCluster> {
 /// members failed, `on_shutdown` if they were stopped on purpose.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct PersonNeeded {
+pub struct ApprovalNeeded {
     pub on_failure: Option<String>,
     pub on_shutdown: Option<String>,
 }
 
-impl Default for PersonNeeded {
+impl Default for ApprovalNeeded {
     /// Older brokers do not send this field. A person then has to approve every recovery.
     fn default() -> Self {
         let unsaid = || Some("the broker does not say whether the policies allow it".to_owned());
@@ -132,12 +132,12 @@ pub struct PlannedCluster {
     pub absent: Vec<String>,
     pub names: BTreeMap<u64, String>,
     /// All groups, beginning with the metadata group.
-    pub groups: Vec<PlannedGroup>,
+    pub groups: Vec<PlannedRaftGroup>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct PlannedGroup {
+pub struct PlannedRaftGroup {
     pub group: u64,
     /// `whole`, `unborn` or `deleted`. Any other value means that something may be lost.
     pub outcome: String,
@@ -168,7 +168,7 @@ pub struct PlannedPosition {
     pub stamped_ms: u64,
 }
 
-impl PlannedGroup {
+impl PlannedRaftGroup {
     pub fn has_diverged(&self) -> bool {
         self.outcome == "diverged"
     }

@@ -60,7 +60,7 @@ calls! {
     /// Only the leader of the metadata group can answer.
     GetRebalance: GET "/v1/rebalance" => Rebalance;
     DrainLeaders: POST "/v1/drain-leaders", Drain => Drained;
-    GetGroups { limit: usize }: GET "/v1/groups" ? "limit={limit}" => Groups;
+    GetGroups { limit: usize }: GET "/v1/groups" ? "limit={limit}" => RaftGroupList;
     TransferLeader { id: u64 }: POST "/v1/groups/{id}/transfer", Transfer => Done;
     /// Gives up the messages that only this member's diverged replicas have.
     DiscardDiverged: POST "/v1/diverged/discard" => Done;
@@ -118,7 +118,7 @@ calls! {
     GetVhostRestore { vhost: String }: GET "/v1/restore-in-place/{vhost}" => RestoreId;
 
     FreezeMember: POST "/v1/recovery/freeze", Freeze => Frozen;
-    SurveyDisk: GET "/v1/recovery/survey" => Survey;
+    SurveyDisk: GET "/v1/recovery/survey" => RawInventory;
     /// The body is a [`PlanRequest`].
     PlanRecovery: POST "/v1/recovery/plan", Encoded => RecoveryPlan;
     /// The body is a [`PartRequest`].

@@ -48,7 +48,7 @@ pub struct AdminClient {
     /// `None` only for a management API without TLS.
     tls: Option<Arc<ClientConfig>>,
     token: Option<u64>,
-    most_answer_bytes: usize,
+    max_response_bytes: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -59,12 +59,12 @@ enum Address {
 }
 
 /// An answer with any status.
-pub struct Answer {
+pub struct RawResponse {
     pub status: u16,
     pub body: Bytes,
 }
 
-impl Answer {
+impl RawResponse {
     /// Returns the body of a success, or the reason of a refusal.
     pub fn accepted(self) -> Result<Bytes, CallError> {
         match self.status {
@@ -91,7 +91,7 @@ impl AdminClient {
     }
 
     fn new(address: Address, host: String, tls: Option<Arc<ClientConfig>>) -> Self {
-        Self { address, host, tls, token: None, most_answer_bytes: usize::MAX }
+        Self { address, host, tls, token: None, max_response_bytes: usize::MAX }
     }
 
     /// Sets the value of [`TOKEN_HEADER`]; `None` if no operator sends the requests.
@@ -100,24 +100,24 @@ impl AdminClient {
     }
 
     /// Makes a longer answer count as none, which limits the caller's memory.
-    pub fn with_most_answer_bytes(self, most_answer_bytes: usize) -> Self {
-        Self { most_answer_bytes, ..self }
+    pub fn with_max_response_bytes(self, max_answer_bytes: usize) -> Self {
+        Self { max_response_bytes: max_answer_bytes, ..self }
     }
 
     /// Makes a call.
-    pub async fn ask<C: Call>(&self, call: C, patience: Duration) -> Result<C::Reply, CallError> {
+    pub async fn request<C: Call>(&self, call: C, time_limit: Duration) -> Result<C::Reply, CallError> {
         let body = call.body()?;
-        self.upload(call, Full::new(body), patience).await
+        self.upload(call, Full::new(body), time_limit).await
     }
 
     /// Makes a call with a body that is read while it is sent.
-    pub async fn upload<C, B>(&self, call: C, body: B, patience: Duration) -> Result<C::Reply, CallError>
+    pub async fn upload<C, B>(&self, call: C, body: B, time_limit: Duration) -> Result<C::Reply, CallError>
     where
         C: Call,
         B: Body<Data = Bytes, Error: Into<Failure>> + 'static,
     {
         let path = call.path();
-        let answer = self.send(Request::builder().method(C::METHOD).uri(&path), body, patience).await?;
+        let answer = self.send(Request::builder().method(C::METHOD).uri(&path), body, time_limit).await?;
         parsed(&path, &answer.accepted()?)
     }
 
@@ -127,35 +127,40 @@ impl AdminClient {
         method: Method,
         path: &str,
         body: Option<&Value>,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Value, CallError> {
         let body = body.map(Value::to_string).unwrap_or_default();
-        let answer = self.answer(Request::builder().method(method).uri(path), body.into(), patience).await?;
+        let answer = self.request_raw(Request::builder().method(method).uri(path), body.into(), time_limit).await?;
         parsed(path, &answer.accepted()?)
     }
 
     /// Sends a `GET`, and returns the status and the JSON answer, whatever the status is.
-    pub async fn look(&self, path: &str, patience: Duration) -> Result<(u16, Value), CallError> {
-        let answer = self.answer(Request::get(path), Bytes::new(), patience).await?;
+    pub async fn get_with_status(&self, path: &str, time_limit: Duration) -> Result<(u16, Value), CallError> {
+        let answer = self.request_raw(Request::get(path), Bytes::new(), time_limit).await?;
         Ok((answer.status, parsed(path, &answer.body)?))
     }
 
     /// Sends any request, and returns the answer, whatever its status is.
-    pub async fn answer(&self, head: request::Builder, body: Bytes, patience: Duration) -> Result<Answer, CallError> {
-        self.send(head, Full::new(body), patience).await
+    pub async fn request_raw(
+        &self,
+        head: request::Builder,
+        body: Bytes,
+        time_limit: Duration,
+    ) -> Result<RawResponse, CallError> {
+        self.send(head, Full::new(body), time_limit).await
     }
 
-    async fn send<B>(&self, head: request::Builder, body: B, patience: Duration) -> Result<Answer, CallError>
+    async fn send<B>(&self, head: request::Builder, body: B, time_limit: Duration) -> Result<RawResponse, CallError>
     where
         B: Body<Data = Bytes, Error: Into<Failure>> + 'static,
     {
-        match timeout(patience, self.exchange(head, body)).await {
+        match timeout(time_limit, self.exchange(head, body)).await {
             Ok(answer) => answer.map_err(|error| CallError::Unreachable(error.to_string())),
-            Err(_) => Err(CallError::Unreachable(format!("nothing within {patience:?}"))),
+            Err(_) => Err(CallError::Unreachable(format!("nothing within {time_limit:?}"))),
         }
     }
 
-    async fn exchange<B>(&self, head: request::Builder, body: B) -> Result<Answer, Failure>
+    async fn exchange<B>(&self, head: request::Builder, body: B) -> Result<RawResponse, Failure>
     where
         B: Body<Data = Bytes, Error: Into<Failure>> + 'static,
     {
@@ -170,8 +175,8 @@ impl AdminClient {
         let mut answer = pin!(async {
             let response = sender.send_request(request).await?;
             let status = response.status().as_u16();
-            let body = Limited::new(response.into_body(), self.most_answer_bytes).collect().await?.to_bytes();
-            Ok::<_, Failure>(Answer { status, body })
+            let body = Limited::new(response.into_body(), self.max_response_bytes).collect().await?.to_bytes();
+            Ok::<_, Failure>(RawResponse { status, body })
         });
         // The answer arrives only while the connection is polled. It may be complete although the connection has
         // failed: a member that refuses a long body does not read the rest of it.

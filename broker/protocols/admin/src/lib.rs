@@ -2,13 +2,13 @@
 //! with its method, path, body and reply, and [`AdminClient`] sends them. The bodies and replies are those of
 //! [`holdfast_admin_types`].
 
-pub mod authentication;
+pub mod authentication_config;
 mod call;
 pub mod calls;
 mod client;
-mod refusal;
+mod errors;
 
 pub use call::{Call, Done, Encoded, percent_encoded};
-pub use client::{ADMIN_PORT, AdminClient, Answer, TOKEN_HEADER};
+pub use client::{ADMIN_PORT, AdminClient, RawResponse, TOKEN_HEADER};
+pub use errors::{CallError, ErrorBody, STARTING};
 pub use holdfast_admin_types::*;
-pub use refusal::{CallError, ErrorBody, STARTING};

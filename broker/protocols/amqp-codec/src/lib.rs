@@ -9,26 +9,26 @@
 //! - [`FieldTable`] is a validated table in its encoded form.
 
 mod arguments;
+mod client_handshake;
 mod content;
 mod error;
 mod frame;
-mod login;
 mod method;
 mod properties;
+mod strings;
 mod table;
-mod text;
 
 pub use arguments::{ArgumentReader, ArgumentWriter};
+pub use client_handshake::PlainLogin;
 pub use content::{ContentHeader, body_frames, write_body_frame, write_frame_end};
 pub use error::{ReplyCode, WireError};
 pub use frame::{
     FRAME_END, FRAME_OVERHEAD_BYTES, Frame, FrameDecoder, FrameKind, PROTOCOL_HEADER, ProtocolHeader, write_heartbeat,
 };
-pub use login::PlainLogin;
 pub use method::{Method, MethodId};
 pub use properties::{BasicProperties, Properties};
+pub use strings::{LongStr, ShortStr};
 pub use table::{FieldArray, FieldTable, FieldValue, TableIter};
-pub use text::{LongStr, ShortStr};
 
 /// The class id of all methods and headers that carry content.
 pub const BASIC_CLASS: u16 = 60;

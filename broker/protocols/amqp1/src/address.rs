@@ -4,7 +4,7 @@ use holdfast_amqp_codec::ShortStr;
 use holdfast_session::Refusal;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, percent_decode_str, percent_encode};
 
-use crate::fault::invalid;
+use crate::error::invalid;
 
 /// The node that takes the requests of [`crate::management`].
 pub(crate) const MANAGEMENT: &str = "/management";

@@ -5,24 +5,24 @@ use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_session::dialect::links::LinkEvent;
-use holdfast_session::dialect::{Dialect, Event, Session, Step};
+use holdfast_session::adapter::amqp1_links::LinkEvent;
+use holdfast_session::adapter::{Event, ProtocolAdapter, Session, Step};
 use holdfast_session::{Needs, Refusal};
 
-use crate::codec::{EMPTY_FRAME, Frame, Kind, MOST_DEPTH, SASL_HEADER};
-use crate::fault::{Fault, required, unexpected, unsupported};
-use crate::inbound::Inbound;
-use crate::links::Link;
-use crate::login::{Admission, MOST_FRAME_BYTES};
-use crate::outbound::Outbound;
-use crate::requests::Requests;
+use crate::codec::{EMPTY_FRAME, Frame, Kind, MAX_DEPTH, SASL_HEADER};
+use crate::control_requests::Requests;
+use crate::error::{Amqp1Error, required, unexpected, unsupported};
+use crate::handshake::{Admission, MAX_FRAME_BYTES};
+use crate::inbound_links::Inbound;
+use crate::link_lifecycle::Link;
+use crate::outbound_links::Outbound;
 use crate::transactions::Transactions;
 use crate::transport::Transport;
 
 /// Until `open`. The size of a token is added to it.
-const MOST_LOGIN_FRAME_BYTES: u32 = 8192;
+const MAX_LOGIN_FRAME_BYTES: u32 = 8192;
 /// What may still arrive after an alarm has taken the publishers' credit. Beyond it, the socket is not read.
-const MOST_BLOCKED_BYTES: usize = 1 << 20;
+const MAX_BLOCKED_BYTES: usize = 1 << 20;
 /// About what the record of an unsettled delivery takes.
 pub(crate) const RECORD_BYTES: usize = 48;
 
@@ -92,7 +92,7 @@ impl Amqp1 {
             Kind::Attach => {
                 let [_, handle] = frame.performative.fields();
                 let link = lane().and_then(|it| self.links.get(it.channels.get(&handle.uint()?)?));
-                link.is_some_and(|it| it.farewell.is_some())
+                link.is_some_and(|it| it.client_detach.is_some())
             }
             _ => false,
         }
@@ -101,7 +101,7 @@ impl Amqp1 {
     /// Carries out one whole frame, or postpones it.
     fn frame(&mut self, bytes: Bytes, session: &mut Session) -> Result<Step, Refusal> {
         let frame = Frame::parse(&bytes).ok_or_else(|| {
-            Refusal::new(ReplyCode::SyntaxError, format!("a frame is malformed, or nested more than {MOST_DEPTH} deep"))
+            Refusal::new(ReplyCode::SyntaxError, format!("a frame is malformed, or nested more than {MAX_DEPTH} deep"))
         })?;
         let Frame { channel: lane, performative, payload } = frame;
         // A heartbeat. The session has already noted that bytes arrived.
@@ -152,7 +152,7 @@ impl Amqp1 {
             if let Some(credit) = credit.uint() {
                 link.set_credit(count.uint().unwrap_or(0), credit, drain.is_true());
             }
-            link.go_on(&mut self.transport, session);
+            link.advance(&mut self.transport, session);
         } else if let Some(link) = channel.and_then(|it| self.inbound.get_mut(&it)) {
             link.flow(count.uint(), echo.is_true(), &mut self.transport, session);
             link.refill(self.blocked_bytes.is_some(), &mut self.transport, session);
@@ -198,7 +198,7 @@ impl Amqp1 {
     }
 }
 
-impl Dialect for Amqp1 {
+impl ProtocolAdapter for Amqp1 {
     fn web_name(&self) -> &'static str {
         "Web AMQP 1-0"
     }
@@ -224,7 +224,7 @@ impl Dialect for Amqp1 {
     }
 
     fn restrains_publishers(&self) -> bool {
-        self.blocked_bytes.is_some_and(|bytes| bytes < MOST_BLOCKED_BYTES)
+        self.blocked_bytes.is_some_and(|bytes| bytes < MAX_BLOCKED_BYTES)
     }
 
     fn event(&mut self, event: Event, session: &mut Session) -> Result<(), Refusal> {
@@ -239,7 +239,8 @@ impl Dialect for Amqp1 {
                 }
             }
             Event::Cancelled { channel } => {
-                let fault = Fault::new("amqp:resource-deleted", "the queue is gone, or the user may no longer read it");
+                let fault =
+                    Amqp1Error::new("amqp:resource-deleted", "the queue is gone, or the user may no longer read it");
                 self.end_link(channel, Some(fault), session);
             }
             // A failed request gets a response, and its link stays attached.
@@ -271,9 +272,9 @@ impl Dialect for Amqp1 {
             return Ok(Step::NeedsInput);
         };
         let most = if self.phase == Phase::Open {
-            MOST_FRAME_BYTES
+            MAX_FRAME_BYTES
         } else {
-            MOST_LOGIN_FRAME_BYTES + session.config().token_max_bytes
+            MAX_LOGIN_FRAME_BYTES + session.config().token_max_bytes
         };
         // Checked before the frame has arrived, so that it is never buffered.
         if size > most as usize {

@@ -40,12 +40,12 @@
 //! |---|---|
 //! | `codec` | values and frames |
 //! | `message` | a message's sections as a stored message, and back |
-//! | `address`, `fault` | what addresses mean; error conditions |
-//! | `connection`, `login` | who gets which frame and event; SASL and `open` |
+//! | `address`, `error` | what addresses mean; error conditions |
+//! | `connection`, `handshake` | who gets which frame and event; SASL and `open` |
 //! | `transport` | sessions, their windows, and the frames that leave |
-//! | `links`, `sources` | `attach` and `detach`; the queues and filters of consumers |
-//! | `inbound`, `outbound` | transfers from the client; transfers to it, with credit, drains and outcomes |
-//! | `requests`, `management`, `transactions` | messages to the broker itself, and their two kinds |
+//! | `link_lifecycle`, `consumer_sources` | `attach` and `detach`; the queues and filters of consumers |
+//! | `inbound_links`, `outbound_links` | transfers from the client; transfers to it, with credit, drains and outcomes |
+//! | `control_requests`, `management`, `transactions` | messages to the broker itself, and their two kinds |
 
 /// Forwards to `holdfast_queue::planted_bug!`. This crate depends on that one only with the feature `mutants`.
 macro_rules! planted_bug {
@@ -58,15 +58,15 @@ macro_rules! planted_bug {
 mod address;
 pub mod codec;
 mod connection;
-mod fault;
-mod inbound;
-mod links;
-mod login;
+mod consumer_sources;
+mod control_requests;
+mod error;
+mod handshake;
+mod inbound_links;
+mod link_lifecycle;
 mod management;
 mod message;
-mod outbound;
-mod requests;
-mod sources;
+mod outbound_links;
 mod transactions;
 mod transport;
 

@@ -13,15 +13,15 @@
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
-use holdfast_session::dialect::Session;
-use holdfast_session::dialect::links::{Bound, LinkCall, QueueFacts};
+use holdfast_session::adapter::Session;
+use holdfast_session::adapter::amqp1_links::{LinkCall, ListedBinding, QueueAttributes};
 use holdfast_session::{Refusal, Reply};
 use percent_encoding::percent_decode_str;
 
 use crate::address::{decoded, encoded, short};
-use crate::codec::{Kind, Out, Value};
-use crate::fault::{invalid, no_queue, required};
-use crate::links::delete_queue;
+use crate::codec::{Kind, OutValue, Value};
+use crate::error::{invalid, no_queue, required};
+use crate::link_lifecycle::delete_queue;
 use crate::message::{Sections, table_of};
 
 /// What must be remembered of a request in order to respond to it.
@@ -69,7 +69,7 @@ enum Change {
 
 #[derive(Debug)]
 pub(crate) struct Binding {
-    bound: Bound,
+    bound: ListedBinding,
     destination: ShortStr,
     kind: NodeKind,
 }
@@ -79,7 +79,7 @@ impl Binding {
         let name = |key| short(required(key, body.get(key).text())?);
         let kind = if body.get(NodeKind::Queue.key()).is_null() { NodeKind::Exchange } else { NodeKind::Queue };
         let key = short(body.get("binding_key").text().unwrap_or_default())?;
-        let bound = Bound { source: name("source")?, key, arguments: table_of(body.get("arguments")) };
+        let bound = ListedBinding { source: name("source")?, key, arguments: table_of(body.get("arguments")) };
         Ok(Self { bound, destination: name(kind.key())?, kind })
     }
 
@@ -88,13 +88,14 @@ impl Binding {
         let get = |key| text.split(separator).find_map(|it| it.strip_prefix(key)?.strip_prefix('='));
         let name = |key| decoded(required(key, get(key))?);
         let arguments = FieldTable::parse(percent_decode_str(get("args").unwrap_or_default()).collect());
-        let bound = Bound { source: name("src")?, key: name("key")?, arguments: required("args", arguments.ok())? };
+        let bound =
+            ListedBinding { source: name("src")?, key: name("key")?, arguments: required("args", arguments.ok())? };
         let kind = if get(NodeKind::Queue.parameter()).is_some() { NodeKind::Queue } else { NodeKind::Exchange };
         Ok(Self { bound, destination: name(kind.parameter())?, kind })
     }
 
     fn method(self, change: Change) -> Result<Method, Refusal> {
-        let Self { bound: Bound { source, key: routing_key, arguments }, destination, kind } = self;
+        let Self { bound: ListedBinding { source, key: routing_key, arguments }, destination, kind } = self;
         Ok(match (kind, change) {
             // The channel would take its last queue.
             _ if destination.is_empty() => return Err(invalid("the destination of a binding needs a name")),
@@ -115,17 +116,17 @@ impl Binding {
 
     /// An entry of the response to `GET`. Its location has the whole arguments, so `DELETE` needs no lookup.
     fn encode(&self, arguments: &FieldTable) -> Vec<u8> {
-        let Self { bound: Bound { source, key, .. }, destination, kind } = self;
+        let Self { bound: ListedBinding { source, key, .. }, destination, kind } = self;
         let parameter = kind.parameter();
         let [src, dst, with] = [source, destination, key].map(|it| encoded(it.as_bytes()));
         map(&[
-            ("source", Out::Text(source.as_str())),
-            (kind.key(), Out::Text(destination.as_str())),
-            ("binding_key", Out::Text(key.as_str())),
-            ("arguments", Out::Field(&FieldValue::Table(arguments.clone()))),
+            ("source", OutValue::Text(source.as_str())),
+            (kind.key(), OutValue::Text(destination.as_str())),
+            ("binding_key", OutValue::Text(key.as_str())),
+            ("arguments", OutValue::Field(&FieldValue::Table(arguments.clone()))),
             (
                 "location",
-                Out::Text(&format!(
+                OutValue::Text(&format!(
                     "/bindings/src={src};{parameter}={dst};key={with};args={}",
                     encoded(arguments.as_bytes())
                 )),
@@ -134,8 +135,8 @@ impl Binding {
     }
 }
 
-fn map(entries: &[(&str, Out)]) -> Vec<u8> {
-    Out::Map(&entries.iter().flat_map(|(key, value)| [Out::Text(key), *value]).collect::<Vec<_>>()).to_vec()
+fn map(entries: &[(&str, OutValue)]) -> Vec<u8> {
+    OutValue::Map(&entries.iter().flat_map(|(key, value)| [OutValue::Text(key), *value]).collect::<Vec<_>>()).to_vec()
 }
 
 /// Makes the request's calls, or none if it fails.
@@ -226,7 +227,7 @@ impl From<Refusal> for Response {
             ReplyCode::InternalError => "500",
             _ => "400",
         };
-        Self { status, body: Out::Text(&text).to_vec() }
+        Self { status, body: OutValue::Text(&text).to_vec() }
     }
 }
 
@@ -234,28 +235,35 @@ impl Response {
     /// The response as a message, whose `correlation-id` is the request's `message-id`.
     pub fn encode(&self, request: &[u8]) -> Vec<u8> {
         let [id] = Sections::of_request(request).unwrap_or_default().properties.fields();
-        let properties = [Out::Null, Out::Null, Out::Null, Out::Text(self.status), Out::Null, Out::Raw(id.raw)];
-        let mut out = Out::Composite(Kind::Properties, &properties).to_vec();
-        Out::Described(Kind::ApplicationProperties, &Out::Map(&["http:response", "1.1"].map(Out::Text)))
+        let properties = [
+            OutValue::Null,
+            OutValue::Null,
+            OutValue::Null,
+            OutValue::Text(self.status),
+            OutValue::Null,
+            OutValue::Raw(id.raw),
+        ];
+        let mut out = OutValue::Composite(Kind::Properties, &properties).to_vec();
+        OutValue::Described(Kind::ApplicationProperties, &OutValue::Map(&["http:response", "1.1"].map(OutValue::Text)))
             .write(&mut out);
-        Out::Described(Kind::Value, &Out::Raw(&self.body)).write(&mut out);
+        OutValue::Described(Kind::Value, &OutValue::Raw(&self.body)).write(&mut out);
         out
     }
 }
 
-fn queue_body(name: &ShortStr, vhost: &str, facts: &QueueFacts, messages: u32, consumers: u32) -> Vec<u8> {
+fn queue_body(name: &ShortStr, vhost: &str, facts: &QueueAttributes, messages: u32, consumers: u32) -> Vec<u8> {
     map(&[
-        ("name", Out::Text(name.as_str())),
-        ("vhost", Out::Text(vhost)),
-        ("durable", Out::Bool(facts.durable)),
-        ("exclusive", Out::Bool(facts.exclusive)),
-        ("auto_delete", Out::Bool(facts.auto_delete)),
-        ("type", Out::Text(facts.kind)),
-        ("arguments", Out::Field(&FieldValue::Table(facts.arguments.clone()))),
-        ("leader", facts.leader.as_deref().map_or(Out::Null, Out::Text)),
-        ("replicas", Out::Array(&facts.replicas.iter().map(|it| Out::Text(it)).collect::<Vec<_>>())),
-        ("message_count", Out::Ulong(messages.into())),
-        ("consumer_count", Out::Uint(consumers)),
+        ("name", OutValue::Text(name.as_str())),
+        ("vhost", OutValue::Text(vhost)),
+        ("durable", OutValue::Bool(facts.durable)),
+        ("exclusive", OutValue::Bool(facts.exclusive)),
+        ("auto_delete", OutValue::Bool(facts.auto_delete)),
+        ("type", OutValue::Text(facts.kind)),
+        ("arguments", OutValue::Field(&FieldValue::Table(facts.arguments.clone()))),
+        ("leader", facts.leader.as_deref().map_or(OutValue::Null, OutValue::Text)),
+        ("replicas", OutValue::Array(&facts.replicas.iter().map(|it| OutValue::Text(it)).collect::<Vec<_>>())),
+        ("message_count", OutValue::Ulong(messages.into())),
+        ("consumer_count", OutValue::Uint(consumers)),
     ])
 }
 
@@ -282,10 +290,10 @@ impl Operation {
             (Self::GetBindings(wanted), [Reply::Bindings(all)], _) => {
                 let found = all.iter().filter(|it| it.source == wanted.bound.source && it.key == wanted.bound.key);
                 let found: Vec<_> = found.map(|it| wanted.encode(&it.arguments)).collect();
-                ("200", Out::List(&found.iter().map(|it| Out::Raw(it)).collect::<Vec<_>>()).to_vec())
+                ("200", OutValue::List(&found.iter().map(|it| OutValue::Raw(it)).collect::<Vec<_>>()).to_vec())
             }
-            (_, [Reply::Messages(count)], _) => ("200", map(&[("message_count", Out::Ulong((*count).into()))])),
-            _ => ("204", Out::Null.to_vec()),
+            (_, [Reply::Messages(count)], _) => ("200", map(&[("message_count", OutValue::Ulong((*count).into()))])),
+            _ => ("204", OutValue::Null.to_vec()),
         };
         Response { status, body }
     }

@@ -11,15 +11,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{Method, ShortStr};
-use holdfast_session::dialect::Session;
+use holdfast_session::adapter::Session;
 use holdfast_session::{Outcome, Refusal};
 
-use crate::codec::{Kind, Out, Value};
+use crate::codec::{Kind, OutValue, Value};
 use crate::connection::RECORD_BYTES;
-use crate::fault::{Fault, invalid, over_limit, unsupported};
-use crate::inbound::Publication;
-use crate::requests::Ending;
-use crate::transport::{ACCEPTED, Unsettled, most_channels};
+use crate::control_requests::RequestOutcome;
+use crate::error::{Amqp1Error, invalid, over_limit, unsupported};
+use crate::inbound_links::Publication;
+use crate::transport::{ACCEPTED, Unsettled, max_channels};
 
 /// Tells the client that its commit has become a rollback (§4.5.8).
 const ROLLBACK: &str = "amqp:transaction:rollback";
@@ -54,7 +54,7 @@ struct Transaction {
     settlements: BTreeMap<u16, Vec<(u64, Outcome)>>,
     bytes: usize,
     /// Why it cannot succeed any more.
-    doom: Option<Fault>,
+    doom: Option<Amqp1Error>,
     /// The settlements were sent. Their channels are listed until they are durable.
     is_settling: bool,
 }
@@ -67,8 +67,8 @@ impl Transaction {
         }
     }
 
-    fn ending(self) -> Ending {
-        self.doom.map_or_else(|| Ending::State(ACCEPTED.to_vec()), Ending::Failed)
+    fn ending(self) -> RequestOutcome {
+        self.doom.map_or_else(|| RequestOutcome::State(ACCEPTED.to_vec()), RequestOutcome::Failed)
     }
 }
 
@@ -87,8 +87,8 @@ pub(crate) fn no_xa() -> Refusal {
     unsupported("XA (distributed) transactions", "use local transactions")
 }
 
-fn unknown() -> Fault {
-    Fault::new("amqp:transaction:unknown-id", "the transaction has ended, or was never declared")
+fn unknown() -> Amqp1Error {
+    Amqp1Error::new("amqp:transaction:unknown-id", "the transaction has ended, or was never declared")
 }
 
 impl Transactions {
@@ -98,7 +98,7 @@ impl Transactions {
         id: TransactionId,
         publication: Result<Publication, Refusal>,
         session: &Session,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), Amqp1Error> {
         let (transaction, most) =
             (self.open.get_mut(&id).ok_or_else(unknown)?, session.config().assembly_max_bytes / 4);
         let refusal = match publication {
@@ -116,7 +116,7 @@ impl Transactions {
             )),
             Err(refusal) => refusal,
         };
-        transaction.doom = Some(Fault::new(ROLLBACK, &refusal.text));
+        transaction.doom = Some(Amqp1Error::new(ROLLBACK, &refusal.text));
         Err(refusal.into())
     }
 
@@ -141,18 +141,20 @@ impl Transactions {
         coordinator: u16,
         request: Value,
         session: &mut Session,
-    ) -> Result<Option<Ending>, Fault> {
+    ) -> Result<Option<RequestOutcome>, Amqp1Error> {
         let [id, fails] = request.fields();
         match request.kind() {
             // The only field of `declare` is `global-id`.
             Some(Kind::Declare) if !id.is_null() => Err(no_xa().into()),
-            Some(Kind::Declare) if self.open.len() >= most_channels(session).into() => {
+            Some(Kind::Declare) if self.open.len() >= max_channels(session).into() => {
                 Err(over_limit(format!("a connection has at most {} open transactions", self.open.len())).into())
             }
             Some(Kind::Declare) => {
                 self.last.0 += 1;
                 self.open.insert(self.last, Transaction { coordinator, ..Transaction::default() });
-                Ok(Some(Ending::State(Out::Composite(Kind::Declared, &[Out::Binary(&self.last.to_bytes())]).to_vec())))
+                Ok(Some(RequestOutcome::State(
+                    OutValue::Composite(Kind::Declared, &[OutValue::Binary(&self.last.to_bytes())]).to_vec(),
+                )))
             }
             Some(Kind::Discharge) => {
                 let mut transaction = self.open.remove(&TransactionId::of(id)).ok_or_else(unknown)?;
@@ -170,7 +172,7 @@ impl Transactions {
     }
 
     /// Publishes come first: a crash before the settlements then repeats a message, and loses none.
-    fn commit(&mut self, mut transaction: Transaction, session: &mut Session) -> Option<Ending> {
+    fn commit(&mut self, mut transaction: Transaction, session: &mut Session) -> Option<RequestOutcome> {
         let (channel, publications) = (transaction.coordinator, std::mem::take(&mut transaction.publications));
         self.committing.insert(channel, transaction);
         if publications.is_empty() {
@@ -187,7 +189,7 @@ impl Transactions {
     pub fn returned(&mut self, coordinator: u16) {
         if let Some(transaction) = self.committing.get_mut(&coordinator) {
             transaction.doom =
-                Some(Fault::new(ROLLBACK, "a message has reached no queue; other queues may have stored theirs"));
+                Some(Amqp1Error::new(ROLLBACK, "a message has reached no queue; other queues may have stored theirs"));
         }
     }
 
@@ -197,9 +199,9 @@ impl Transactions {
         coordinator: u16,
         result: Result<(), Refusal>,
         session: &mut Session,
-    ) -> Option<Ending> {
+    ) -> Option<RequestOutcome> {
         let mut transaction = self.committing.remove(&coordinator)?;
-        transaction.doom = result.err().map(|refusal| Fault::new(ROLLBACK, &refusal.text)).or(transaction.doom);
+        transaction.doom = result.err().map(|refusal| Amqp1Error::new(ROLLBACK, &refusal.text)).or(transaction.doom);
         if transaction.doom.is_some() || transaction.settlements.is_empty() {
             transaction.roll_back(session);
             return Some(transaction.ending());
@@ -214,7 +216,7 @@ impl Transactions {
     }
 
     /// Returns the commits that have waited only for this channel, with their coordinators.
-    pub fn settled(&mut self, channel: u16) -> Vec<(u16, Ending)> {
+    pub fn settled(&mut self, channel: u16) -> Vec<(u16, RequestOutcome)> {
         let is_done = |_: &u16, it: &mut Transaction| {
             it.is_settling && {
                 it.settlements.remove(&channel);
@@ -235,7 +237,7 @@ impl Transactions {
         for transaction in self.open.values_mut().chain(self.committing.values_mut()) {
             if transaction.settlements.remove(&channel).is_some() {
                 transaction.doom =
-                    Some(Fault::new(ROLLBACK, "a consumer of the transaction has ended before the commit"));
+                    Some(Amqp1Error::new(ROLLBACK, "a consumer of the transaction has ended before the commit"));
             }
         }
     }

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_session::Refusal;
-use holdfast_session::dialect::Session;
+use holdfast_session::adapter::Session;
 
-use crate::codec::{Kind, Out, Value, write_frame};
-use crate::fault::{over_limit, required, unexpected};
+use crate::codec::{Kind, OutValue, Value, write_frame};
+use crate::error::{over_limit, required, unexpected};
 
 /// Credit and the socket limit what a client sends. Each `flow` renews the window.
 const WINDOW: u32 = i32::MAX as u32;
-pub(crate) const ACCEPTED: Out = Out::Composite(Kind::Accepted, &[]);
+pub(crate) const ACCEPTED: OutValue = OutValue::Composite(Kind::Accepted, &[]);
 
 /// The numbers by which the client and the session know a link.
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +64,7 @@ struct Accepted {
 pub(crate) struct Transport {
     pub lanes: BTreeMap<u16, Lane>,
     /// The smaller of both sides' `max-frame-size`.
-    pub most_frame_bytes: usize,
+    pub max_frame_bytes: usize,
     /// Bytes of deliveries that wait for a window or for credit.
     pub parked_bytes: usize,
     accepted: Option<Accepted>,
@@ -73,7 +73,7 @@ pub(crate) struct Transport {
 }
 
 /// The most sessions, links and transactions of a connection.
-pub(crate) fn most_channels(session: &Session) -> u16 {
+pub(crate) fn max_channels(session: &Session) -> u16 {
     Some(session.config().channel_max).filter(|most| *most > 0).unwrap_or(u16::MAX)
 }
 
@@ -92,7 +92,7 @@ impl Transport {
 
     /// Responds at once, since the engine knows nothing of lanes.
     pub fn begin(&mut self, lane: u16, begin: Value, session: &mut Session) -> Result<(), Refusal> {
-        let ([_, next, window], most) = (begin.fields(), most_channels(session));
+        let ([_, next, window], most) = (begin.fields(), max_channels(session));
         if lane > most {
             return Err(over_limit(format!("channel {lane} is above the channel-max of {most}")));
         }
@@ -102,7 +102,13 @@ impl Transport {
             return Err(unexpected(format!("a session has begun on channel {lane} already")));
         }
         // `remote-channel`, `next-outgoing-id`, `incoming-window`, `outgoing-window`, `handle-max` (§2.7.2).
-        let fields = [Out::Ushort(lane), Out::Uint(0), Out::Uint(WINDOW), Out::Uint(WINDOW), Out::Uint(most.into())];
+        let fields = [
+            OutValue::Ushort(lane),
+            OutValue::Uint(0),
+            OutValue::Uint(WINDOW),
+            OutValue::Uint(WINDOW),
+            OutValue::Uint(most.into()),
+        ];
         self.send(lane, Kind::Begin, &fields, session);
         Ok(())
     }
@@ -116,7 +122,7 @@ impl Transport {
     }
 
     /// Pending acceptances leave first, so that a `detach` or `close` never overtakes them.
-    pub fn send(&mut self, lane: u16, kind: Kind, fields: &[Out], session: &mut Session) {
+    pub fn send(&mut self, lane: u16, kind: Kind, fields: &[OutValue], session: &mut Session) {
         self.flush(session);
         write_frame(lane, kind, fields, 0, &mut self.scratch);
         session.write(&self.scratch);
@@ -125,7 +131,7 @@ impl Transport {
     }
 
     /// The payload is written by itself, which saves copying it into the frame's buffer.
-    pub fn send_transfer(&mut self, lane: u16, fields: &[Out], payload: &[u8], mut write: impl FnMut(&[u8])) {
+    pub fn send_transfer(&mut self, lane: u16, fields: &[OutValue], payload: &[u8], mut write: impl FnMut(&[u8])) {
         write_frame(lane, Kind::Transfer, fields, payload.len(), &mut self.scratch);
         write(&self.scratch);
         write(payload);
@@ -133,20 +139,20 @@ impl Transport {
     }
 
     /// `link` has the fields from `handle` on.
-    pub fn send_flow(&mut self, lane: u16, link: &[Out], session: &mut Session) {
+    pub fn send_flow(&mut self, lane: u16, link: &[OutValue], session: &mut Session) {
         let Some(state) = self.lanes.get(&lane) else { return };
-        let own = [state.next_incoming, WINDOW, state.next_outgoing, WINDOW].map(Out::Uint);
+        let own = [state.next_incoming, WINDOW, state.next_outgoing, WINDOW].map(OutValue::Uint);
         self.send(lane, Kind::Flow, &[&own, link].concat(), session);
     }
 
     /// Settles a delivery of the client, unless it came settled and so has no id.
-    pub fn dispose(&mut self, lane: u16, id: Option<u32>, state: Out, session: &mut Session) {
+    pub fn dispose(&mut self, lane: u16, id: Option<u32>, state: OutValue, session: &mut Session) {
         let Some(id) = id else { return };
-        if !matches!(state, Out::Composite(Kind::Accepted, _)) {
+        if !matches!(state, OutValue::Composite(Kind::Accepted, _)) {
             return self.send(
                 lane,
                 Kind::Disposition,
-                &[Out::Bool(true), Out::Uint(id), Out::Null, Out::Bool(true), state],
+                &[OutValue::Bool(true), OutValue::Uint(id), OutValue::Null, OutValue::Bool(true), state],
                 session,
             );
         }
@@ -162,7 +168,8 @@ impl Transport {
     /// Sends the `disposition` for the deliveries that were accepted since the last one.
     pub fn flush(&mut self, session: &mut Session) {
         if let Some(Accepted { lane, first, last }) = self.accepted.take() {
-            let fields = [Out::Bool(true), Out::Uint(first), Out::Uint(last), Out::Bool(true), ACCEPTED];
+            let fields =
+                [OutValue::Bool(true), OutValue::Uint(first), OutValue::Uint(last), OutValue::Bool(true), ACCEPTED];
             self.send(lane, Kind::Disposition, &fields, session);
         }
     }

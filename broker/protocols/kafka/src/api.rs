@@ -12,7 +12,7 @@ use holdfast_queue::MachineVersion;
 use holdfast_queue::codec::Pieces;
 
 use crate::Code;
-use crate::codec::{Format, MOST_ELEMENTS, Malformed, Reader, TOO_MANY, Wire, Writer};
+use crate::codec::{Format, MAX_ELEMENTS, Malformed, Reader, TOO_MANY, Wire, Writer};
 use crate::messages::*;
 
 /// In place of the first flexible version, for a request that has none.
@@ -25,7 +25,7 @@ const API_VERSIONS: i16 = 18;
 const ABOUT_TRANSACTIONS: [i16; 8] = [24, 25, 26, 27, 28, 61, 65, 66];
 const PRODUCE_WITHOUT_TRANSACTIONS: i16 = 9;
 /// Only Produce requests may be larger. The others are decoded and answered within one round.
-const MOST_OTHER_BYTES: usize = 8 << 20;
+const MAX_OTHER_BYTES: usize = 8 << 20;
 
 struct Api {
     range: ApiRange,
@@ -174,15 +174,15 @@ impl Request {
     /// # Errors
     /// The request is malformed or not supported.
     pub fn decode(frame: Bytes) -> Result<(Header, Request), BadRequest> {
-        Self::decode_within(frame, MOST_ELEMENTS)
+        Self::decode_within(frame, MAX_ELEMENTS)
     }
 
-    /// As [`Request::decode`], but `None` if the request has more than `most_elements`.
-    pub fn decode_if_small(frame: Bytes, most_elements: usize) -> Option<Result<(Header, Request), BadRequest>> {
-        Some(Self::decode_within(frame, most_elements)).filter(|it| !matches!(it, Err(BadRequest::Malformed(TOO_MANY))))
+    /// As [`Request::decode`], but `None` if the request has more than `max_elements`.
+    pub fn decode_if_small(frame: Bytes, max_elements: usize) -> Option<Result<(Header, Request), BadRequest>> {
+        Some(Self::decode_within(frame, max_elements)).filter(|it| !matches!(it, Err(BadRequest::Malformed(TOO_MANY))))
     }
 
-    fn decode_within(frame: Bytes, most_elements: usize) -> Result<(Header, Request), BadRequest> {
+    fn decode_within(frame: Bytes, max_elements: usize) -> Result<(Header, Request), BadRequest> {
         // The client id has the old encoding even in flexible versions.
         let (size, input) = (frame.len(), &mut Reader::new(frame, Format::default()));
         let (key, version) = (Wire::read(input)?, Wire::read(input)?);
@@ -191,13 +191,13 @@ impl Request {
         if key != API_VERSIONS && !header.is_supported() {
             return Err(BadRequest::Unsupported { key, version });
         }
-        if key != PRODUCE && size > MOST_OTHER_BYTES {
+        if key != PRODUCE && size > MAX_OTHER_BYTES {
             return Err(Malformed("it has more than 8 MiB").into());
         }
-        (input.format, input.elements_left) = (header.format(), most_elements);
+        (input.format, input.elements_left) = (header.format(), max_elements);
         input.skip_tags()?;
         let request = Request::read(key, input)?;
-        Ok((Header { elements: most_elements - input.elements_left, ..header }, request))
+        Ok((Header { elements: max_elements - input.elements_left, ..header }, request))
     }
 
     /// Whether a small request is little work and has a small response, whatever the cluster holds.

@@ -14,7 +14,7 @@ pub const TRANSACTION_ACCESS: &str = "transaction.access";
 const DELETE_OFFSETS: &str = "offset.delete";
 
 /// Of one request.
-const MOST_FAILURES: usize = 1_000;
+const MAX_FAILURES: usize = 1_000;
 
 /// A change or a denial.
 #[derive(Debug, PartialEq, Eq)]
@@ -64,10 +64,10 @@ pub fn abridged(mut events: Vec<Event>) -> Vec<Event> {
     let mut failures = 0;
     events.retain(|event| {
         failures += usize::from(event.code != Code::NONE);
-        event.code == Code::NONE || failures <= MOST_FAILURES
+        event.code == Code::NONE || failures <= MAX_FAILURES
     });
-    if let Some(last) = events.iter_mut().rfind(|event| event.code != Code::NONE).filter(|_| failures > MOST_FAILURES) {
-        last.detail = format!("and {} more of the same request", failures - MOST_FAILURES);
+    if let Some(last) = events.iter_mut().rfind(|event| event.code != Code::NONE).filter(|_| failures > MAX_FAILURES) {
+        last.detail = format!("and {} more of the same request", failures - MAX_FAILURES);
     }
     events
 }

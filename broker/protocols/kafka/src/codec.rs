@@ -11,13 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, Bytes};
 use holdfast_queue::codec::Pieces;
-use holdfast_queue::packed::put_varint;
+use holdfast_queue::packed_map::put_varint;
 
 use crate::Code;
 
 /// An element of one byte may take a hundred in memory, so their number is limited too.
-pub const MOST_ELEMENTS: usize = 100_000;
-const MOST_STRING_BYTES: usize = i16::MAX as usize;
+pub const MAX_ELEMENTS: usize = 100_000;
+const MAX_STRING_BYTES: usize = i16::MAX as usize;
 /// Smaller pieces of records are copied.
 const SHARED_BYTES: usize = 4 << 10;
 
@@ -52,7 +52,7 @@ pub struct Reader {
 
 impl Reader {
     pub fn new(bytes: Bytes, format: Format) -> Reader {
-        Reader { format, bytes, elements_left: MOST_ELEMENTS }
+        Reader { format, bytes, elements_left: MAX_ELEMENTS }
     }
 
     /// For bytes that a member has written, which may have any number of elements.
@@ -240,7 +240,7 @@ impl Counted for String {
     const WIDTH: Width = Width::Int16;
 
     fn read_content(length: usize, input: &mut Reader) -> Result<Self, Malformed> {
-        if length > MOST_STRING_BYTES {
+        if length > MAX_STRING_BYTES {
             return Err(Malformed("a string is too long"));
         }
         String::from_utf8(input.take(length)?.to_vec()).map_err(|_| Malformed("a string is not UTF-8"))
@@ -248,7 +248,7 @@ impl Counted for String {
 
     fn write_counted(&self, out: &mut Writer) {
         // An error's text may quote a long string of the request, and must still fit its length field.
-        let text = &self[..self.floor_char_boundary(MOST_STRING_BYTES)];
+        let text = &self[..self.floor_char_boundary(MAX_STRING_BYTES)];
         out.length(Some(text.len()), Self::WIDTH);
         out.buffer.extend_from_slice(text.as_bytes());
     }

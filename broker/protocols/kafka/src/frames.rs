@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use bytes::{Buf, Bytes};
 
 /// The default of Kafka's `socket.request.max.bytes`.
-pub const MOST_BYTES: usize = 100 << 20;
+pub const MAX_BYTES: usize = 100 << 20;
 /// Enough for a SASL message with a large token.
-pub const MOST_BYTES_BEFORE_LOGIN: usize = 68 << 10;
+pub const MAX_BYTES_BEFORE_LOGIN: usize = 68 << 10;
 /// Smaller pieces are joined, so that a client that sends single bytes costs no more memory than others.
 const SMALL_BYTES: usize = 1 << 10;
 

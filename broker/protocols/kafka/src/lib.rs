@@ -20,7 +20,7 @@
 //! | [`groups::Coordinator`] | `handle`, `tick` | `output` | store the changes before it sends the responses |
 //! | [`cleaner::Pass`] | `take` | `step` | go on only when a proposal is applied |
 //!
-//! `groups/classic.rs` and `groups/consumer.rs` draw the states of a group.
+//! `groups/classic_protocol.rs` and `groups/consumer_protocol.rs` draw the states of a group.
 //!
 //! # Mapping to queues
 //!

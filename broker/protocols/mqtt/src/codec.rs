@@ -6,17 +6,17 @@
 //! ```
 
 use bytes::BytesMut;
-use holdfast_session::dialect::MOST_HEADER_BYTES;
+use holdfast_session::adapter::MAX_HEADER_BYTES;
 use rmqtt_codec::error::DecodeError;
 use rmqtt_codec::v3;
 use rmqtt_codec::v5::{self, ConnectAckReason, Packet, PublishAck, PublishAck2, QoS, SubscriptionOptions};
 use tokio_util::codec::{Decoder, Encoder};
 
-use crate::fixups::{fix_connect, fix_message};
-use crate::reason::{Fault, Reason};
+use crate::packet_fixups::{fix_connect, fix_message};
+use crate::reason_codes::{MqttError, Reason};
 
 /// The limit for all packets but `PUBLISH`. A token and a will fit.
-const MOST_CONTROL_BYTES: u64 = 128 << 10;
+const MAX_CONTROL_BYTES: u64 = 128 << 10;
 const CONNECT: u8 = 1;
 pub(crate) const PUBLISH: u8 = 3;
 const QOS_BITS: u8 = 0b110;
@@ -40,7 +40,7 @@ pub(crate) struct Varint {
 }
 
 /// `None` if it is incomplete.
-pub(crate) fn varint(bytes: &[u8]) -> Result<Option<Varint>, Fault> {
+pub(crate) fn varint(bytes: &[u8]) -> Result<Option<Varint>, MqttError> {
     match bytes.iter().take(4).position(|byte| byte & 0x80 == 0) {
         Some(last) => {
             let value = bytes[..=last].iter().rfold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f));
@@ -67,10 +67,10 @@ pub(crate) fn after_topic_and_id(flags: u8, content: &[u8]) -> &[u8] {
 }
 
 /// Checks the size of the properties of a `PUBLISH` in version 5, and makes them readable for the library.
-fn prepare_publish(flags: u8, content: &mut [u8]) -> Result<(), Fault> {
+fn prepare_publish(flags: u8, content: &mut [u8]) -> Result<(), MqttError> {
     let properties = after_topic_and_id(flags, content);
-    if varint(properties)?.is_some_and(|length| length.value > MOST_HEADER_BYTES) {
-        return Err(crate::message::large_properties());
+    if varint(properties)?.is_some_and(|length| length.value > MAX_HEADER_BYTES) {
+        return Err(crate::message_conversion::large_properties());
     }
     let at = content.len() - properties.len();
     fix_message(&mut content[at..]);
@@ -83,7 +83,7 @@ impl Codec {
     }
 
     /// Learns the version from `CONNECT` (§3.1.2.2), and makes the packet readable for the library.
-    fn prepare_connect(&mut self, content: &mut [u8]) -> Result<(), Fault> {
+    fn prepare_connect(&mut self, content: &mut [u8]) -> Result<(), MqttError> {
         self.level = after_string(content).first().copied().unwrap_or_default();
         if matches!(self.level ^ BRIDGE_BIT, 3 | 4) {
             self.level ^= BRIDGE_BIT;
@@ -101,7 +101,7 @@ impl Codec {
     }
 
     /// Takes the next packet from `input`, or returns `None` until it is complete.
-    pub(crate) fn decode(&mut self, input: &mut BytesMut, most_publish_bytes: u64) -> Result<Option<Packet>, Fault> {
+    pub(crate) fn decode(&mut self, input: &mut BytesMut, max_publish_bytes: u64) -> Result<Option<Packet>, MqttError> {
         let Some(&first) = input.first() else { return Ok(None) };
         let kind = first >> 4;
         // §3.1. The first byte is enough to turn away a client of another protocol.
@@ -109,7 +109,7 @@ impl Codec {
             return Err(Reason::ProtocolError.because("an MQTT connection begins with exactly one CONNECT"));
         }
         let Some(Varint { value: length, bytes: length_bytes }) = varint(&input[1..])? else { return Ok(None) };
-        let most = if kind == PUBLISH { most_publish_bytes } else { MOST_CONTROL_BYTES };
+        let most = if kind == PUBLISH { max_publish_bytes } else { MAX_CONTROL_BYTES };
         if length as u64 > most {
             return Err(Reason::TooLarge.because(format!("a packet has {length} bytes, and the limit is {most}")));
         }

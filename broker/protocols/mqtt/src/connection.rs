@@ -6,21 +6,21 @@ use std::num::NonZeroU16;
 
 use bytes::BytesMut;
 use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
-use holdfast_session::dialect::{Dialect, Event, Message, Session, Step};
+use holdfast_session::adapter::{Event, Message, ProtocolAdapter, Session, Step};
 use holdfast_session::mqtt::{MqttCall, MqttReply, OfflineRules, without_share};
 use holdfast_session::{Needs, Refusal};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::Packet;
 
-use crate::barrier::{Barrier, Traffic};
-use crate::blocked::Blocked;
+use crate::blocked_publisher::Blocked;
 use crate::codec::Codec;
-use crate::delivering::Deliveries;
-use crate::login::Terms;
-use crate::publishing::{Publishes, Receipt};
-use crate::reason::{Fault, Reason};
-use crate::subscriptions::{Subscription, Subscriptions, Wish};
-use crate::sys::Sys;
+use crate::connect::Negotiated;
+use crate::delivery::Deliveries;
+use crate::durability_barrier::{Barrier, Traffic};
+use crate::publish::{Publishes, Receipt};
+use crate::reason_codes::{MqttError, Reason};
+use crate::subscriptions::{RequestedFilter, Subscription, Subscriptions};
+use crate::sys_topics::Sys;
 
 // A channel carries out its calls in order, so each kind of work that must not wait for the others has its own.
 
@@ -41,9 +41,9 @@ pub(crate) const FIRST_SHARED_CHANNEL: u16 = 7;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
     /// A persistent session lasts at most this long without its client.
-    pub most_expiry_s: u32,
+    pub max_expiry_s: u32,
     /// A clean session ends if more waits for its client.
-    pub most_backlog_bytes: u64,
+    pub max_backlog_bytes: u64,
     pub offline: OfflineRules,
 }
 
@@ -72,11 +72,11 @@ pub(crate) enum Task {
         is_resumed: bool,
     },
     /// Checks one filter, and puts the tasks that it needs at the front.
-    Subscribe(Wish),
+    Subscribe(RequestedFilter),
     /// Consumes from the queue of a shared subscription.
     Join(String),
     /// The last task of a filter: its bindings exist.
-    Subscribed(Wish, Subscription),
+    Subscribed(RequestedFilter, Subscription),
     SubAck(NonZeroU16),
     Respond(Packet),
     /// The first one with QoS 2 waits for the session's queue.
@@ -88,16 +88,16 @@ pub(crate) enum Task {
     /// Sends `PUBREC` again. It follows `Drain`, so the result of the first publish is known.
     AcknowledgeRepeat(NonZeroU16),
     /// A bad packet ends the connection only after the messages before it are routed.
-    Fail(Fault),
+    Fail(MqttError),
     Close,
 }
 
-/// The state of one connection. Pass it to the session's `Connection::speak`.
+/// The state of one connection. Pass it to the session's `Connection::set_adapter`.
 #[derive(Debug, Default)]
 pub struct Mqtt {
     pub(crate) codec: Codec,
     pub(crate) stage: Stage,
-    pub(crate) terms: Terms,
+    pub(crate) negotiated: Negotiated,
     pub(crate) tasks: VecDeque<Task>,
     /// The channel for whose calls the next task waits.
     pub(crate) awaited: Option<u16>,
@@ -148,13 +148,13 @@ impl Mqtt {
     }
 
     /// Handles a packet at once if it needs no response of the engine, and otherwise adds its tasks.
-    fn packet(&mut self, packet: Packet, session: &mut Session) -> Result<(), Fault> {
+    fn packet(&mut self, packet: Packet, session: &mut Session) -> Result<(), MqttError> {
         match packet {
             Packet::Connect(connect) => self.connect(*connect, session)?,
             Packet::Publish(publish) => self.publish(*publish, session)?,
             Packet::PublishRelease(release) => self.release(release.packet_id, session),
             Packet::PublishAck(_) | Packet::PublishReceived(_)
-                if session.is_limited() && !self.publishes.line.is_empty() =>
+                if session.is_limited() && !self.publishes.queue.is_empty() =>
             {
                 self.tasks.push_back(Task::Settle(packet))
             }
@@ -175,10 +175,10 @@ impl Mqtt {
         Ok(())
     }
 
-    fn perform(&mut self, task: Task, session: &mut Session) -> Result<(), Fault> {
+    fn perform(&mut self, task: Task, session: &mut Session) -> Result<(), MqttError> {
         match task {
             Task::Call(channel, method) => session.send(*self.awaited.insert(channel), method),
-            Task::Ask(call) => session.ask(*self.awaited.insert(CONTROL_CHANNEL), call),
+            Task::Ask(call) => session.call_mqtt(*self.awaited.insert(CONTROL_CHANNEL), call),
             Task::ConsumeOwnQueue => self.consume_own_queue(session),
             Task::Accept { is_resumed } => self.accept(is_resumed, session),
             Task::Subscribe(wish) => self.subscribe(wish, session),
@@ -200,19 +200,19 @@ impl Mqtt {
     fn must_wait(&self) -> bool {
         match self.tasks.front() {
             // A task must not overtake messages that the client has sent before its packet.
-            Some(_) if !self.publishes.line.is_empty() => true,
+            Some(_) if !self.publishes.queue.is_empty() => true,
             Some(Task::Fail(_)) => false,
             Some(Task::Drain) => !self.publishes.publisher.is_idle(),
             Some(Task::Close) => !self.barrier.is_idle(),
             // Backpressure: the input stays unread.
-            _ => self.publishes.publisher.is_full() || self.publishes.line.is_full() || self.barrier.is_full(),
+            _ => self.publishes.publisher.is_full() || self.publishes.queue.is_full() || self.barrier.is_full(),
         }
     }
 
     /// Performs the next task, or reads the next packet if there is none.
-    fn advance(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Fault> {
+    fn advance(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, MqttError> {
         self.awaited.take_if(|channel| !session.is_waiting(*channel));
-        self.advance_line(session)?;
+        self.advance_publish_queue(session)?;
         if self.must_wait() || self.awaited.is_some() {
             return Ok(Step::Waits);
         }
@@ -244,7 +244,7 @@ impl Mqtt {
                 self.tasks.push_back(Task::Accept { is_resumed });
             }
             MqttReply::Withheld { queue } => {
-                (self.queue, self.terms.expiry_s) = (queue, 0);
+                (self.queue, self.negotiated.expiry_s) = (queue, 0);
                 self.tasks.push_back(Task::Accept { is_resumed: false });
             }
             MqttReply::Resumed(storage, ids) => self.resume_exchanges(storage, ids),
@@ -253,20 +253,20 @@ impl Mqtt {
                 self.publishes.exchanges.batch_stored(&self.barrier);
             }
             MqttReply::Retained { messages, more_after } => self.deliveries.retained_found(messages, more_after),
-            MqttReply::Kept(results) => self.publishes.line.retained(results),
-            MqttReply::Facts(facts) => self.tell_facts(facts, session),
+            MqttReply::Kept(results) => self.publishes.queue.retained(results),
+            MqttReply::SysValues(facts) => self.send_sys_values(facts, session),
             MqttReply::Done => {}
         }
     }
 
     /// The session's errors have no room for a reason code, so it is kept here until [`Event::Failed`].
-    fn refusal(&mut self, Fault { reason, text }: Fault) -> Refusal {
+    fn refusal(&mut self, MqttError { reason, text }: MqttError) -> Refusal {
         self.reason.get_or_insert(reason);
         Refusal::new(ReplyCode::CommandInvalid, text)
     }
 }
 
-impl Dialect for Mqtt {
+impl ProtocolAdapter for Mqtt {
     fn web_name(&self) -> &'static str {
         match self.codec.level {
             3 => "Web MQTT 3.1",
@@ -320,19 +320,19 @@ impl Dialect for Mqtt {
         // The confirm of a publish with QoS 2 will record a further step.
         let owes_ids =
             self.barrier.is_durable && !self.publishes.exchanges.is_empty() && !self.publishes.publisher.is_idle();
-        let has_work = !self.tasks.is_empty() || !self.publishes.line.is_empty();
+        let has_work = !self.tasks.is_empty() || !self.publishes.queue.is_empty();
         self.stage >= Stage::Connected && (has_work || owes_ids || !self.barrier.is_idle())
     }
 
     fn assembling_bytes(&self) -> usize {
         let waiting = if let Some(Task::Publish(publish)) = self.tasks.back() { publish.payload.len() } else { 0 };
-        self.tasks.len() * size_of::<Task>() + waiting + self.publishes.line.bytes + self.publishes.exchanges.bytes()
+        self.tasks.len() * size_of::<Task>() + waiting + self.publishes.queue.bytes + self.publishes.exchanges.bytes()
     }
 
     fn nacks(&self, _channel: u16, publish: Option<u64>) -> bool {
         let has_qos_0 = match publish {
             Some(number) => matches!(self.publishes.publisher.note_of(number), None | Some(Receipt::None)),
-            None => self.publishes.line.retains_with_qos_0(),
+            None => self.publishes.queue.retains_with_qos_0(),
         };
         self.codec.is_v5() && !has_qos_0
     }

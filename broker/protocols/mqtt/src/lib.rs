@@ -27,7 +27,7 @@
 //! | `$share/GROUP/FILTER` | a consumer of the durable queue `mqtt-shared-GROUP/FILTER` |
 //! | QoS 1 | publisher confirms, and consumer acknowledgements |
 //! | QoS 2 | the same, and packet ids that are stored in a persistent session's queue |
-//! | properties of `PUBLISH` | message properties and headers; `message` converts both ways |
+//! | properties of `PUBLISH` | message properties and headers; `message_conversion` converts both ways |
 //! | client id, will, retained messages | state of the engine, reached through `MqttCall` |
 //!
 //! # Files
@@ -35,29 +35,29 @@
 //! Section numbers (§) in them are those of MQTT 5.0.
 //! | file | holds |
 //! |---|---|
-//! | `codec`, `fixups`, `reason` | packets of all versions as those of version 5; reason codes |
-//! | `topic`, `message` | topics as routing keys; `PUBLISH` as a stored message |
-//! | `connection`, `login` | the order of packets and their tasks; `CONNECT` and `DISCONNECT` |
-//! | `publishing`, `line`, `exchanges` | messages from the client; those that wait to be routed; their QoS 2 |
-//! | `subscriptions`, `delivering` | `SUBSCRIBE`; live and retained messages to the client |
-//! | `barrier` | packets that wait until packet ids are durable |
-//! | `blocked` | the packets that are still read during an alarm |
-//! | `sys` | the topics below `$SYS` |
+//! | `codec`, `packet_fixups`, `reason_codes` | packets of all versions as those of version 5; reason codes |
+//! | `topic`, `message_conversion` | topics as routing keys; `PUBLISH` as a stored message |
+//! | `connection`, `connect` | the order of packets and their tasks; `CONNECT` and `DISCONNECT` |
+//! | `publish`, `publish_queue`, `inbound_qos2` | messages from the client; those that wait to be routed; their QoS 2 |
+//! | `subscriptions`, `delivery` | `SUBSCRIBE`; live and retained messages to the client |
+//! | `durability_barrier` | packets that wait until packet ids are durable |
+//! | `blocked_publisher` | the packets that are still read during an alarm |
+//! | `sys_topics` | the topics below `$SYS` |
 
-mod barrier;
-mod blocked;
+mod blocked_publisher;
 mod codec;
+mod connect;
 mod connection;
-mod delivering;
-mod exchanges;
-mod fixups;
-mod line;
-mod login;
-mod message;
-mod publishing;
-mod reason;
+mod delivery;
+mod durability_barrier;
+mod inbound_qos2;
+mod message_conversion;
+mod packet_fixups;
+mod publish;
+mod publish_queue;
+mod reason_codes;
 mod subscriptions;
-mod sys;
+mod sys_topics;
 mod topic;
 
 #[cfg(test)]
@@ -65,6 +65,6 @@ mod topic;
 mod tables;
 
 pub use connection::{Limits, Mqtt};
-pub use message::QOS as QOS_HEADER;
+pub use message_conversion::QOS as QOS_HEADER;
 pub use subscriptions::is_owed_by_binding;
 pub use topic::swap;

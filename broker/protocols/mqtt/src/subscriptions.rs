@@ -6,19 +6,19 @@ use std::num::{NonZeroU16, NonZeroU32};
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
 use holdfast_session::Refusal;
-use holdfast_session::dialect::Session;
+use holdfast_session::adapter::Session;
 use holdfast_session::mqtt::{EXCHANGE, MqttCall};
 use rmqtt_codec::v5::{
     QoS, RetainHandling, Subscribe, SubscribeAck, SubscribeAckReason, Unsubscribe, UnsubscribeAck, UnsubscribeAckReason,
 };
 
 use crate::connection::{CONTROL_CHANNEL, FIRST_SHARED_CHANNEL, Mqtt, QUEUE_CHANNEL, Task};
-use crate::delivering::MOST_IN_FLIGHT;
-use crate::message::qos_of;
-use crate::reason::{Fault, Reason};
+use crate::delivery::MAX_IN_FLIGHT;
+use crate::message_conversion::qos_of;
+use crate::reason_codes::{MqttError, Reason};
 use crate::topic::{Shared, filter_of, is_filter, matches, pattern_of, shared, swap};
 
-const MOST_SUBSCRIPTIONS: usize = 1000;
+const MAX_SUBSCRIPTIONS: usize = 1000;
 /// Unless all its subscribers unsubscribe, a group's queue expires when it has had no consumer for this long.
 const SHARED_EXPIRES_MS: i64 = 24 * 3600 * 1000;
 /// More than the client takes at a time, so that its next message need not wait until an acknowledgement is replicated.
@@ -26,7 +26,7 @@ const DURABLE_PREFETCH: u16 = 1024;
 /// Small, so that a slow member holds few of its group's messages.
 const SHARED_PREFETCH: u16 = 32;
 /// The largest variable byte integer (§3.8.2.1.2).
-const MOST_SUBSCRIPTION_ID: u32 = (1 << 28) - 1;
+const MAX_SUBSCRIPTION_ID: u32 = (1 << 28) - 1;
 /// RabbitMQ's argument of a binding.
 const OPTIONS: &str = "x-mqtt-subscription-opts";
 /// The argument with the filter, if that has a literal `*`.
@@ -60,7 +60,7 @@ impl Options {
     fn of(arguments: &FieldTable) -> Self {
         let get =
             |name| if let FieldValue::Table(options) = arguments.get(OPTIONS)? { options.get(name) } else { None };
-        let id = get("id").and_then(|id| u32::try_from(id.as_i64()?).ok()).filter(|id| *id <= MOST_SUBSCRIPTION_ID);
+        let id = get("id").and_then(|id| u32::try_from(id.as_i64()?).ok()).filter(|id| *id <= MAX_SUBSCRIPTION_ID);
         Self {
             qos: get("qos").and_then(|qos| qos_of(qos.as_i64()?)).unwrap_or(QoS::AtLeastOnce),
             no_local: get("no-local") == Some(FieldValue::Bool(true)),
@@ -78,7 +78,7 @@ pub fn is_owed_by_binding(key: &[u8], pattern: &[u8], arguments: impl FnOnce() -
 
 /// One filter of a `SUBSCRIBE`.
 #[derive(Debug)]
-pub(crate) struct Wish {
+pub(crate) struct RequestedFilter {
     filter: String,
     options: Options,
     retained: RetainHandling,
@@ -141,7 +141,7 @@ impl Mqtt {
     /// A session gets its queue when it first needs one.
     pub(crate) fn tasks_for_own_queue(&self) -> Vec<Task> {
         let declare = |durable| Task::Call(CONTROL_CHANNEL, declare(self.queue.clone(), durable, &[]));
-        match (self.has_queue, self.terms.expiry_s) {
+        match (self.has_queue, self.negotiated.expiry_s) {
             (true, _) => Vec::new(),
             (false, 0) => vec![declare(false), Task::ConsumeOwnQueue],
             (false, _) => vec![declare(true), Task::Ask(MqttCall::Resume), Task::ConsumeOwnQueue],
@@ -151,7 +151,7 @@ impl Mqtt {
     /// The consumer is exclusive, so two connections never share a session's messages during a takeover.
     pub(crate) fn consume_own_queue(&mut self, session: &mut Session) {
         (self.has_queue, self.awaited) = (true, Some(QUEUE_CHANNEL));
-        session.set_prefetch(QUEUE_CHANNEL, if self.barrier.is_durable { DURABLE_PREFETCH } else { MOST_IN_FLIGHT });
+        session.set_prefetch(QUEUE_CHANNEL, if self.barrier.is_durable { DURABLE_PREFETCH } else { MAX_IN_FLIGHT });
         session.send(QUEUE_CHANNEL, consume(self.queue.clone(), true));
     }
 
@@ -162,7 +162,7 @@ impl Mqtt {
             let literal = arguments.get(FILTER).and_then(|filter| filter.to_plain_text());
             let filter = literal.filter(|it| pattern_of(it) == pattern).unwrap_or_else(|| filter_of(pattern.as_str()));
             let options = Options::of(&arguments);
-            self.note_options(options);
+            self.record_options(options);
             self.sys.subscribed(&filter, false);
             self.tasks.extend(shared(&filter).map(|_| Task::Join(filter.clone())));
             let subscription =
@@ -171,12 +171,12 @@ impl Mqtt {
         }
     }
 
-    fn note_options(&mut self, options: Options) {
+    fn record_options(&mut self, options: Options) {
         self.subscriptions.uses_no_local |= options.no_local;
     }
 
     /// Filters are subscribed one by one, since `SUBACK` has a result for each, in their order (§3.9.3).
-    pub(crate) fn subscribe_all(&mut self, subscribe: Subscribe) -> Result<(), Fault> {
+    pub(crate) fn subscribe_all(&mut self, subscribe: Subscribe) -> Result<(), MqttError> {
         for (filter, given) in subscribe.topic_filters {
             let is_shared = shared(&filter).is_some();
             if is_shared && given.no_local {
@@ -192,7 +192,7 @@ impl Mqtt {
             };
             // A shared subscription gets no retained messages (§4.8.2).
             let retained = if is_shared { RetainHandling::NoAtSubscribe } else { given.retain_handling };
-            self.tasks.push_back(Task::Subscribe(Wish { filter: filter.to_string(), options, retained }));
+            self.tasks.push_back(Task::Subscribe(RequestedFilter { filter: filter.to_string(), options, retained }));
         }
         self.subscriptions.results = Some(Vec::new());
         self.tasks.push_back(Task::SubAck(subscribe.packet_id));
@@ -205,21 +205,21 @@ impl Mqtt {
 
     /// Plans the tasks for one filter. A known filter is replaced without losing messages (§3.8.4), so its new binding
     /// is made before the old one is removed.
-    pub(crate) fn subscribe(&mut self, wish: Wish, session: &mut Session) {
+    pub(crate) fn subscribe(&mut self, wish: RequestedFilter, session: &mut Session) {
         session.set_subscription_qos(Some(wish.options.qos.value()));
         let (filter, is_shared) = (&wish.filter, shared(&wish.filter).is_some());
         if !is_filter(filter) || (is_shared && shared_queue(filter).is_none()) {
             return self.add_result(SubscribeAckReason::TopicFilterInvalid);
         }
         let before = self.subscriptions.by_filter.get(filter).map(|known| known.bindings.clone());
-        if before.is_none() && self.subscriptions.by_filter.len() >= MOST_SUBSCRIPTIONS {
+        if before.is_none() && self.subscriptions.by_filter.len() >= MAX_SUBSCRIPTIONS {
             return self.add_result(SubscribeAckReason::QuotaExceeded);
         }
-        self.note_options(wish.options);
+        self.record_options(wish.options);
         let (mut bindings, outdated): (Vec<_>, Vec<_>) =
             before.into_iter().flatten().partition(|arguments| Options::of(arguments) == wish.options);
         let mut tasks = Vec::from_iter(is_shared.then(|| Task::Join(filter.clone())));
-        if !is_shared || self.terms.expiry_s > 0 {
+        if !is_shared || self.negotiated.expiry_s > 0 {
             if bindings.is_empty() {
                 bindings.push(wish.options.arguments(filter));
             }
@@ -239,13 +239,13 @@ impl Mqtt {
     }
 
     /// Declares and binds the queue of a shared subscription, and consumes from it, unless the client does so already.
-    pub(crate) fn join(&mut self, filter: String, session: &mut Session) -> Result<(), Fault> {
+    pub(crate) fn join(&mut self, filter: String, session: &mut Session) -> Result<(), MqttError> {
         let is_new = self.subscriptions.shared.values().all(|joined| *joined != filter);
         let Some((queue, topics)) = shared_queue(&filter).filter(|_| is_new) else { return Ok(()) };
         let channel = *self.awaited.insert(session.free_channel(FIRST_SHARED_CHANNEL)?);
         session.send(channel, declare(queue.clone(), true, &[("x-expires", SHARED_EXPIRES_MS)]));
         session.send(channel, bind(queue.clone(), topics, FieldTable::default()));
-        session.set_prefetch(channel, self.terms.window.min(SHARED_PREFETCH));
+        session.set_prefetch(channel, self.negotiated.window.min(SHARED_PREFETCH));
         session.send(channel, consume(queue, false));
         self.subscriptions.shared.insert(channel, filter);
         Ok(())
@@ -260,7 +260,11 @@ impl Mqtt {
     }
 
     /// The filter begins to match. Retain Handling decides whether it gets retained messages (§3.3.1.3).
-    pub(crate) fn subscribed(&mut self, Wish { filter, options, retained }: Wish, subscription: Subscription) {
+    pub(crate) fn subscribed(
+        &mut self,
+        RequestedFilter { filter, options, retained }: RequestedFilter,
+        subscription: Subscription,
+    ) {
         let is_new = self.subscriptions.by_filter.insert(filter.clone(), subscription).is_none();
         let wants_retained =
             retained == RetainHandling::AtSubscribe || (is_new && retained == RetainHandling::AtSubscribeNew);

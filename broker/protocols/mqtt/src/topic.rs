@@ -3,7 +3,7 @@
 use holdfast_amqp_codec::ShortStr;
 
 /// MQTT allows 65,535 bytes, but a routing key does not.
-const MOST_BYTES: usize = 255;
+const MAX_BYTES: usize = 255;
 
 /// Turns a topic into its routing key, and back.
 pub fn swap(text: &str) -> String {
@@ -25,7 +25,7 @@ pub(crate) fn is_clean(text: &str) -> bool {
 
 /// A topic name is not empty, and has no wildcards (§4.7).
 pub(crate) fn is_topic(text: &str) -> bool {
-    (1..=MOST_BYTES).contains(&text.len()) && !text.contains(['+', '#']) && is_clean(text)
+    (1..=MAX_BYTES).contains(&text.len()) && !text.contains(['+', '#']) && is_clean(text)
 }
 
 /// Only the broker publishes below `$SYS`, except that bridges report their state there.
@@ -40,7 +40,7 @@ pub(crate) fn is_filter(text: &str) -> bool {
     let is_whole = !text.starts_with("$share/") || shared(text).is_some();
     // EMQX's older form of a shared subscription. Taken literally, it would be granted and get nothing.
     let is_foreign = text.starts_with("$queue/");
-    (1..=MOST_BYTES).contains(&text.len()) && has_levels && is_whole && !is_foreign && is_clean(text)
+    (1..=MAX_BYTES).contains(&text.len()) && has_levels && is_whole && !is_foreign && is_clean(text)
 }
 
 /// The parts of `$share/GROUP/FILTER` (§4.8.2).

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, Method, MethodId, Properties, ReplyCode, ShortStr};
 
-use crate::assembly::{Assembly, Content, Input, PUBLISH};
+use crate::adapter::amqp1_links::{LinkEvent, LinkInput};
 use crate::confirms::Confirms;
-use crate::dialect::links::{LinkEvent, LinkInput};
-use crate::origin::without_origin;
+use crate::frame_assembly::{Assembly, Content, Input, PUBLISH};
+use crate::header_truncation::truncate_to_fit;
+use crate::origin_header::without_origin;
 use crate::outbox::Shared;
-use crate::shortening::fitting;
 use crate::unacked::{Handle, Run, Unacked, ranges, settle_all};
 use crate::{AmqpError, Call, ChannelId, Delivery, Outcome, Publish, Request, Settle};
 
@@ -32,12 +32,12 @@ pub(crate) enum Stage {
 pub(crate) struct Waiting {
     pub method: MethodId,
     pub no_wait: bool,
-    pub answer: Answer,
+    pub response: PendingResponse,
 }
 
 /// How to answer the client when the engine has answered the call.
 #[derive(Debug)]
-pub(crate) enum Answer {
+pub(crate) enum PendingResponse {
     Close,
     Plain(Method),
     QueueDeclare,
@@ -242,7 +242,7 @@ impl Channel {
             Input::Method(method) => self.method(method, shared),
             Input::Link(input) => self.link_input(input, shared),
             Input::Mqtt(call) => {
-                self.call(Call::Mqtt(call), Answer::Mqtt, false, MethodId::NONE, shared);
+                self.call(Call::Mqtt(call), PendingResponse::Mqtt, false, MethodId::NONE, shared);
                 Ok(())
             }
         }
@@ -346,7 +346,7 @@ impl Channel {
 
     /// How many more deliveries `channel_prefetch` allows. Deliveries that are held back count as sent. `None` = no
     /// limit.
-    pub fn room(&self) -> Option<u64> {
+    pub fn prefetch_capacity(&self) -> Option<u64> {
         let taken = self.limited() + self.held.len() as u64;
         (self.channel_prefetch > 0).then(|| u64::from(self.channel_prefetch).saturating_sub(taken))
     }
@@ -378,7 +378,7 @@ impl Channel {
     fn send(&mut self, consumer: u32, delivery: Delivery, shared: &mut Shared) -> Result<(), AmqpError> {
         let Some(known) = self.consumers.get(&consumer) else { return Ok(()) };
         let delivery = as_client_sees(delivery, shared);
-        let fitting = fitting(&delivery.properties, shared.out.frame_max);
+        let fitting = truncate_to_fit(&delivery.properties, shared.out.frame_max);
         let properties = fitting.ok_or_else(|| too_large(&delivery, MethodId::NONE, shared))?;
         let handle = Handle { consumer, queue: delivery.queue, number: delivery.number, is_got: false };
         let delivery_tag = self.unacked.deliver((!known.no_ack).then_some(handle));
@@ -393,7 +393,7 @@ impl Channel {
     }
 
     /// Sends the answer to a `basic.get`. `asked` is the method's id, for error reports.
-    pub fn send_got(
+    pub fn send_get_response(
         &mut self,
         consumer: u32,
         no_ack: bool,
@@ -403,7 +403,7 @@ impl Channel {
         shared: &mut Shared,
     ) -> Result<(), AmqpError> {
         let delivery = as_client_sees(delivery, shared);
-        let fitting = fitting(&delivery.properties, shared.out.frame_max);
+        let fitting = truncate_to_fit(&delivery.properties, shared.out.frame_max);
         let properties = fitting.ok_or_else(|| too_large(&delivery, asked, shared))?;
         let handle = Handle { consumer, queue: delivery.queue, number: delivery.number, is_got: true };
         let delivery_tag = self.unacked.deliver((!no_ack).then_some(handle));
@@ -464,7 +464,7 @@ impl Channel {
     /// A pending `basic.consume` or `queue.delete` is answered first. Some clients, such as py-amqp, would take an
     /// earlier cancel for a failure of the pending call.
     pub fn cancel_consumer(&mut self, number: u32, shared: &mut Shared) {
-        if let Some(Waiting { answer: Answer::Consume { consumer, ended }, .. }) = &mut self.waiting
+        if let Some(Waiting { response: PendingResponse::Consume { consumer, ended }, .. }) = &mut self.waiting
             && *consumer == number
         {
             *ended = true;
@@ -472,12 +472,12 @@ impl Channel {
         }
         let Some(removed) = self.remove_consumer(number, shared) else { return };
         match &mut self.waiting {
-            Some(Waiting { answer: Answer::QueueDelete { cancelled }, .. }) => cancelled.push(removed.tag),
-            _ => self.tell_cancelled(removed.tag, shared),
+            Some(Waiting { response: PendingResponse::QueueDelete { cancelled }, .. }) => cancelled.push(removed.tag),
+            _ => self.notify_cancelled(removed.tag, shared),
         }
     }
 
-    pub fn tell_cancelled(&self, consumer_tag: ShortStr, shared: &mut Shared) {
+    pub fn notify_cancelled(&self, consumer_tag: ShortStr, shared: &mut Shared) {
         if shared.client.reads_cancel {
             shared.out.method(self.id.number, &Method::BasicCancel { consumer_tag, no_wait: true });
         }
@@ -488,7 +488,7 @@ impl Channel {
         let Some(confirms) = &mut self.confirms else { return false };
         let is_awaited = confirms.resolve(seq, accepted);
         if is_awaited && shared.client.needs.individual_results {
-            shared.tell_link(self.id.number, LinkEvent::Resolved { number: seq, is_stored: accepted });
+            shared.notify_link(self.id.number, LinkEvent::Resolved { number: seq, is_stored: accepted });
         }
         if is_awaited && confirms.unsent() == 1 {
             shared.out.confirming.push(self.id.number);

@@ -3,10 +3,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FrameDecoder, Method, MethodId, Properties, ReplyCode, ShortStr};
 
-use crate::assembly::{Input, PUBLISH};
+use crate::adapter::amqp1_links::LinkEvent;
+use crate::adapter::driver::Driver;
 use crate::channel::{Channel, Stage};
-use crate::dialect::driver::Driver;
-use crate::dialect::links::LinkEvent;
+use crate::frame_assembly::{Input, PUBLISH};
 use crate::heartbeat::Heartbeat;
 use crate::outbox::{Client, Outbox, Shared};
 use crate::{AmqpError, ChannelId, Config, Delivery, LostReason, Refusal, Reply, Request, Settle};
@@ -15,7 +15,7 @@ use crate::{AmqpError, ChannelId, Config, Delivery, LostReason, Refusal, Reply, 
 const CLOSE_OK_FRAME: &[u8] = b"\x01\x00\x00\x00\x00\x00\x04\x00\x0a\x00\x33\xce";
 
 /// See [`Connection::decode_lazily`].
-const MOST_LAZY_REQUESTS: usize = 32;
+const MAX_LAZY_REQUESTS: usize = 32;
 
 /// One client connection, without I/O. Times are microseconds on a monotonic clock.
 ///
@@ -116,7 +116,7 @@ impl Connection {
         }
         if !matches!(self.phase, Phase::Closed | Phase::Draining | Phase::ClientClosing) {
             if self.driver.is_some() {
-                self.feed_dialect(&bytes)
+                self.feed_adapter(&bytes)
             } else {
                 self.decoder.feed(bytes)
             }
@@ -161,10 +161,10 @@ impl Connection {
             | Phase::Closing { deadline_us } => Some(deadline_us),
             Phase::Open => {
                 // A dialect that is unblocked makes requests without any new input.
-                let of_dialect = self
-                    .dialect()
-                    .and_then(|dialect| if self.shared.out.has_requests() { Some(0) } else { dialect.deadline_us() });
-                self.heartbeat.next_due().into_iter().chain(self.shared.ends_by_us).chain(of_dialect).min()
+                let of_adapter = self
+                    .adapter()
+                    .and_then(|adapter| if self.shared.out.has_requests() { Some(0) } else { adapter.deadline_us() });
+                self.heartbeat.next_due().into_iter().chain(self.shared.ends_by_us).chain(of_adapter).min()
             }
             Phase::Draining | Phase::ClientClosing => self.heartbeat.next_due(),
             Phase::Closed => None,
@@ -222,7 +222,7 @@ impl Connection {
         match self.phase {
             Phase::Authenticating { .. } | Phase::OpeningVhost { .. } => false,
             Phase::Open if self.driver.as_deref().is_some_and(Driver::is_congested) => false,
-            Phase::Open if self.decodes_lazily && self.shared.out.request_count() >= MOST_LAZY_REQUESTS => false,
+            Phase::Open if self.decodes_lazily && self.shared.out.request_count() >= MAX_LAZY_REQUESTS => false,
             Phase::Open if self.decodes_lazily && self.has_postponed_publish() => false,
             Phase::Open => !self.paused && self.shared.held_bytes < self.shared.config.assembly_max_bytes,
             _ => true,
@@ -286,7 +286,7 @@ impl Connection {
             return;
         }
         match result {
-            Ok(()) if self.needs().individual_results => self.shared.tell_link(0, LinkEvent::SecretUpdated),
+            Ok(()) if self.needs().individual_results => self.shared.notify_link(0, LinkEvent::SecretUpdated),
             Ok(()) => self.shared.out.method(0, &Method::ConnectionUpdateSecretOk {}),
             Err(Refusal { code, text }) => {
                 // The client has just sent the request, so the time of its last input can stand for the present time.
@@ -402,7 +402,7 @@ impl Connection {
             return;
         }
         if self.driver.is_some() {
-            let returned = crate::dialect::Event::Link { channel: channel.number, event: LinkEvent::Returned };
+            let returned = crate::adapter::Event::Link { channel: channel.number, event: LinkEvent::Returned };
             return self.shared.out.event(returned);
         }
         let method = Method::BasicReturn {
@@ -498,7 +498,7 @@ impl Connection {
         }
         self.blocked = reason.is_some();
         if self.needs().individual_results {
-            self.shared.tell_link(0, LinkEvent::Blocked(self.blocked));
+            self.shared.notify_link(0, LinkEvent::Blocked(self.blocked));
         }
         self.drive();
         if self.shared.client.reads_blocked {
@@ -512,8 +512,8 @@ impl Connection {
 
     /// How many more unacknowledged deliveries a channel allows. `None` if `basic.qos` with global=true has set no
     /// limit.
-    pub fn channel_room(&self, channel: ChannelId) -> Option<u64> {
-        self.channels.get(&channel.number).filter(|known| known.id == channel)?.room()
+    pub fn channel_capacity(&self, channel: ChannelId) -> Option<u64> {
+        self.channels.get(&channel.number).filter(|known| known.id == channel)?.prefetch_capacity()
     }
 
     /// Removes the deliveries that a channel's prefetch limit holds back. Returns the settlements that give them back

@@ -140,7 +140,7 @@ impl Connection {
     }
 
     /// Present from [`Request::Authenticate`] until it is taken.
-    pub fn take_device(&mut self) -> Option<Box<crate::dialect::Device>> {
+    pub fn take_mqtt_login(&mut self) -> Option<Box<crate::adapter::MqttLogin>> {
         self.shared.client.device.take()
     }
 
@@ -149,7 +149,7 @@ impl Connection {
         self.shared.client.subscription_qos
     }
 
-    /// For a client that passes messages on: see [`crate::origin`].
+    /// For a client that passes messages on: see [`crate::origin_header`].
     pub fn deliver_origins(&mut self) {
         self.shared.client.needs.original_form = true;
     }

@@ -64,7 +64,7 @@ impl Heartbeat {
     }
 
     /// True about twice in each of the client's intervals.
-    pub fn must_reassure(&mut self, now_us: u64) -> bool {
+    pub fn is_keepalive_due(&mut self, now_us: u64) -> bool {
         let is_due = self.lost_after_us > 0 && now_us >= self.last_reassured_us.saturating_add(self.lost_after_us / 3);
         if is_due {
             self.last_reassured_us = now_us;

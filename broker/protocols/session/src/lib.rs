@@ -5,35 +5,35 @@
 //! confirm numbers, errors. It knows nothing about queues. Requests that concern queues go to the engine, in the
 //! client's order.
 
-mod assembly;
-mod calls;
+pub mod adapter;
 mod channel;
+mod channel_errors;
+mod channel_methods;
+mod client_disconnect;
 mod config;
 mod confirms;
 mod connection;
-pub mod dialect;
+mod engine_requests;
 mod error;
-mod failing;
+mod frame_assembly;
+mod frame_dispatch;
 mod handshake;
-mod hang_up;
+mod header_truncation;
 mod heartbeat;
-mod intake;
+mod management_view;
 pub mod mqtt;
-mod needs;
-pub mod origin;
+pub mod origin_header;
 mod outbox;
-mod request;
+mod protocol_requirements;
 mod sasl;
-mod shortening;
 mod unacked;
-mod view;
 
 pub use config::Config;
 pub use connection::Connection;
-pub use error::AmqpError;
-pub use needs::Needs;
-pub use request::{
+pub use engine_requests::{
     Call, ChannelId, Credentials, Delivery, LostReason, Mechanism, Outcome, Publish, QueuePosition, Refusal, Reply,
     Request, Settle, TaggedPosition,
 };
-pub use view::{ChannelView, ConsumerView, HandshakeView};
+pub use error::AmqpError;
+pub use management_view::{ChannelView, ConsumerView, HandshakeView};
+pub use protocol_requirements::Needs;

@@ -3,7 +3,7 @@
 use holdfast_amqp_codec::{FieldTable, ShortStr};
 
 use crate::QueuePosition;
-use crate::dialect::Message;
+use crate::adapter::Message;
 
 /// MQTT topics are routing keys of this exchange.
 pub const EXCHANGE: &str = "amq.topic";
@@ -28,8 +28,8 @@ pub enum MqttCall {
     Retain(Vec<Retain>),
     /// Leaves a shared subscription for good. Its queue goes with the last subscriber. → [`MqttReply::Done`].
     Unsubscribe { queue: ShortStr },
-    /// → [`MqttReply::Facts`].
-    Facts,
+    /// → [`MqttReply::SysValues`].
+    SysValues,
     /// Reads the retained messages whose keys match and come after `after`. → [`MqttReply::Retained`].
     FindRetained { pattern: ShortStr, after: ShortStr },
 }
@@ -41,15 +41,15 @@ pub struct Connect {
     pub expiry_s: u32,
     pub will: Option<Will>,
     /// How much may wait in the queue of a clean session.
-    pub most_backlog_bytes: u64,
+    pub max_backlog_bytes: u64,
     pub offline: OfflineRules,
 }
 
 /// What a persistent session keeps while its client is absent. The default is everything.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OfflineRules {
-    pub most_messages: Option<u64>,
-    pub most_bytes: Option<u64>,
+    pub max_messages: Option<u64>,
+    pub max_bytes: Option<u64>,
     pub skips_qos_0: bool,
 }
 
@@ -106,7 +106,7 @@ pub struct Storage {
 
 /// The values of the topics below `$SYS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Facts {
+pub struct SysValues {
     pub uptime_s: u64,
     /// The connected MQTT clients of the virtual host, on all members.
     pub clients: u64,
@@ -147,7 +147,7 @@ pub enum MqttReply {
     },
     /// Whether there was room for each message. It ends before the first one that is forbidden.
     Kept(Vec<bool>),
-    Facts(Facts),
+    SysValues(SysValues),
     Done,
 }
 

@@ -6,7 +6,7 @@ use holdfast_amqp_codec::{
     write_frame_end, write_heartbeat,
 };
 
-use crate::dialect::{Event, Message};
+use crate::adapter::{Event, Message};
 use crate::{ChannelId, Config, Needs, QueuePosition, Request, Settle, TaggedPosition};
 
 /// Body frames with at least this many payload bytes are sent without copying. Smaller payloads are copied behind their
@@ -60,7 +60,7 @@ pub(crate) struct Client {
     pub is_untrusted_page: bool,
     /// See [`crate::Connection::has_bad_sasl`].
     pub has_bad_sasl: bool,
-    pub device: Option<Box<crate::dialect::Device>>,
+    pub device: Option<Box<crate::adapter::MqttLogin>>,
     /// See [`crate::Connection::subscription_qos`].
     pub subscription_qos: Option<u8>,
 }
@@ -152,7 +152,7 @@ impl Outbox {
     }
 
     /// Begins a new buffer if the present one lacks room, since growing it would copy its bytes again.
-    fn make_room(&mut self, bytes: usize) {
+    fn reserve(&mut self, bytes: usize) {
         if self.tail.capacity() - self.tail.len() < bytes {
             self.seal();
             self.tail = BytesMut::with_capacity(bytes.max(BUFFER_BYTES.min(3 * self.copied_bytes)));
@@ -184,13 +184,13 @@ impl Outbox {
         if let Some(events) = &mut self.events {
             return events.extend(Event::of(channel, method));
         }
-        self.make_room(METHOD_BYTES / 2);
+        self.reserve(METHOD_BYTES / 2);
         method.encode(channel, &mut self.tail);
     }
 
     pub fn content(&mut self, channel: u16, method: &Method, properties: &[u8], body: &Bytes) {
         let copied = if body.len() < COPY_LIMIT_BYTES { body.len() } else { 0 };
-        self.make_room(METHOD_BYTES + ContentHeader::frame_bytes(properties.len()) + copied);
+        self.reserve(METHOD_BYTES + ContentHeader::frame_bytes(properties.len()) + copied);
         method.encode(channel, &mut self.tail);
         ContentHeader::encode(channel, body.len() as u64, properties, &mut self.tail);
         for piece in body_frames(body, self.frame_max) {
@@ -247,7 +247,7 @@ impl Outbox {
     }
 
     pub fn raw(&mut self, bytes: &[u8]) {
-        self.make_room(bytes.len());
+        self.reserve(bytes.len());
         self.tail.put_slice(bytes);
     }
 

@@ -12,15 +12,15 @@ macro_rules! planted_bug {
 }
 
 pub mod client;
+pub mod deduplication;
+pub mod egress_guard;
 pub mod federation;
-pub mod guard;
-pub mod once;
+pub mod link_behavior;
+pub mod link_config;
 pub mod parameters;
-pub mod plan;
-pub mod route;
 mod runner;
-mod shovel;
+mod shovel_route;
 pub mod status;
 pub mod uri;
 
-pub use runner::{Action, Event, Runner, Setting};
+pub use runner::{Action, Event, Runner, RunnerContext};

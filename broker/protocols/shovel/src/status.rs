@@ -30,7 +30,7 @@ pub enum State {
 
 /// Why a link does not move messages. No text here has a password, or bytes of a peer that is not AMQP.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
+pub struct Problem {
     /// What failed, and on what.
     pub cause: String,
     /// What the user can do about it.
@@ -52,7 +52,7 @@ pub struct Counts {
 pub struct Status {
     pub state: State,
     /// The present trouble or, while the link runs, the last one.
-    pub trouble: Option<Trouble>,
+    pub problem: Option<Problem>,
     /// The URIs in use, or those that are tried, without passwords.
     pub source_uri: String,
     pub destination_uri: String,

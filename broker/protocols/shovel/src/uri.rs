@@ -6,14 +6,14 @@ use std::str::FromStr;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use crate::parameters::Invalid;
+use crate::parameters::InvalidParameter;
 
 /// What must be percent-encoded in a part of a URI.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 /// The limit of AMQP's short strings, and of host names.
-const MOST_NAME_BYTES: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 /// AMQP 0-9-1 §1.2, `frame-min-size`.
-const LEAST_FRAME_MAX: u32 = 4096;
+const MIN_FRAME_MAX: u32 = 4096;
 const OPTIONS: [&str; 7] = [
     "heartbeat",
     "connection_timeout",
@@ -25,7 +25,7 @@ const OPTIONS: [&str; 7] = [
 ];
 const TLS_OPTIONS: [&str; 6] = ["cacertfile", "certfile", "keyfile", "server_name_indication", "verify", "versions"];
 /// A warning names no more options than this.
-pub(crate) const MOST_IGNORED: usize = 8;
+pub(crate) const MAX_IGNORED: usize = 8;
 const ENCODE: &str = "percent-encode `@`, `/`, `?` and `#` in the user, the password and the virtual host";
 
 /// A password. It is never shown.
@@ -109,7 +109,7 @@ impl Uri {
     /// # Errors
     /// The text is no such URI, or has an option with a wrong value. The error quotes no part of the text except the
     /// name of an option, since any part of a wrong URI may be a password.
-    pub fn parse(text: &str) -> Result<Uri, Invalid> {
+    pub fn parse(text: &str) -> Result<Uri, InvalidParameter> {
         let mut uri = Uri::default();
         let rest = match text.trim_start_matches('\u{feff}').trim().split_once("://") {
             Some((scheme, rest)) if scheme.eq_ignore_ascii_case("amqp") => rest,
@@ -117,12 +117,12 @@ impl Uri {
                 uri.tls = Some(Tls::default());
                 rest
             }
-            _ => return Err(Invalid::new("a URI must begin with amqp:// or amqps://")),
+            _ => return Err(InvalidParameter::new("a URI must begin with amqp:// or amqps://")),
         };
         let (authority, rest) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         // A password with `/` or `?` would otherwise be taken for port and virtual host, and be shown.
         if rest.contains(['@', '#']) {
-            return Err(Invalid::new(format!("the URI has `@` or `#` after its host: {ENCODE}")));
+            return Err(InvalidParameter::new(format!("the URI has `@` or `#` after its host: {ENCODE}")));
         }
         let (login, address) = authority.rsplit_once('@').unwrap_or(("", authority));
         let (user, password) = login.split_once(':').map_or((login, None), |(user, password)| (user, Some(password)));
@@ -132,27 +132,27 @@ impl Uri {
         let (path, options) = rest.split_once('?').unwrap_or((rest, ""));
         let vhost = path.strip_prefix('/').unwrap_or(path);
         if vhost.contains('/') {
-            return Err(Invalid::new(format!("the URI's virtual host has a `/`: {ENCODE}")));
+            return Err(InvalidParameter::new(format!("the URI's virtual host has a `/`: {ENCODE}")));
         }
         uri.vhost = name("virtual host", vhost)?;
         for option in options.split('&').filter(|option| !option.is_empty()) {
-            let missing = || Invalid::new("each option of a URI must have the form NAME=VALUE");
+            let missing = || InvalidParameter::new("each option of a URI must have the form NAME=VALUE");
             let (key, value) = option.split_once('=').ok_or_else(missing)?;
             match is_known(key) {
                 true => uri.read_option(key, name("option", value)?.ok_or_else(missing)?)?,
                 false => uri.ignore(key),
             }
         }
-        uri.check().map(|()| uri).map_err(Invalid::new)
+        uri.check().map(|()| uri).map_err(InvalidParameter::new)
     }
 
-    fn read_address(&mut self, address: &str) -> Result<(), Invalid> {
+    fn read_address(&mut self, address: &str) -> Result<(), InvalidParameter> {
         let (host, port) = match address.rsplit_once(':') {
             Some((host, port)) if !address.ends_with(']') => (host, port),
             _ => (address, ""),
         };
         if !port.is_empty() {
-            let wrong = || Invalid::new(format!("the URI's port is not a number from 1 to 65535: {ENCODE}"));
+            let wrong = || InvalidParameter::new(format!("the URI's port is not a number from 1 to 65535: {ENCODE}"));
             self.port = Some(port.parse().ok().filter(|port| *port > 0).ok_or_else(wrong)?);
         }
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
@@ -160,14 +160,18 @@ impl Uri {
             Some(address) => Some(address.to_string()),
             // As in RabbitMQ, a port without a host is one of `localhost`.
             None if host.is_empty() => self.port.map(|_| "localhost".to_owned()),
-            None if host.len() <= MOST_NAME_BYTES && host.chars().all(is_plain) => Some(host.to_ascii_lowercase()),
-            None => return Err(Invalid::new("the URI's host is neither a name nor an address (IPv6 needs brackets)")),
+            None if host.len() <= MAX_NAME_BYTES && host.chars().all(is_plain) => Some(host.to_ascii_lowercase()),
+            None => {
+                return Err(InvalidParameter::new(
+                    "the URI's host is neither a name nor an address (IPv6 needs brackets)",
+                ));
+            }
         };
         Ok(())
     }
 
-    fn read_option(&mut self, key: &str, value: String) -> Result<(), Invalid> {
-        let wrong = |expected: &str| Invalid::new(format!("the URI's option `{key}` must be {expected}"));
+    fn read_option(&mut self, key: &str, value: String) -> Result<(), InvalidParameter> {
+        let wrong = |expected: &str| InvalidParameter::new(format!("the URI's option `{key}` must be {expected}"));
         match key {
             "heartbeat" => self.heartbeat_s = Some(number(key, &value)?),
             "connection_timeout" => {
@@ -175,7 +179,7 @@ impl Uri {
             }
             "channel_max" => self.channel_max = Some(number(key, &value)?),
             "frame_max" => match number(key, &value)? {
-                1..LEAST_FRAME_MAX => return Err(wrong("0, or at least 4096")),
+                1..MIN_FRAME_MAX => return Err(wrong("0, or at least 4096")),
                 bytes => self.frame_max = Some(bytes),
             },
             "password_file" => self.password_file = Some(value),
@@ -198,7 +202,7 @@ impl Uri {
 
     fn ignore(&mut self, key: &str) {
         self.ignores_tls |= self.tls.is_none() && TLS_OPTIONS.contains(&key);
-        if self.ignored.len() < MOST_IGNORED {
+        if self.ignored.len() < MAX_IGNORED {
             self.ignored.push(key.escape_debug().take(32).collect());
         }
     }
@@ -267,13 +271,15 @@ pub(crate) fn without_password(text: &str) -> String {
 }
 
 /// Decodes a part of a URI. `None` if it is empty.
-fn name(what: &str, encoded: &str) -> Result<Option<String>, Invalid> {
+fn name(what: &str, encoded: &str) -> Result<Option<String>, InvalidParameter> {
     match percent_decode_str(encoded).decode_utf8() {
-        Ok(text) if text.len() <= MOST_NAME_BYTES => Ok(Some(text.into_owned()).filter(|text| !text.is_empty())),
-        _ => Err(Invalid::new(format!("the URI's {what} must be UTF-8 of at most {MOST_NAME_BYTES} bytes"))),
+        Ok(text) if text.len() <= MAX_NAME_BYTES => Ok(Some(text.into_owned()).filter(|text| !text.is_empty())),
+        _ => Err(InvalidParameter::new(format!("the URI's {what} must be UTF-8 of at most {MAX_NAME_BYTES} bytes"))),
     }
 }
 
-fn number<T: FromStr>(key: &str, value: &str) -> Result<T, Invalid> {
-    value.parse().map_err(|_| Invalid::new(format!("the URI's option `{key}` is no whole number, or is too large")))
+fn number<T: FromStr>(key: &str, value: &str) -> Result<T, InvalidParameter> {
+    value
+        .parse()
+        .map_err(|_| InvalidParameter::new(format!("the URI's option `{key}` is no whole number, or is too large")))
 }

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use bytes::BytesMut;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
 use holdfast_session::Refusal;
-use holdfast_session::dialect::links::LinkEvent;
-use holdfast_session::dialect::{Dialect, Event, Login, Publisher, Session, Step};
+use holdfast_session::adapter::amqp1_links::LinkEvent;
+use holdfast_session::adapter::{Event, Login, ProtocolAdapter, Publisher, Session, Step};
 
 use crate::frame::{Frame, Parser, Version, invalid};
 use crate::headers::short;
-use crate::sending::{Declared, Transaction};
+use crate::send_and_transactions::{Declared, Transaction};
 use crate::subscriptions::{Settlement, Subscription};
 
 /// Carries `SEND` outside transactions, in confirm mode.
@@ -23,9 +23,9 @@ pub(crate) const FIRST_SUBSCRIPTION_CHANNEL: u16 = 3;
 /// Newest first: the highest version that both sides know is used (STOMP 1.2, "Protocol Negotiation").
 const VERSIONS: [(&str, Version); 3] = [("1.2", Version::V12), ("1.1", Version::V11), ("1.0", Version::V10)];
 /// Bounds how often an idle connection wakes its member.
-const LEAST_HEARTBEAT_MS: u32 = 1000;
+const MIN_HEARTBEAT_MS: u32 = 1000;
 /// `CONNECT` needs no body, so a client that has not logged in gets little memory for one.
-const MOST_LOGIN_BODY_BYTES: u64 = 1024;
+const MAX_LOGIN_BODY_BYTES: u64 = 1024;
 
 /// How the current frame continues once its calls have ended.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ pub(crate) enum Then {
     Close,
 }
 
-/// The state of one connection. Pass it to the session's `Connection::speak`.
+/// The state of one connection. Pass it to the session's `Connection::set_adapter`.
 #[derive(Debug)]
 pub struct Stomp {
     parser: Parser,
@@ -100,7 +100,7 @@ impl Heartbeats {
     /// Short intervals are raised. The client follows, since the longer of both sides' intervals applies.
     fn parse(header: &str) -> Option<Self> {
         let interval =
-            |text: &str| text.trim().parse().ok().map(|ms: u32| if ms == 0 { 0 } else { ms.max(LEAST_HEARTBEAT_MS) });
+            |text: &str| text.trim().parse().ok().map(|ms: u32| if ms == 0 { 0 } else { ms.max(MIN_HEARTBEAT_MS) });
         let (sends, wants) = header.split_once(',')?;
         Some(Self { sends_ms: interval(sends)?, wants_ms: interval(wants)? })
     }
@@ -198,7 +198,7 @@ impl Stomp {
     }
 }
 
-impl Dialect for Stomp {
+impl ProtocolAdapter for Stomp {
     fn web_name(&self) -> &'static str {
         match self.version {
             Version::V10 => "Web STOMP 1.0",
@@ -292,7 +292,7 @@ impl Dialect for Stomp {
                 let receipt = self.receipt.take();
                 self.write_receipt(receipt.as_ref(), session);
                 let Some(input) = input else { return Ok(Step::Waits) };
-                let most = if self.is_logged_in { session.config().message_max_bytes } else { MOST_LOGIN_BODY_BYTES };
+                let most = if self.is_logged_in { session.config().message_max_bytes } else { MAX_LOGIN_BODY_BYTES };
                 let Some(frame) = self.parser.next_frame(input, self.version, most)? else {
                     return Ok(Step::NeedsInput);
                 };

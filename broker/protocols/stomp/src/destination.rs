@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use holdfast_amqp_codec::ShortStr;
 use holdfast_session::Refusal;
-use holdfast_session::dialect::Message;
+use holdfast_session::adapter::Message;
 use md5::{Digest, Md5};
 
 use crate::frame::invalid;

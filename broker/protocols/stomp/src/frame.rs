@@ -10,11 +10,11 @@
 use bytes::{Buf, Bytes, BytesMut};
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_session::Refusal;
-use holdfast_session::dialect::MOST_HEADER_BYTES;
+use holdfast_session::adapter::MAX_HEADER_BYTES;
 use memchr::{memchr, memchr2};
 
 /// Headers are searched linearly, so their number is limited as well as their size.
-const MOST_HEADERS: usize = 256;
+const MAX_HEADERS: usize = 256;
 
 /// Versions differ in their escapes, and in the header by which `ACK` names a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -137,12 +137,12 @@ impl Parser {
         &mut self,
         input: &mut BytesMut,
         version: Version,
-        most_body_bytes: u64,
+        max_body_bytes: u64,
     ) -> Result<Option<Frame>, Refusal> {
         if !self.read_head(input, version)? {
             return Ok(None);
         }
-        let body = self.read_body(input, most_body_bytes)?;
+        let body = self.read_body(input, max_body_bytes)?;
         Ok(body.map(|body| Frame { body, ..std::mem::take(self).frame }))
     }
 
@@ -150,11 +150,10 @@ impl Parser {
     fn read_head(&mut self, input: &mut BytesMut, version: Version) -> Result<bool, Refusal> {
         while !self.is_in_body {
             let end = memchr2(b'\n', 0, &input[self.scanned..]).map(|at| self.scanned + at);
-            if self.head_bytes + end.unwrap_or(input.len()) > MOST_HEADER_BYTES
-                || self.frame.headers.len() > MOST_HEADERS
+            if self.head_bytes + end.unwrap_or(input.len()) > MAX_HEADER_BYTES || self.frame.headers.len() > MAX_HEADERS
             {
                 return Err(invalid(format!(
-                    "a frame may have {MOST_HEADERS} headers, of {MOST_HEADER_BYTES} bytes in all"
+                    "a frame may have {MAX_HEADERS} headers, of {MAX_HEADER_BYTES} bytes in all"
                 )));
             }
             self.scanned = if end.is_some() { 0 } else { input.len() };
@@ -170,11 +169,11 @@ impl Parser {
     }
 
     /// Takes the body and its NUL, once both have arrived.
-    fn read_body(&mut self, input: &mut BytesMut, most_body_bytes: u64) -> Result<Option<Bytes>, Refusal> {
+    fn read_body(&mut self, input: &mut BytesMut, max_body_bytes: u64) -> Result<Option<Bytes>, Refusal> {
         let announced: Option<usize> = self.frame.parsed("content-length")?;
         let end = announced.or_else(|| memchr(0, &input[self.scanned..]).map(|at| self.scanned + at));
-        if end.unwrap_or(input.len()) as u64 > most_body_bytes {
-            return Err(invalid(format!("the body is larger than the limit of {most_body_bytes} bytes")));
+        if end.unwrap_or(input.len()) as u64 > max_body_bytes {
+            return Err(invalid(format!("the body is larger than the limit of {max_body_bytes} bytes")));
         }
         self.scanned = input.len();
         let Some(end) = end.filter(|end| *end < input.len()) else { return Ok(None) };

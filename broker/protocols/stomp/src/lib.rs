@@ -35,13 +35,13 @@
 //! | `destination` | destinations, and the queues that they declare |
 //! | `headers` | headers as message properties and as arguments |
 //! | `connection` | login, the order of frames and receipts, errors |
-//! | `sending`, `subscriptions` | `SEND` and transactions; `SUBSCRIBE`, `MESSAGE` and `ACK` |
+//! | `send_and_transactions`, `subscriptions` | `SEND` and transactions; `SUBSCRIBE`, `MESSAGE` and `ACK` |
 
 mod connection;
 mod destination;
 pub mod frame;
 mod headers;
-mod sending;
+mod send_and_transactions;
 mod subscriptions;
 
 #[cfg(test)]

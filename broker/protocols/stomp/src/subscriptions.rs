@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 use holdfast_session::Refusal;
-use holdfast_session::dialect::{Message, Session};
+use holdfast_session::adapter::{Message, Session};
 
 use crate::connection::{FIRST_SUBSCRIPTION_CHANNEL, Stomp, Then, session_name};
 use crate::destination::{Destination, TEMP_QUEUE, destination_of, subscription_queue};
 use crate::frame::{Frame, Version, invalid};
 use crate::headers::{consumer_arguments, headers_of, queue_arguments, short};
-use crate::sending::declare;
+use crate::send_and_transactions::declare;
 
 /// The header `ack` of `SUBSCRIBE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,61 +3,61 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `plan` | the kinds of runs, and their strikes |
-//! | `store` | the store and its faults |
-//! | `audit` | rebuilds every point as soon as it is stored, and compares its groups with their sources |
-//! | `history` | when clients were told what, and what a point must therefore have |
+//! | `fault_plan` | the kinds of runs, and their strikes |
+//! | `object_store` | the store and its faults |
+//! | `point_checker` | rebuilds every point as soon as it is stored, and compares its groups with their sources |
+//! | `client_history` | when clients were told what, and what a point must therefore have |
 //! | `standby` | a standby: the production reader on a disk of its own |
 //! | `operator` | repeats requests for backups and hand-overs, and watches what members report and keep |
-//! | `ending` | after the faults: the last point, retention, a new cluster; or one successor that has lost nothing |
+//! | `final_checks` | after the faults: the last point, retention, a new cluster; or one successor that has lost nothing |
 //!
-//! `world/archive.rs` carries out the members' jobs.
+//! `world/archive_jobs.rs` carries out the members' jobs.
 
-mod audit;
-mod ending;
-mod history;
+mod client_history;
+mod fault_plan;
+mod final_checks;
+mod object_store;
 mod operator;
-mod plan;
+mod point_checker;
 mod standby;
-mod store;
 
-pub(crate) use ending::{earlier_and_last, has_successor, restore, succeed};
-pub(crate) use operator::{heal, look, strike};
-pub use plan::{ArchivePlan, ArchiveStrike};
-pub(crate) use plan::{SMALL_DISK_BYTES, plan};
-pub use store::{Caller, Weather};
+pub use fault_plan::{ArchiveFault, ArchivePlan};
+pub(crate) use fault_plan::{SMALL_DISK_BYTES, plan};
+pub(crate) use final_checks::{earlier_and_last, has_successor, restore, take_over};
+pub use object_store::{Caller, StoreFault};
+pub(crate) use operator::{heal, inject, reconcile};
 
 use crate::mutants::Mutation;
 use crate::rng::Rng;
-use audit::Audit;
-use history::History;
-use operator::Wishes;
+use client_history::ClientHistory;
+use object_store::SimStore;
+use operator::DesiredState;
+use point_checker::PointChecker;
 use standby::SimStandby;
-use store::SimStore;
 
 /// Two, so that their claims race.
 const STANDBYS: usize = 2;
 
 /// Everything of a run that lies outside the members and concerns their archive.
-pub struct Archived {
+pub struct ArchiveEnvironment {
     plan: ArchivePlan,
     pub(crate) store: SimStore,
-    pub(crate) audit: Audit,
-    pub(crate) history: History,
+    pub(crate) audit: PointChecker,
+    pub(crate) history: ClientHistory,
     standbys: Vec<SimStandby>,
-    wishes: Wishes,
+    desired: DesiredState,
     pub(crate) rng: Rng,
 }
 
-impl Archived {
+impl ArchiveEnvironment {
     #[must_use]
     pub fn new(plan: ArchivePlan, mutation: Option<Mutation>, mut rng: Rng) -> Self {
         Self {
             store: SimStore::new(mutation, rng.split(1)),
-            audit: Audit::default(),
-            history: History::default(),
+            audit: PointChecker::default(),
+            history: ClientHistory::default(),
             standbys: (0..plan.standbys).map(SimStandby::new).collect(),
-            wishes: Wishes::default(),
+            desired: DesiredState::default(),
             plan,
             rng,
         }

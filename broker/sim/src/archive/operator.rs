@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use holdfast_engine::MaxBacklog;
 use holdfast_engine::admin::{AdminAction, ArchiveState};
 use holdfast_journal::{Batch, Op};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 
-use super::plan::{AMPLE_BYTES, SMALL_BYTES};
-use super::{ArchiveStrike, Archived, Caller};
+use super::fault_plan::{AMPLE_BYTES, SMALL_BYTES};
+use super::{ArchiveEnvironment, ArchiveFault, Caller};
 use crate::Violation;
+use crate::broker_process::Process;
 use crate::network::Lag;
-use crate::plan::SECOND_US;
-use crate::process::Process;
+use crate::run_plan::SECOND_US;
 use crate::world::{EPOCH_MS, MEMBERS, World};
 
 const ASK_EVERY_US: u64 = SECOND_US / 2;
@@ -26,7 +26,7 @@ const REPORTED_WITHIN_US: u64 = 16_500_000;
 const POINT_WITHIN_MS: u64 = 12_000;
 
 #[derive(Default)]
-pub(super) struct Wishes {
+pub(super) struct DesiredState {
     /// The names of the backups that the store must keep, and of those that it must not.
     pub backups: BTreeSet<String>,
     pub released: BTreeSet<String>,
@@ -38,7 +38,7 @@ pub(super) struct Wishes {
     away_since_us: Option<u64>,
 }
 
-impl Wishes {
+impl DesiredState {
     fn name(&mut self, kind: &str) -> String {
         self.made += 1;
         format!("{kind}-{:02}", self.made)
@@ -54,21 +54,23 @@ impl Wishes {
     }
 }
 
-pub(crate) fn strike(world: &mut World, strike: ArchiveStrike) {
-    world.note(format!("{strike:?}"));
-    let Some(Archived { store, wishes, standbys, rng, .. }) = world.archive.as_deref_mut() else { return };
+pub(crate) fn inject(world: &mut World, strike: ArchiveFault) {
+    world.record(format!("{strike:?}"));
+    let Some(ArchiveEnvironment { store, desired: wishes, standbys, rng, .. }) = world.archive.as_deref_mut() else {
+        return;
+    };
     match strike {
-        ArchiveStrike::Store { weather, hits, for_us } => store.set_weather(weather, hits, world.now_us + for_us),
-        ArchiveStrike::SlowMember { delay_us, for_us } => {
+        ArchiveFault::Store { weather, hits, for_us } => store.set_fault(weather, hits, world.now_us + for_us),
+        ArchiveFault::SlowMember { delay_us, for_us } => {
             let member = (coordinator(&world.processes).unwrap_or(0) + 1 + rng.index(MEMBERS - 1)) % MEMBERS;
             world.conditions.lag = Some(Lag { member, peer: None, delay_us, until_us: world.now_us + for_us });
         }
-        ArchiveStrike::BackUp => wishes.back_up(),
-        ArchiveStrike::Release => wishes.released.extend(wishes.backups.pop_first()),
-        ArchiveStrike::HandOver => wishes.hand_over(),
-        ArchiveStrike::TakeBack => wishes.hand_over = None,
-        ArchiveStrike::Promote { standby, promotion } => standbys[standby].wish = Some(promotion),
-        ArchiveStrike::StandbyLosesPower { standby } => standbys[standby].lose_power_soon(rng),
+        ArchiveFault::BackUp => wishes.back_up(),
+        ArchiveFault::Release => wishes.released.extend(wishes.backups.pop_first()),
+        ArchiveFault::HandOver => wishes.hand_over(),
+        ArchiveFault::TakeBack => wishes.hand_over = None,
+        ArchiveFault::Promote { standby, promotion } => standbys[standby].requested_promotion = Some(promotion),
+        ArchiveFault::StandbyLosesPower { standby } => standbys[standby].lose_power_soon(rng),
     }
 }
 
@@ -81,15 +83,15 @@ pub(crate) fn heal(world: &World) {
 ///
 /// # Errors
 /// A promise is broken.
-pub(crate) fn look(world: &mut World) -> Result<(), Violation> {
+pub(crate) fn reconcile(world: &mut World) -> Result<(), Violation> {
     let now = world.now_us;
-    world.archive.iter().for_each(|archived| archived.store.land(now));
-    world.audit()?;
+    world.archive.iter().for_each(|archived| archived.store.apply_late_writes(now));
+    world.check_new_pages()?;
     let Some(archived) = world.archive.as_deref_mut() else { return Ok(()) };
     for standby in &mut archived.standbys {
         let before = standby.running.as_ref().and_then(|running| running.restore.point());
-        if let Some(line) = standby.turn(&archived.store, now, &mut archived.rng)? {
-            world.trace.note(now, line);
+        if let Some(line) = standby.step(&archived.store, now, &mut archived.rng)? {
+            world.trace.record(now, line);
         }
         let Some(restore) = standby.running.as_ref().map(|running| &running.restore) else { continue };
         if let Some(mark) = restore.point().filter(|mark| Some(*mark) != before) {
@@ -113,21 +115,21 @@ pub(crate) fn look(world: &mut World) -> Result<(), Violation> {
     }
     let Some(coordinator) = coordinator(&world.processes) else { return Ok(()) };
     for action in archived.requests(&world.processes[coordinator], now) {
-        world.ask(coordinator, action)?;
+        world.admin_request(coordinator, action)?;
     }
     Ok(())
 }
 
 fn coordinator(processes: &[Process]) -> Option<usize> {
     let mut hosts = processes.iter().map(|process| process.running.as_ref()?.member.host());
-    hosts.position(|host| host.is_some_and(|host| host.is_leading(GroupId::META)))
+    hosts.position(|host| host.is_some_and(|host| host.is_leading(RaftGroupId::META)))
 }
 
-impl Archived {
+impl ArchiveEnvironment {
     /// The requests that are not done yet.
     fn requests(&mut self, coordinator: &Process, now_us: u64) -> Vec<AdminAction> {
-        let (wishes, head) = (&mut self.wishes, &self.audit.head);
-        let meta = coordinator.running.as_ref().and_then(|it| it.member.host()?.machine(GroupId::META)?.meta());
+        let (wishes, head) = (&mut self.desired, &self.audit.head);
+        let meta = coordinator.running.as_ref().and_then(|it| it.member.host()?.machine(RaftGroupId::META)?.meta());
         let Some(record) = meta.map(|meta| meta.archive()).filter(|it| it.superseded.is_none()) else {
             return Vec::new();
         };
@@ -148,9 +150,9 @@ impl Archived {
 
     /// If nothing but the store fails, no disk fills, there is no alarm, and members say that something is wrong.
     fn check_calm(&mut self, processes: &[Process], now_us: u64) -> Result<(), Violation> {
-        let is_away = self.store.weather(Caller::Cluster, now_us).is_some();
-        self.wishes.away_since_us = is_away.then(|| self.wishes.away_since_us.unwrap_or(now_us));
-        let must_know = self.wishes.away_since_us.is_some_and(|since| now_us >= since + REPORTED_WITHIN_US);
+        let is_away = self.store.active_fault(Caller::Cluster, now_us).is_some();
+        self.desired.away_since_us = is_away.then(|| self.desired.away_since_us.unwrap_or(now_us));
+        let must_know = self.desired.away_since_us.is_some_and(|since| now_us >= since + REPORTED_WITHIN_US);
         for (name, running) in processes.iter().filter_map(|it| Some((&it.name, it.running.as_ref()?))) {
             let (health, used) = (running.member.health(), running.journal.used_bytes());
             if !health.alarms.is_empty() {
@@ -179,7 +181,7 @@ impl Archived {
     /// It does.
     pub(crate) fn check_compaction(&self, batch: &Batch) -> Result<(), Violation> {
         let must_keep = self.has_ample_backlog() && self.plan.settings.continuous;
-        for op in batch.ops.iter().filter(|_| must_keep && self.audit.head.standing.claim().is_none()) {
+        for op in batch.ops.iter().filter(|_| must_keep && self.audit.head.ownership.claim().is_none()) {
             // A compaction from 0 on belongs to a Raft snapshot.
             if let Op::Compact { key, above: 1.., up_to, .. } = op
                 && *up_to > self.audit.archived(*key)

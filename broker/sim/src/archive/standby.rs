@@ -1,11 +1,11 @@
 //! A standby: the production reader on a disk of its own. It follows the archive through the store's faults, loses its
 //! power in the middle of its work, and claims the archive when it is told to.
 
-use holdfast_archive::{Claim, Error, Promotion};
+use holdfast_archive::{Error, FencingRecord, Promotion};
 use holdfast_journal::JournalConfig;
-use holdfast_recovery::restore::{ArchiveRestore, Claiming, SourceError, Standby};
+use holdfast_recovery::restore::{ArchiveRestore, ClaimOutcome, SourceError, Standby};
 
-use super::store::{Caller, SimStore};
+use super::object_store::{Caller, SimStore};
 use crate::Violation;
 use crate::disk::SimDisk;
 use crate::rng::Rng;
@@ -14,8 +14,8 @@ pub struct SimStandby {
     pub name: String,
     pub disk: SimDisk,
     pub running: Option<Standby<SimDisk>>,
-    pub wish: Option<Promotion>,
-    pub won: Option<Claim>,
+    pub requested_promotion: Option<Promotion>,
+    pub won: Option<FencingRecord>,
     pub has_lost: bool,
     /// Its disk stops in the middle of the next writes.
     is_dying: bool,
@@ -40,7 +40,7 @@ impl SimStandby {
             name,
             disk,
             running: None,
-            wish: None,
+            requested_promotion: None,
             won: None,
             has_lost: false,
             is_dying: false,
@@ -59,7 +59,7 @@ impl SimStandby {
     ///
     /// # Errors
     /// An error that no fault explains.
-    pub fn turn(&mut self, store: &SimStore, now_us: u64, rng: &mut Rng) -> Result<Option<String>, Violation> {
+    pub fn step(&mut self, store: &SimStore, now_us: u64, rng: &mut Rng) -> Result<Option<String>, Violation> {
         if self.won.is_some() || self.has_lost {
             return Ok(None);
         }
@@ -85,22 +85,22 @@ impl SimStandby {
             Some(standby) => standby,
             none => none.insert(Standby::new(open(&self.disk, rng)?)),
         };
-        match self.wish.filter(|_| std::mem::take(&mut self.is_up_to_date)) {
+        match self.requested_promotion.filter(|_| std::mem::take(&mut self.is_up_to_date)) {
             None => {
                 self.is_up_to_date = !standby.follow(&archive, |_| Ok(()))?;
-                standby.restore.keep_up()?;
+                standby.restore.run_maintenance()?;
             }
             Some(promotion) => match standby.claim(&archive, &self.name, &self.name, promotion, true, store.salt())? {
-                Claiming::Claimed(claim) => self.won = Some(claim),
-                Claiming::ByAnother(_) => self.has_lost = true,
-                Claiming::NotYet | Claiming::WaitsForHandOver | Claiming::NeedsAllowPartial => {}
+                ClaimOutcome::Claimed(claim) => self.won = Some(claim),
+                ClaimOutcome::ByAnother(_) => self.has_lost = true,
+                ClaimOutcome::NotYet | ClaimOutcome::WaitsForHandOver | ClaimOutcome::NeedsAllowPartial => {}
             },
         }
         Ok(())
     }
 
     /// Takes back a loss of power that has not come yet.
-    pub fn spare(&mut self) {
+    pub fn cancel_power_loss(&mut self) {
         if std::mem::take(&mut self.is_dying) {
             self.running = None;
             self.disk.process_crash();

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, BytesMut};
-use holdfast_amqp1::codec::{AMQP_HEADER, EMPTY_FRAME, Frame, Kind, Out, SASL_HEADER, Value, write_frame};
+use holdfast_amqp1::codec::{AMQP_HEADER, EMPTY_FRAME, Frame, Kind, OutValue, SASL_HEADER, Value, write_frame};
 
 use super::{Client, Role};
 use crate::Violation;
@@ -14,7 +14,7 @@ pub const AMQP1_QUEUES: [&str; 3] = ["amqp1-a", "amqp1-b", "amqp1-c"];
 /// Its consumer behaves like Qpid JMS under a `JmsTemplate`.
 pub const JMS_QUEUE: &str = "amqp1-jms";
 const FRAME_BYTES: usize = 16 << 10;
-const HANDLE: Out = Out::Uint(0);
+const HANDLE: OutValue = OutValue::Uint(0);
 /// The producer's delivery ids wrap around.
 const ID_BEFORE_FIRST: u32 = u32::MAX - 20;
 
@@ -53,7 +53,7 @@ impl Client {
         AMQP1_QUEUES.contains(&self.queue.as_str()) || self.queue == JMS_QUEUE
     }
 
-    fn perform(&mut self, kind: Kind, fields: &[Out], payload: &[u8]) {
+    fn perform(&mut self, kind: Kind, fields: &[OutValue], payload: &[u8]) {
         let mut frame = Vec::new();
         write_frame(0, kind, fields, payload.len(), &mut frame);
         self.outgoing.extend_from_slice(&[&frame, payload].concat());
@@ -63,45 +63,54 @@ impl Client {
         let Amqp1State { lent, at_stake, skipped, .. } = std::mem::take(&mut self.amqp1);
         self.amqp1 = Amqp1State { lent: lent + at_stake as usize, skipped, ..Amqp1State::default() };
         (self.outgoing, self.has_confirms) = (SASL_HEADER.into(), true);
-        self.perform(Kind::SaslInit, &[Out::Symbol("PLAIN"), Out::Binary(b"\0guest\0guest")], &[]);
+        self.perform(Kind::SaslInit, &[OutValue::Symbol("PLAIN"), OutValue::Binary(b"\0guest\0guest")], &[]);
         self.outgoing.extend_from_slice(AMQP_HEADER);
-        self.perform(Kind::Open, &[Out::Text("sim"), Out::Null, Out::Uint(FRAME_BYTES as u32)], &[]);
-        self.perform(Kind::Begin, &[Out::Null, Out::Uint(ID_BEFORE_FIRST + 1), Out::Uint(0), Out::Uint(u32::MAX)], &[]);
+        self.perform(Kind::Open, &[OutValue::Text("sim"), OutValue::Null, OutValue::Uint(FRAME_BYTES as u32)], &[]);
+        self.perform(
+            Kind::Begin,
+            &[OutValue::Null, OutValue::Uint(ID_BEFORE_FIRST + 1), OutValue::Uint(0), OutValue::Uint(u32::MAX)],
+            &[],
+        );
         self.attach();
     }
 
     fn attach(&mut self) {
-        let (queue, is_receiver) = (self.queue.clone(), Out::Bool(!self.is_producer()));
-        let address = [Out::Text(&queue)];
+        let (queue, is_receiver) = (self.queue.clone(), OutValue::Bool(!self.is_producer()));
+        let address = [OutValue::Text(&queue)];
         let mut source = address.to_vec();
-        let failed = [Out::Bool(true)];
+        let failed = [OutValue::Bool(true)];
         if queue == JMS_QUEUE {
             // The ninth field is the default outcome.
-            source.resize(8, Out::Null);
-            source.push(Out::Composite(Kind::Modified, &failed));
+            source.resize(8, OutValue::Null);
+            source.push(OutValue::Composite(Kind::Modified, &failed));
         }
-        let (source, target) = (Out::Composite(Kind::Source, &source), Out::Composite(Kind::Target, &address));
+        let (source, target) =
+            (OutValue::Composite(Kind::Source, &source), OutValue::Composite(Kind::Target, &address));
         self.perform(
             Kind::Attach,
-            &[Out::Text("link"), HANDLE, is_receiver, Out::Null, Out::Null, source, target],
+            &[OutValue::Text("link"), HANDLE, is_receiver, OutValue::Null, OutValue::Null, source, target],
             &[],
         );
     }
 
     pub(super) fn publish_in_amqp1(&mut self, id: MessageId, body: &[u8]) {
-        let message = Out::Described(Kind::Data, &Out::Binary(body)).to_vec();
-        let id = Out::Uint(ID_BEFORE_FIRST.wrapping_add(id.number as u32));
+        let message = OutValue::Described(Kind::Data, &OutValue::Binary(body)).to_vec();
+        let id = OutValue::Uint(ID_BEFORE_FIRST.wrapping_add(id.number as u32));
         for (at, piece) in message.chunks(FRAME_BYTES).enumerate() {
-            let has_more = Out::Bool((at + 1) * FRAME_BYTES < message.len());
-            self.perform(Kind::Transfer, &[HANDLE, id, Out::Binary(&[]), Out::Uint(0), Out::Null, has_more], piece);
+            let has_more = OutValue::Bool((at + 1) * FRAME_BYTES < message.len());
+            self.perform(
+                Kind::Transfer,
+                &[HANDLE, id, OutValue::Binary(&[]), OutValue::Uint(0), OutValue::Null, has_more],
+                piece,
+            );
         }
     }
 
     /// `link` has the fields from `link-credit` on.
-    fn flow(&mut self, link: &[Out]) {
+    fn flow(&mut self, link: &[OutValue]) {
         let Amqp1State { frames, frame_limit, count, .. } = &mut self.amqp1;
         *frame_limit = (*frame_limit).max(*frames + self.rng.range(1, 40) as u32);
-        let fields = [*frames, *frame_limit - *frames, ID_BEFORE_FIRST + 1, 0, 0, *count].map(Out::Uint);
+        let fields = [*frames, *frame_limit - *frames, ID_BEFORE_FIRST + 1, 0, 0, *count].map(OutValue::Uint);
         self.perform(Kind::Flow, &[&fields[..if link.is_empty() { 4 } else { 6 }], link].concat(), &[]);
     }
 
@@ -137,12 +146,16 @@ impl Client {
             _ => Awaits::Nothing,
         };
         match awaits {
-            Awaits::Detach => self.perform(Kind::Detach, &[HANDLE, Out::Bool(true)], &[]),
-            Awaits::Echo => self.flow(&[Out::Uint(0), Out::Null, Out::Null, Out::Bool(true)]),
+            Awaits::Detach => self.perform(Kind::Detach, &[HANDLE, OutValue::Bool(true)], &[]),
+            Awaits::Echo => self.flow(&[OutValue::Uint(0), OutValue::Null, OutValue::Null, OutValue::Bool(true)]),
             Awaits::Drain(_) | Awaits::Nothing => {
                 state.at_stake += state.count + credit - state.limit;
                 state.limit = state.count + credit;
-                self.flow(&[Out::Uint(credit), Out::Null, Out::Bool(matches!(awaits, Awaits::Drain(_)))]);
+                self.flow(&[
+                    OutValue::Uint(credit),
+                    OutValue::Null,
+                    OutValue::Bool(matches!(awaits, Awaits::Drain(_))),
+                ]);
             }
         }
         self.waiting_since = (!matches!(awaits, Awaits::Nothing)).then_some(now_us);
@@ -154,13 +167,13 @@ impl Client {
         if state.limit == 0 {
             // The window is wide, so that no detach cuts a message short.
             (state.limit, state.at_stake, state.frame_limit) = (prefetch, prefetch, state.frames + 2_000);
-            self.flow(&[Out::Uint(prefetch)]);
+            self.flow(&[OutValue::Uint(prefetch)]);
         } else if matches!(state.awaits, Awaits::Nothing)
             && let Some((id, message)) = state.prefetched.pop_first()
         {
             state.awaits = Awaits::Detach;
             self.dispose(id, message, Kind::Accepted, ledger);
-            self.perform(Kind::Detach, &[HANDLE, Out::Bool(true)], &[]);
+            self.perform(Kind::Detach, &[HANDLE, OutValue::Bool(true)], &[]);
         }
     }
 
@@ -285,7 +298,13 @@ impl Client {
             ledger.settling(message);
             self.acked.push(message);
         }
-        let fields = [Out::Bool(true), Out::Uint(id), Out::Null, Out::Bool(true), Out::Composite(outcome, &[])];
+        let fields = [
+            OutValue::Bool(true),
+            OutValue::Uint(id),
+            OutValue::Null,
+            OutValue::Bool(true),
+            OutValue::Composite(outcome, &[]),
+        ];
         self.perform(Kind::Disposition, &fields, &[]);
     }
 }

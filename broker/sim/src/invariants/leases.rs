@@ -12,12 +12,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_engine::{Hosts, LeaseMessage, Metrics, Overheard, overhear};
-use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_engine::{Hosts, LeaseMessage, Metrics, ObservedLeaseMessage, observe_lease_messages};
+use holdfast_queue::ids::{MemberId, RaftGroupId};
 use holdfast_replica::Envelope;
 
 use crate::Violation;
-use crate::process::Process;
+use crate::broker_process::Process;
 
 /// How long a lease of the metadata lasts, from the member's request.
 const METADATA_LEASE_US: u64 = 3_000_000;
@@ -41,7 +41,7 @@ impl Proof {
     }
 
     /// The latest time since which a majority is known to have followed the leader; 0 if there is none.
-    fn since_us(&mut self, host: &Hosts, group: GroupId, now_us: u64) -> u64 {
+    fn since_us(&mut self, host: &Hosts, group: RaftGroupId, now_us: u64) -> u64 {
         let halves = host.voter_halves(group);
         let of_majority = |half: &Vec<MemberId>| {
             let of = |voter: &MemberId| match *voter == host.me() {
@@ -62,7 +62,7 @@ impl Proof {
 struct Granted {
     until_us: u64,
     commit: u64,
-    fenced: Vec<GroupId>,
+    fenced: Vec<RaftGroupId>,
 }
 
 /// What one process can know.
@@ -75,7 +75,7 @@ struct Knowledge {
     /// The answers to its probes as the leader of group 0. They prove its own leases, and those that it grants.
     probes: Proof,
     /// The answers to its envelopes, for each group that it has led.
-    leaderships: BTreeMap<GroupId, Proof>,
+    leaderships: BTreeMap<RaftGroupId, Proof>,
     served: Served,
 }
 
@@ -104,7 +104,7 @@ pub struct Leases {
     /// The same for probes.
     probes: BTreeMap<(MemberId, u64), u64>,
     /// By group, sender and receiver: when the newest envelope that has arrived was sent.
-    envelopes: BTreeMap<(GroupId, MemberId, MemberId), u64>,
+    envelopes: BTreeMap<(RaftGroupId, MemberId, MemberId), u64>,
     processes: BTreeMap<usize, Knowledge>,
 }
 
@@ -146,8 +146,9 @@ impl Leases {
         let Some(host) = host_of(&processes[member]) else { return Ok(()) };
         let known = knowledge_of(&mut self.processes, member, &processes[member]);
         let receiver = host_of(&processes[to]).map_or(MemberId(0), Hosts::me);
-        let own = overhear(host.me(), receiver, frame.clone()).into_iter().filter(|one| one.from == host.me());
-        for Overheard { from, to, message } in own {
+        let own =
+            observe_lease_messages(host.me(), receiver, frame.clone()).into_iter().filter(|one| one.from == host.me());
+        for ObservedLeaseMessage { from, to, message } in own {
             match message {
                 LeaseMessage::Request { round } => {
                     self.requests.insert((from, round), now_us);
@@ -156,7 +157,7 @@ impl Leases {
                     self.probes.insert((from, round), now_us);
                 }
                 LeaseMessage::Grant { round, .. } => {
-                    let since_us = known.probes.since_us(host, GroupId::META, now_us);
+                    let since_us = known.probes.since_us(host, RaftGroupId::META, now_us);
                     if self.requests.get(&(to, round)).is_some_and(|asked_us| since_us < *asked_us) {
                         let age = age(since_us, now_us);
                         return Err(Violation(format!(
@@ -184,8 +185,9 @@ impl Leases {
     pub fn arrived(&mut self, from: usize, member: usize, frame: &Bytes, processes: &[Process]) {
         let (Some(sender), Some(host)) = (host_of(&processes[from]), host_of(&processes[member])) else { return };
         let known = knowledge_of(&mut self.processes, member, &processes[member]);
-        let own = overhear(sender.me(), host.me(), frame.clone()).into_iter().filter(|one| one.to == host.me());
-        for Overheard { from, to, message } in own {
+        let own =
+            observe_lease_messages(sender.me(), host.me(), frame.clone()).into_iter().filter(|one| one.to == host.me());
+        for ObservedLeaseMessage { from, to, message } in own {
             match message {
                 LeaseMessage::Envelope(bytes) => {
                     let Ok(envelope) = Envelope::decode(bytes) else { continue };
@@ -198,7 +200,7 @@ impl Leases {
                         known.leaderships.entry(group).or_default().answer(from, echo.0.min(reached_us));
                     }
                 }
-                LeaseMessage::ProbeAck { round, term } if term == host.term(GroupId::META) => {
+                LeaseMessage::ProbeAck { round, term } if term == host.term(RaftGroupId::META) => {
                     known.probes.answer(from, self.probes.get(&(to, round)).copied().unwrap_or_default());
                 }
                 LeaseMessage::Grant { round, commit, fenced } => {
@@ -226,15 +228,15 @@ impl Leases {
                 )));
             }
         }
-        known.probes.since_us(host, GroupId::META, now_us);
+        known.probes.since_us(host, RaftGroupId::META, now_us);
         let applied_before = known.applied;
-        known.applied = host.applied(GroupId::META).max(applied_before);
+        known.applied = host.applied(RaftGroupId::META).max(applied_before);
         known.granted.retain(|lease| now_us < lease.until_us);
         // The leases that group 0's leader grants to itself are on no link.
         let has_own = known.probes.since_us > 0 && now_us < known.probes.since_us + METADATA_LEASE_US;
         let usable = || known.granted.iter().filter(|lease| lease.commit <= known.applied);
         if !has_own {
-            let is_fenced = |group: &&GroupId| usable().all(|lease| lease.fenced.contains(group));
+            let is_fenced = |group: &&RaftGroupId| usable().all(|lease| lease.fenced.contains(group));
             let mut fenced = usable().flat_map(|lease| &lease.fenced).filter(is_fenced);
             if let Some(group) = fenced.find(|group| running.member.has_lease_for(**group)) {
                 return Err(Violation(format!(

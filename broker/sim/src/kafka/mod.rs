@@ -1,30 +1,32 @@
-//! Runs with Kafka clients (the profiles `kafka` and `transactions`). They suffer the faults of [`crate::streams`]. In
+//! Runs with Kafka clients (the profiles `kafka` and `transaction_checker`). They suffer the faults of [`crate::streams`]. In
 //! some runs, another cluster then begins from a backup, an archive or a forced recovery, and readers go on
 //! where they were.
 //!
-//! `book` and `transactions` have the promises. The clients are in [`crate::exact::kafka`].
+//! `history_checker` and `transaction_checker` have the promises. The clients are in [`crate::model_clients::kafka`].
 
-pub mod book;
-pub mod transactions;
+pub mod history_checker;
+pub mod transaction_checker;
 
 use std::collections::BTreeMap;
 
 use holdfast_engine::admin::AdminAction;
 
 use crate::Violation;
+use crate::backup_restore::{bootstrap_disk, new_cluster};
 use crate::client::Role;
 use crate::disk::SimDisk;
-use crate::exact::Program;
-use crate::exact::kafka::Part::{Abandoner, Auditor, Committer, Deleter, Member, Producer, Reader, Transactor};
-use crate::invariants::streams_have_their_sums;
-use crate::nemesis::{self, Strike, Timed, Who};
-use crate::plan::{Plan, PlannedClient, Promises, SECOND_US};
-use crate::restored::{founder, new_cluster};
+use crate::fault_injection::{self, Fault, FaultTarget, TimedFault};
+use crate::invariants::stream_checksums_match;
+use crate::model_clients::Program;
+use crate::model_clients::kafka::KafkaRole::{
+    Abandoner, Auditor, Committer, Deleter, Member, Producer, Reader, Transactor,
+};
 use crate::rng::Rng;
 use crate::run::{self, Summary};
+use crate::run_plan::{Expectations, Plan, PlannedClient, SECOND_US};
 use crate::streams::{self, Kind, SUCCESSORS_FROM_MS, add_clients, recovered};
 use crate::world::{MEMBERS, World};
-use book::Owed;
+use history_checker::RequiredState;
 
 /// Long enough for the first rebalance of a group and for a pass of compaction.
 const WARM_UP_US: u64 = 4 * SECOND_US;
@@ -35,7 +37,7 @@ pub fn plan(seed: u64, rng: &mut Rng) -> Plan {
     let client = |part| Some(PlannedClient { queue: "exact".into(), role: Role::Exact(Program::Kafka(part)) });
     let mut plan = Plan { clients: parts.map(client).to_vec(), ..streams::plan(seed, rng) };
     if matches!(Kind::of(seed), Kind::Backups | Kind::Recovery) && rng.chance(50) {
-        plan.strikes = delays(rng);
+        plan.faults = delays(rng);
     }
     plan
 }
@@ -50,7 +52,7 @@ pub fn plan_with_transactions(seed: u64, rng: &mut Rng) -> Plan {
 }
 
 fn allow_torn_transactions(world: &World) {
-    let transactions = &mut world.board.borrow_mut().kafka.transactions;
+    let transactions = &mut world.shared_model.borrow_mut().kafka.transactions;
     transactions.whole_from = transactions.all.len();
 }
 
@@ -58,44 +60,44 @@ fn allow_torn_transactions(world: &World) {
 fn lose_coordinator(world: &mut World) -> Result<(), Violation> {
     world.add_client_as(201, "exact", Role::Exact(Program::Kafka(Abandoner)));
     run::settle(world)?;
-    world.ask(0, AdminAction::DeleteQueue { vhost: "/".into(), name: "amq.kafka.groups".into() })?;
+    world.admin_request(0, AdminAction::DeleteQueue { vhost: "/".into(), name: "amq.kafka.groups".into() })?;
     allow_torn_transactions(world);
     world.add_client_as(202, "exact", Role::Exact(Program::Kafka(Auditor)));
     end(world)
 }
 
 /// Faults that last longer than requests wait, and end before members close their connections.
-fn delays(rng: &mut Rng) -> Vec<Timed> {
+fn delays(rng: &mut Rng) -> Vec<TimedFault> {
     let first = rng.index(MEMBERS);
-    let member = |turn: usize| Who::Member((first + turn) % MEMBERS);
-    let pause = |at_us, turn, for_us| Timed { at_us, strike: Strike::Pause { who: member(turn), for_us } };
+    let member = |turn: usize| FaultTarget::Member((first + turn) % MEMBERS);
+    let pause = |at_us, turn, for_us| TimedFault { at_us, fault: Fault::Pause { who: member(turn), for_us } };
     if rng.chance(50) {
         return (0..MEMBERS)
             .map(|turn| pause(turn as u64 * 3_500_000, turn, rng.range(2_200_000, 3_000_000)))
             .collect();
     }
     // Batches time out on slow disks, and an alarm rejects their retries. Later, two members stand still.
-    let stall = |turn| Strike::Stall { who: member(turn), each_us: 1_500_000, for_us: SECOND_US };
-    let alarm = Timed { at_us: 400_000, strike: Strike::Memory { who: member(0), for_us: 2 * SECOND_US } };
-    let stalls = (0..MEMBERS).map(|turn| Timed { at_us: 0, strike: stall(turn) });
+    let stall = |turn| Fault::Stall { who: member(turn), each_us: 1_500_000, for_us: SECOND_US };
+    let alarm = TimedFault { at_us: 400_000, fault: Fault::Memory { who: member(0), for_us: 2 * SECOND_US } };
+    let stalls = (0..MEMBERS).map(|turn| TimedFault { at_us: 0, fault: stall(turn) });
     stalls.chain([alarm]).chain((0..2).map(|turn| pause(6 * SECOND_US, turn, 4 * SECOND_US))).collect()
 }
 
 pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, Violation> {
-    let owed = |world: &World| world.board.borrow().kafka.owed.clone();
-    run::found(world)?;
+    let owed = |world: &World| world.shared_model.borrow().kafka.owed.clone();
+    run::bootstrap(world)?;
     add_clients(world, plan, 0);
     serve(world, WARM_UP_US)?;
     let mut ends = BTreeMap::new();
     let mut origin = match Kind::of(seed) {
         Kind::Backups => Some((owed(world), restored(world, plan, &mut ends, rng)?)),
-        Kind::Recovery => Some((Owed::default(), recovered(&world.processes[0].disk, rng)?)),
+        Kind::Recovery => Some((RequiredState::default(), recovered(&world.processes[0].disk, rng)?)),
         _ => None,
     };
     let start_us = world.now_us;
-    for timed in &plan.strikes {
+    for timed in &plan.faults {
         while world.step(start_us + timed.at_us)? {}
-        nemesis::strike(world, &timed.strike)?;
+        fault_injection::inject(world, &timed.fault)?;
     }
     while world.step(start_us + plan.faults_us)? {}
     run::recover(world, plan)?;
@@ -108,13 +110,14 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
     }
     if let Some((mut owed, disk)) = origin {
         // A backup also has records that were acknowledged after it was asked for, such as tombstones.
-        let mut later = world.board.borrow().kafka.owed.records.clone();
+        let mut later = world.shared_model.borrow().kafka.owed.records.clone();
         later.retain(|((topic, index), offset), _| Some(offset) < ends.get(&format!("{topic}#{index}")));
         owed.records.append(&mut later);
-        let promises = Promises { replicas_stay: false, ..plan.promises };
+        let promises = Expectations { replicas_stay: false, ..plan.promises };
         let plan = Plan { archive: None, promises, ..plan.clone() };
         let mut next = World::at(SUCCESSORS_FROM_MS, rng, &plan, None, vec![disk])?;
-        next.board.borrow_mut().kafka = std::mem::take(&mut world.board.borrow_mut().kafka).successor(owed);
+        next.shared_model.borrow_mut().kafka =
+            std::mem::take(&mut world.shared_model.borrow_mut().kafka).successor(owed);
         if Kind::of(seed) == Kind::Recovery {
             allow_torn_transactions(&next);
         }
@@ -136,7 +139,10 @@ fn read_behind_compaction(world: &mut World, rng: &mut Rng) -> Result<(), Violat
     world.gateways.retain(|member| *member != behind);
     let producer = world.add_client_as(201, "exact", Role::Exact(Program::Kafka(Producer)));
     serve(world, SECOND_US)?;
-    nemesis::strike(world, &Strike::Stall { who: Who::Member(behind), each_us: 14 * SECOND_US, for_us: SECOND_US })?;
+    fault_injection::inject(
+        world,
+        &Fault::Stall { who: FaultTarget::Member(behind), each_us: 14 * SECOND_US, for_us: SECOND_US },
+    )?;
     serve(world, 3 * SECOND_US)?;
     world.clients[producer].drain();
     serve(world, 7 * SECOND_US)?;
@@ -161,12 +167,12 @@ fn restored(
     let backup = streams::backups::take(world)?;
     let queues = backup.manifest.groups.iter().flat_map(|group| &group.state.queues);
     ends.extend(queues.filter_map(|it| Some((it.name.clone(), it.stream.as_ref()?.next_offset.parse::<u64>().ok()?))));
-    Ok(founder(&backup.manifest, &backup.copies, &new_cluster(rng), plan.segment_bytes)?.0)
+    Ok(bootstrap_disk(&backup.manifest, &backup.copies, &new_cluster(rng), plan.segment_bytes)?.0)
 }
 
 fn end(world: &mut World) -> Result<(), Violation> {
     run::settle(world)?;
     run::compare(world)?;
-    streams_have_their_sums(&world.processes)?;
-    world.board.borrow().kafka.check_order()
+    stream_checksums_match(&world.processes)?;
+    world.shared_model.borrow().kafka.check_order()
 }

@@ -1,14 +1,14 @@
 //! Members with little CPU get far more work than they can do. Once the load falls, the cluster must recover: all
 //! devices are back with their sessions, their groups quiesce, and other clients are served as before.
 
-mod fleet;
+mod mqtt_devices;
 
 use crate::Violation;
-use crate::plan::{Plan, Promises, SECOND_US, consumer, producer};
 use crate::rng::Rng;
 use crate::run::{self, Summary};
+use crate::run_plan::{Expectations, Plan, SECOND_US, consumer, producer};
 use crate::world::{MEMBERS, Speed, World};
-use fleet::Fleet;
+use mqtt_devices::Fleet;
 
 const RECOVERS_WITHIN_US: u64 = 60 * SECOND_US;
 /// The longest wait for a confirm while devices reconnect. Machines here are far slower than real ones.
@@ -36,18 +36,18 @@ pub(crate) fn plan(rng: &mut Rng) -> Plan {
         min_in_sync: 0,
         segment_bytes: 1 << 20,
         clients: vec![producer("orders", rng.range(2, 5)), consumer("orders", 20)],
-        strikes: Vec::new(),
+        faults: Vec::new(),
         faults_us: 0,
         quiet_us: 0,
-        least_us: 0,
-        rolls_from: None,
+        min_us: 0,
+        upgrades_from: None,
         archive: None,
-        promises: Promises::default(),
+        promises: Expectations::default(),
     }
 }
 
 pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, Violation> {
-    run::found(world)?;
+    run::bootstrap(world)?;
     world.processes.iter_mut().for_each(|process| process.speed = Some(Speed { step_us: 100, write_us: 0 }));
     run::add_clients(world, plan);
     let mut fleet = Fleet::new(rng.range(450, 600) as usize, rng.split(1));
@@ -89,7 +89,7 @@ fn recover(world: &mut World, fleet: &mut Fleet, after: &str) -> Result<(), Viol
         let awake = hosts.map(|host| host.awake_groups().count()).max().unwrap_or(0);
         let (unserved, took_ms) = (fleet.unserved(), (world.now_us - began_us) / 1000);
         if unserved == 0 && awake <= AWAKE_AT_REST {
-            world.note(format!("the cluster has recovered {took_ms} ms after {after}"));
+            world.record(format!("the cluster has recovered {took_ms} ms after {after}"));
             return Ok(());
         }
         if world.now_us >= began_us + RECOVERS_WITHIN_US {

@@ -3,14 +3,14 @@
 
 use holdfast_shovel::status::State;
 
-use super::flows::{Link, Region, TAPPED};
-use super::regions::Regions;
-use super::strikes::{Blow, LinkStrike, NO_LIMIT, Part, limit, strike};
+use super::cluster_pair::Regions;
+use super::link_faults::{LinkFault, LinkRole, MemberFault, NO_LIMIT, inject, limit};
+use super::message_flows::{Link, Region, TAPPED};
 use super::{PROGRESS_WITHIN_US, settle};
 use crate::Violation;
 use crate::client::Role;
-use crate::plan::SECOND_US;
 use crate::rng::Rng;
+use crate::run_plan::SECOND_US;
 
 /// The destination's ledger is not told of these messages, so it objects to each that arrives.
 const DURING_PAUSE: &str = "east.missed";
@@ -20,7 +20,7 @@ pub fn play(regions: &mut Regions, rng: &mut Rng) -> Result<(), Violation> {
     regions.flows.push(&TAPPED);
     TAPPED.set_up(regions, rng)?;
     await_state(regions, link, &[State::Running])?;
-    regions.ask(Region::of(link.to), &limit(regions, link.to, 3))?;
+    regions.admin_request(Region::of(link.to), &limit(regions, link.to, 3))?;
     publish(regions, link, source)?;
     await_state(regions, link, &[State::Blocked])?;
     for _ in 0..2 {
@@ -28,7 +28,7 @@ pub fn play(regions: &mut Regions, rng: &mut Rng) -> Result<(), Violation> {
         publish(regions, link, source)?;
     }
     regions.wait_until_ready()?;
-    regions.ask(Region::of(link.to), &limit(regions, link.to, NO_LIMIT))?;
+    regions.admin_request(Region::of(link.to), &limit(regions, link.to, NO_LIMIT))?;
     let world = regions.world_mut(Region::of(link.to));
     world.add_client_as(300, link.to, Role::Consumer { prefetch: 50 });
     world.ledgers.entry(link.to.to_owned()).or_default().order_does_not_matter();
@@ -38,15 +38,18 @@ pub fn play(regions: &mut Regions, rng: &mut Rng) -> Result<(), Violation> {
 fn interrupt(regions: &mut Regions, link: &'static Link, rng: &mut Rng) -> Result<(), Violation> {
     match rng.index(4) {
         0 => {
-            regions.ask(link.region, &link.pause())?;
+            regions.admin_request(link.region, &link.pause())?;
             publish(regions, link, DURING_PAUSE)?;
             await_state(regions, link, &[State::Paused])?;
-            regions.ask(link.region, &link.resume())?;
+            regions.admin_request(link.region, &link.resume())?;
             await_state(regions, link, &[State::Running, State::Blocked])
         }
-        1 => regions.ask(link.region, &link.parameter(rng)),
-        2 => regions.ask(link.region, &link.restart()),
-        _ => strike(regions, &LinkStrike::Member { link, part: Part::Runner, blow: Blow::Kill, for_us: SECOND_US }),
+        1 => regions.admin_request(link.region, &link.parameter(rng)),
+        2 => regions.admin_request(link.region, &link.restart()),
+        _ => inject(
+            regions,
+            &LinkFault::Member { link, part: LinkRole::Runner, blow: MemberFault::Kill, for_us: SECOND_US },
+        ),
     }
 }
 

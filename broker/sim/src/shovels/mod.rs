@@ -5,37 +5,37 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `flows` | the ways that messages can take, and how each is set up |
-//! | `plan` | which flows and strikes a seed has |
-//! | `strikes` | the faults of links, and of the members that have a part in them |
-//! | `regions` | both clusters in one virtual time; tells the ledgers of destinations what sources have confirmed |
+//! | `message_flows` | the ways that messages can take, and how each is set up |
+//! | `run_plan` | which flows and strikes a seed has |
+//! | `link_faults` | the faults of links, and of the members that have a part in them |
+//! | `cluster_pair` | both clusters in one virtual time; tells the ledgers of destinations what sources have confirmed |
 //! | `backlog` | the end of a run: a shovel from an exchange is interrupted while it is blocked |
-//! | `line` | the connections between the clusters |
+//! | `wan` | the connections between the clusters |
 
 mod backlog;
-mod flows;
-mod line;
-mod plan;
-mod regions;
-mod strikes;
+mod cluster_pair;
+mod link_faults;
+mod message_flows;
+mod run_plan;
+mod wan;
 
 use holdfast_shovel::status::State;
 
-pub(crate) use flows::policy;
-pub use plan::plan;
-pub use strikes::LinkStrike;
+pub use link_faults::LinkFault;
+pub(crate) use message_flows::policy;
+pub use run_plan::plan;
 
 use crate::Violation;
 use crate::client::{Client, Role};
-use crate::invariants::{apart, converged, differences};
+use crate::fault_injection::Fault;
+use crate::invariants::{converged, describe_unconverged, differences};
 use crate::ledger::Ledger;
 use crate::mutants::Mutation;
-use crate::nemesis::Strike;
-use crate::plan::{Plan, SECOND_US};
 use crate::rng::Rng;
 use crate::run::{Failure, Summary, Watch};
-use flows::{Flow, Region};
-use regions::Regions;
+use crate::run_plan::{Plan, SECOND_US};
+use cluster_pair::Regions;
+use message_flows::{Flow, Region};
 
 /// After the faults, a run fails if no missing message arrives for this long. A silent connection is given up after
 /// three heartbeats of 5 s at most, and its messages return once the boot that held them has ended.
@@ -47,8 +47,9 @@ const PROGRESS_WITHIN_US: u64 = 40 * SECOND_US;
 /// The broken promise with the trace that led to it.
 pub fn play(seed: u64, plan: &Plan, mutation: Option<Mutation>, live: Option<Watch>) -> Result<Summary, Box<Failure>> {
     crate::mutants::plant(mutation);
-    let fail =
-        |what, trace| Box::new(Failure { seed, what: crate::panics::with_places(what), trace, drawn: Vec::new() });
+    let fail = |what, trace| {
+        Box::new(Failure { seed, what: crate::expected_panics::with_locations(what), trace, drawn: Vec::new() })
+    };
     let mut rng = Rng::new(seed);
     let mut regions = Regions::new(&mut rng, plan, mutation, live).map_err(|Violation(what)| fail(what, Vec::new()))?;
     crate::assertions::judge(play_in(&mut regions, plan, &mut rng), mutation)
@@ -56,7 +57,7 @@ pub fn play(seed: u64, plan: &Plan, mutation: Option<Mutation>, live: Option<Wat
 }
 
 fn play_in(regions: &mut Regions, plan: &Plan, rng: &mut Rng) -> Result<Summary, Violation> {
-    regions.found()?;
+    regions.bootstrap()?;
     for flow in regions.flows.clone() {
         // A flow is the same when the run is replayed without others.
         flow.set_up(regions, &mut rng.clone().split(flow.number()))?;
@@ -65,14 +66,14 @@ fn play_in(regions: &mut Regions, plan: &Plan, rng: &mut Rng) -> Result<Summary,
     all_links_run(regions)?;
     add_clients(regions, plan, rng);
     let start_us = regions.now_us();
-    for timed in &plan.strikes {
+    for timed in &plan.faults {
         regions.run_until(start_us + timed.at_us)?;
-        if let Strike::Links(strike) = &timed.strike {
-            strikes::strike(regions, strike)?;
+        if let Fault::Links(strike) = &timed.fault {
+            link_faults::inject(regions, strike)?;
         }
     }
     regions.run_until(start_us + plan.faults_us)?;
-    strikes::heal(regions)?;
+    link_faults::heal(regions)?;
     settle(regions)?;
     all_links_run(regions)?;
     // Goes on for a while, to notice messages that come late, and so twice.
@@ -91,7 +92,7 @@ fn add_clients(regions: &mut Regions, plan: &Plan, rng: &mut Rng) {
         let world = regions.world_mut(Region::of(&planned.queue));
         let client = world.add_client_as(place as u32 + 1, &planned.queue, planned.role.clone());
         world.clients[client].exchange =
-            Flow::with_source(&planned.queue).map_or("", |flow| flow.entrance(&planned.queue));
+            Flow::with_source(&planned.queue).map_or("", |flow| flow.source_exchange(&planned.queue));
     }
     for flow in regions.flows.clone() {
         let mut rng = rng.clone().split(100 + flow.number());
@@ -172,7 +173,7 @@ fn compare(regions: &mut Regions) -> Result<(), Violation> {
             if !regions.step(end)? {
                 return Err(Violation(format!(
                     "{region}: replicas do not converge: {}",
-                    apart(&regions.world(region).processes)
+                    describe_unconverged(&regions.world(region).processes)
                 )));
             }
         }

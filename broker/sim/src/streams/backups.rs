@@ -9,13 +9,13 @@ use holdfast_journal::HoldingFileSystem;
 use holdfast_recovery::holds::{MANIFEST, contents, read_file, verify};
 use holdfast_recovery::restore::HoldCopy;
 
-use super::book::{Book, Owed, Stream};
+use super::history_checker::{RequiredState, Stream, StreamHistory};
 use crate::Violation;
+use crate::backup_restore::copy_of;
 use crate::disk::SimDisk;
-use crate::diverged::pass;
+use crate::diverged_replicas::pass;
 use crate::ledger::{MessageId, decode_body};
-use crate::plan::SECOND_US;
-use crate::restored::copy_of;
+use crate::run_plan::SECOND_US;
 use crate::world::{MEMBERS, World};
 
 /// There is no answer if the member that was asked has died.
@@ -24,35 +24,35 @@ const ANSWERED_WITHIN_US: u64 = 4 * SECOND_US;
 pub(crate) struct Backup {
     pub manifest: Manifest,
     pub copies: Vec<HoldCopy<SimDisk>>,
-    pub owed: Owed,
+    pub owed: RequiredState,
 }
 
-struct Asked {
+struct PendingBackup {
     request: u64,
     at_us: u64,
-    owed: Owed,
+    owed: RequiredState,
 }
 
 /// Takes one backup after the other.
 #[derive(Default)]
 pub(super) struct Backups {
     count: usize,
-    asked: Option<Asked>,
+    asked: Option<PendingBackup>,
     /// The last one that has succeeded.
     pub last: Option<Backup>,
 }
 
 impl Backups {
     /// Checks the backup that is complete, or asks for the next one.
-    pub fn go_on(&mut self, world: &mut World) -> Result<(), Violation> {
+    pub fn advance(&mut self, world: &mut World) -> Result<(), Violation> {
         let id = format!("b{}", self.count);
-        let is_over = |asked: &mut Asked| {
-            world.answer(asked.request).is_some() || world.now_us > asked.at_us + ANSWERED_WITHIN_US
+        let is_over = |asked: &mut PendingBackup| {
+            world.admin_response(asked.request).is_some() || world.now_us > asked.at_us + ANSWERED_WITHIN_US
         };
-        if let Some(Asked { request, owed, .. }) = self.asked.take_if(is_over) {
-            if world.answer(request).is_some_and(Result::is_ok) {
+        if let Some(PendingBackup { request, owed, .. }) = self.asked.take_if(is_over) {
+            if world.admin_response(request).is_some_and(Result::is_ok) {
                 let backup = copy(world, &id, owed)?;
-                check(&backup, &world.board.borrow().streams).map_err(|why| format!("backup {id}: {why}"))?;
+                check(&backup, &world.shared_model.borrow().streams).map_err(|why| format!("backup {id}: {why}"))?;
                 self.last = Some(backup);
             }
             for process in &world.processes {
@@ -61,10 +61,10 @@ impl Backups {
             }
             self.count += 1;
         } else if self.asked.is_none() {
-            let owed = world.board.borrow().streams.owed.clone();
+            let owed = world.shared_model.borrow().streams.owed.clone();
             let barrier = BarrierRequest { id, hold_seconds: 60, allow_partial: false };
-            let request = world.ask(self.count % MEMBERS, AdminAction::Barrier(barrier))?;
-            self.asked = Some(Asked { request, at_us: world.now_us, owed });
+            let request = world.admin_request(self.count % MEMBERS, AdminAction::Barrier(barrier))?;
+            self.asked = Some(PendingBackup { request, at_us: world.now_us, owed });
         }
         Ok(())
     }
@@ -72,13 +72,16 @@ impl Backups {
 
 /// Takes one backup while nothing fails.
 pub(crate) fn take(world: &mut World) -> Result<Backup, Violation> {
-    world.ask(0, AdminAction::Barrier(BarrierRequest { id: "b".into(), hold_seconds: 5, allow_partial: false }))?;
+    world.admin_request(
+        0,
+        AdminAction::Barrier(BarrierRequest { id: "b".into(), hold_seconds: 5, allow_partial: false }),
+    )?;
     pass(world, SECOND_US)?;
-    copy(world, "b", Owed::default())
+    copy(world, "b", RequiredState::default())
 }
 
 /// Copies the holds of two members, which together have every group.
-fn copy(world: &World, id: &str, owed: Owed) -> Result<Backup, Violation> {
+fn copy(world: &World, id: &str, owed: RequiredState) -> Result<Backup, Violation> {
     let holds = || world.processes.iter().filter_map(|it| Some((&it.name, it.disk.open_hold(id).ok()?)));
     let file = holds().find_map(|(_, hold)| read_file(&hold, MANIFEST).ok());
     let manifest = Manifest::from_file(&file.ok_or("a barrier succeeded, and no member has its manifest")?)
@@ -90,7 +93,7 @@ fn copy(world: &World, id: &str, owed: Owed) -> Result<Backup, Violation> {
     Ok(Backup { manifest, copies, owed })
 }
 
-fn check(Backup { manifest, copies, owed }: &Backup, book: &Book) -> Result<(), Violation> {
+fn check(Backup { manifest, copies, owed }: &Backup, book: &StreamHistory) -> Result<(), Violation> {
     let mut found: BTreeSet<MessageId> = BTreeSet::new();
     for (number, copy) in copies.iter().enumerate() {
         let member = manifest.members.iter().find(|it| it.name == copy.member).ok_or("an unknown member")?;

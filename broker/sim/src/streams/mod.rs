@@ -4,35 +4,35 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `plan` | the kinds of runs, and their strikes |
-//! | `book` | what clients were told, and the promises that follow from it |
+//! | `fault_plan` | the kinds of runs, and their strikes |
+//! | `history_checker` | what clients were told, and the promises that follow from it |
 //! | `backups` | backups under load, and what each must have |
 //!
-//! The clients are `stream_writer`, `stream_reader` and `stream_worker` in [`crate::exact`].
+//! The clients are `stream_writer`, `stream_reader` and `named_stream_consumer` in [`crate::model_clients`].
 
 pub(crate) mod backups;
-pub mod book;
-mod plan;
+mod fault_plan;
+pub mod history_checker;
 
-use holdfast_journal::{Journal, JournalConfig, Scrutiny, inspect_with_reader};
-use holdfast_queue::ids::GroupId;
-use holdfast_recovery::recovery;
+use holdfast_journal::{InspectionDepth, Journal, JournalConfig, inspect_with_reader};
+use holdfast_queue::ids::RaftGroupId;
+use holdfast_recovery::forced_recovery;
 
-pub use plan::plan;
-pub(crate) use plan::{Kind, replicas};
+pub use fault_plan::plan;
+pub(crate) use fault_plan::{Kind, replicas};
 
 use crate::Violation;
+use crate::backup_restore::{bootstrap_disk, copy_of, new_cluster};
 use crate::disk::SimDisk;
-use crate::invariants::{has_not_warned, streams_have_their_sums};
-use crate::nemesis::{self, Strike};
+use crate::fault_injection::{self, Fault};
+use crate::invariants::{has_not_warned, stream_checksums_match};
 use crate::network::{Lag, Slowness};
-use crate::plan::{Plan, Promises, SECOND_US};
-use crate::restored::{copy_of, founder, new_cluster};
 use crate::rng::Rng;
 use crate::run::{self, Summary};
+use crate::run_plan::{Expectations, Plan, SECOND_US};
 use crate::world::{MEMBERS, World};
 use backups::Backups;
-use book::{Book, Owed, Stream};
+use history_checker::{RequiredState, Stream, StreamHistory};
 
 /// How often the backup under way is looked at.
 const LOOK_EVERY_US: u64 = SECOND_US / 5;
@@ -45,14 +45,14 @@ const WARNS_WITHIN_US: u64 = 6 * SECOND_US;
 const SUCCESSOR_SERVES_US: u64 = SECOND_US;
 
 /// The disk from which another cluster begins, and what that must have.
-type Origin = (SimDisk, Owed);
+type Origin = (SimDisk, RequiredState);
 
 pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, Violation> {
     let kind = Kind::of(seed);
-    run::found(world)?;
-    let has_true_clocks = !plan.strikes.iter().any(|timed| matches!(timed.strike, Strike::Clock { .. }));
-    world.board.borrow_mut().streams.has_true_clocks = has_true_clocks;
-    world.board.borrow_mut().streams.is_partition = rng.chance(40);
+    run::bootstrap(world)?;
+    let has_true_clocks = !plan.faults.iter().any(|timed| matches!(timed.fault, Fault::Clock { .. }));
+    world.shared_model.borrow_mut().streams.has_true_clocks = has_true_clocks;
+    world.shared_model.borrow_mut().streams.is_partition = rng.chance(40);
     add_clients(world, plan, 0);
     let mut origins = under_faults(world, plan, kind, rng)?;
     run::recover(world, plan)?;
@@ -60,13 +60,13 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
     let summary = run::judge(world, plan)?;
     if kind == Kind::Archive {
         let [earlier, last] = crate::archive::earlier_and_last(world)?;
-        origins.extend([(earlier, Owed::default()), (last, world.board.borrow().streams.owed.clone())]);
+        origins.extend([(earlier, RequiredState::default()), (last, world.shared_model.borrow().streams.owed.clone())]);
     }
-    let mut book = std::mem::take(&mut world.board.borrow_mut().streams);
+    let mut book = std::mem::take(&mut world.shared_model.borrow_mut().streams);
     let consumed = book.owed.seen.len() as u64;
     for (number, (disk, owed)) in (1..).zip(origins) {
         let successor = book.successor(owed, SUCCESSORS_FROM_MS + u64::from(number) * HOUR_MS);
-        book = succeed(disk, successor, plan, number, rng).map_err(|why| format!("successor {number}: {why}"))?;
+        book = run_successor(disk, successor, plan, number, rng).map_err(|why| format!("successor {number}: {why}"))?;
     }
     Ok(Summary { consumed, ..summary })
 }
@@ -88,31 +88,31 @@ fn slow_one_link(world: &mut World, until_us: u64, rng: &mut Rng) {
 }
 
 fn under_faults(world: &mut World, plan: &Plan, kind: Kind, rng: &mut Rng) -> Result<Vec<Origin>, Violation> {
-    let (start_us, mut strikes) = (world.now_us, plan.strikes.iter().peekable());
+    let (start_us, mut strikes) = (world.now_us, plan.faults.iter().peekable());
     let (mut backups, mut origins) = (Backups::default(), Vec::new());
     for look_us in (1..=plan.faults_us / LOOK_EVERY_US).map(|turn| turn * LOOK_EVERY_US) {
         while let Some(timed) = strikes.next_if(|timed| timed.at_us < look_us) {
             while world.step(start_us + timed.at_us)? {}
-            nemesis::strike(world, &timed.strike)?;
+            fault_injection::inject(world, &timed.fault)?;
         }
         while world.step(start_us + look_us)? {}
         match kind {
-            Kind::Backups if look_us.is_multiple_of(SECOND_US) => backups.go_on(world)?,
+            Kind::Backups if look_us.is_multiple_of(SECOND_US) => backups.advance(world)?,
             Kind::SlowBackups => {
                 if look_us >= plan.faults_us / 2 && look_us.is_multiple_of(SECOND_US) {
                     slow_one_link(world, start_us + plan.faults_us, rng);
                 }
-                backups.go_on(world)?;
+                backups.advance(world)?;
             }
             Kind::Recovery if look_us == plan.faults_us / 2 => {
-                origins.push((recovered(&world.processes[0].disk, rng)?, Owed::default()));
+                origins.push((recovered(&world.processes[0].disk, rng)?, RequiredState::default()));
             }
             _ => {}
         }
     }
     if let Some(backup) = backups.last.filter(|_| kind == Kind::Backups) {
         for _ in 0..2 {
-            let (disk, _) = founder(&backup.manifest, &backup.copies, &new_cluster(rng), plan.segment_bytes)?;
+            let (disk, _) = bootstrap_disk(&backup.manifest, &backup.copies, &new_cluster(rng), plan.segment_bytes)?;
             origins.push((disk, backup.owed.clone()));
         }
     }
@@ -122,12 +122,12 @@ fn under_faults(world: &mut World, plan: &Plan, kind: Kind, rng: &mut Rng) -> Re
 /// What a forced recovery makes of a copy of this disk alone.
 pub(crate) fn recovered(disk: &SimDisk, rng: &mut Rng) -> Result<SimDisk, Violation> {
     let mut recover = || -> Result<SimDisk, Box<dyn std::error::Error>> {
-        let (found, reader) = inspect_with_reader(&copy_of(disk)?, Scrutiny::AsAtStart)?;
-        let plan = recovery::plan(&[recovery::survey(&found, &reader)?])?;
+        let (found, reader) = inspect_with_reader(&copy_of(disk)?, InspectionDepth::AsAtStart)?;
+        let plan = forced_recovery::plan(&[forced_recovery::take_inventory(&found, &reader)?])?;
         let config = JournalConfig { segment_bytes: 64 << 10, nonce: rng.draw(), ..JournalConfig::default() };
         let new = SimDisk::default();
         let (mut journal, _) = Journal::open(new.clone(), config)?;
-        recovery::rebuild(&mut journal, &found, &reader, &plan, rng.draw())?;
+        forced_recovery::rebuild(&mut journal, &found, &reader, &plan, rng.draw())?;
         journal.close()?;
         Ok(new)
     };
@@ -144,37 +144,43 @@ fn end(world: &mut World) -> Result<(), Violation> {
         }
     }
     run::compare(world)?;
-    streams_have_their_sums(&world.processes)?;
-    world.board.borrow().streams.judge()
+    stream_checksums_match(&world.processes)?;
+    world.shared_model.borrow().streams.judge()
 }
 
 /// Runs the cluster that begins with this disk and two blank ones. Returns the book.
-fn succeed(disk: SimDisk, book: Book, plan: &Plan, number: u32, rng: &mut Rng) -> Result<Book, Violation> {
+fn run_successor(
+    disk: SimDisk,
+    book: StreamHistory,
+    plan: &Plan,
+    number: u32,
+    rng: &mut Rng,
+) -> Result<StreamHistory, Violation> {
     // Its groups begin with one replica.
-    let plan = Plan { archive: None, promises: Promises { replicas_stay: false, ..plan.promises }, ..plan.clone() };
+    let plan = Plan { archive: None, promises: Expectations { replicas_stay: false, ..plan.promises }, ..plan.clone() };
     let mut world = World::at(book.epoch_ms, rng, &plan, None, vec![disk])?;
-    world.board.borrow_mut().streams = book;
+    world.shared_model.borrow_mut().streams = book;
     let serve = |world: &mut World| {
         run::wait_until_ready(world)?;
         // A point may be older than a stream. Clients then declare another stream of that name, which begins at 0.
         let new = undeclared(world).ok_or("the founder has no metadata")?;
-        let aside = world.board.borrow_mut().streams.take_names(&new);
+        let aside = world.shared_model.borrow_mut().streams.take_offsets(&new);
         add_clients(world, &plan, number);
         let until_us = world.now_us + SUCCESSOR_SERVES_US;
         while world.step(until_us)? {}
         end(world)?;
-        let book = &mut world.board.borrow_mut().streams;
-        book.take_names(&new);
-        book.add_names(aside);
+        let book = &mut world.shared_model.borrow_mut().streams;
+        book.take_offsets(&new);
+        book.add_offsets(aside);
         Ok::<(), Violation>(())
     };
     serve(&mut world).map_err(|why| format!("{why}\n{}", world.trace.lines().collect::<Vec<_>>().join("\n")))?;
-    Ok(std::mem::take(&mut world.board.borrow_mut().streams))
+    Ok(std::mem::take(&mut world.shared_model.borrow_mut().streams))
 }
 
 /// The streams that the founder's metadata lack.
 fn undeclared(world: &World) -> Option<Vec<Stream>> {
-    let meta = world.processes[0].running.as_ref()?.member.host()?.machine(GroupId::META)?.meta()?;
+    let meta = world.processes[0].running.as_ref()?.member.host()?.machine(RaftGroupId::META)?.meta()?;
     let is_declared = |stream: &Stream| meta.queues().any(|(_, queue)| queue.name == stream.name());
     Some(Stream::ALL.into_iter().filter(|stream| !is_declared(stream)).collect())
 }

@@ -6,11 +6,11 @@ use holdfast_engine::{AdminRequestId, Input};
 
 use super::{MEMBERS, World};
 use crate::Violation;
+use crate::broker_process::Process;
 use crate::mutants::Mutation;
-use crate::process::Process;
 
 impl World {
-    /// Asks one member to found the cluster. [`World::founded`] has the answer later.
+    /// Asks one member to found the cluster. [`World::is_bootstrapped`] has the answer later.
     ///
     /// # Errors
     /// An output of the member cannot be carried out.
@@ -56,12 +56,12 @@ impl World {
         Ok(index)
     }
 
-    /// Sends a request to a member's admin API. Returns the number under which [`World::answer`] will have the answer.
+    /// Sends a request to a member's admin API. Returns the number under which [`World::admin_response`] will have the answer.
     ///
     /// # Errors
     /// An output of the member cannot be carried out.
-    pub fn ask(&mut self, member: usize, action: AdminAction) -> Result<u64, Violation> {
-        self.trace.note(self.now_us, format!("m{member} is asked: {action:?}"));
+    pub fn admin_request(&mut self, member: usize, action: AdminAction) -> Result<u64, Violation> {
+        self.trace.record(self.now_us, format!("m{member} is asked: {action:?}"));
         self.next_connection += 1;
         let number = 1 << 62 | self.next_connection;
         let body = AdminRequest { token: None, action };
@@ -72,13 +72,13 @@ impl World {
     /// Returns the answer to an admin request, once there is one.
     #[must_use]
     /// A refusal ends the run only if the caller passes it on.
-    pub fn answer(&self, request: u64) -> Option<&Result<(), Violation>> {
+    pub fn admin_response(&self, request: u64) -> Option<&Result<(), Violation>> {
         self.admin_answers.get(&request)
     }
 
     /// Whether a member has accepted the request to found the cluster.
     #[must_use]
-    pub fn founded(&self) -> bool {
+    pub fn is_bootstrapped(&self) -> bool {
         self.admin_answers.values().any(Result::is_ok)
     }
 }

@@ -1,7 +1,7 @@
 //! Unreadable blocks: in unused space, in a footer, in a full segment, and right after the last write.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_chore, small_config, test_key};
+use holdfast_journal::conformance::{run_task, small_config, test_key};
 use holdfast_journal::{Batch, BatchId, FileSystem, Journal, Op, StoredFile};
 use holdfast_sim::disk::SimDisk;
 
@@ -26,7 +26,7 @@ fn assert_nothing_is_lost(disk: &SimDisk, scene: &Scene, file: &str, what: &str)
 /// replica of the member was marked as damaged.
 #[test]
 fn a_bad_block_in_unused_space_does_not_prevent_a_start() {
-    let scene = scene_then(12, |_, mut journal| while run_chore(&mut journal) {});
+    let scene = scene_then(12, |_, mut journal| while run_task(&mut journal) {});
     let spare = newest(&scene.disk);
     let files = scene.disk.list().expect("list");
     let open = files.iter().rfind(|name| name.starts_with("segment") && **name != spare).expect("the open segment");
@@ -46,7 +46,7 @@ fn a_bad_block_in_unused_space_does_not_prevent_a_start() {
 #[test]
 fn a_footer_with_a_bad_block_is_rebuilt() {
     let (disk, mut journal) = filled(3);
-    while run_chore(&mut journal) {}
+    while run_task(&mut journal) {}
     drop(journal);
     let oldest = disk.list().expect("list").into_iter().find(|name| name.starts_with("segment")).expect("a segment");
     let footer_of = |disk: &SimDisk| {
@@ -64,7 +64,7 @@ fn a_footer_with_a_bad_block_is_rebuilt() {
             Journal::open(disk.clone(), small_config(2)).expect("nothing is to be waited for");
         assert!(recovered.findings.iter().any(|finding| finding.file == oldest), "it is told");
         assert!(recovered.groups.iter().all(|group| group.corruption.is_none()), "{:?}", recovered.findings);
-        while run_chore(&mut journal) {}
+        while run_task(&mut journal) {}
         assert_eq!(footer_of(&disk), Some((at, footer.clone())));
         drop(journal);
         let (_, recovered) = Journal::open(disk, small_config(3)).expect("open");
@@ -75,7 +75,7 @@ fn a_footer_with_a_bad_block_is_rebuilt() {
 #[test]
 fn an_unreadable_full_segment_is_set_aside() {
     let (disk, mut journal) = filled(3);
-    while run_chore(&mut journal) {}
+    while run_task(&mut journal) {}
     drop(journal);
     let oldest = disk.list().expect("list").into_iter().find(|name| name.starts_with("segment")).expect("a segment");
     disk.make_unreadable(&oldest, 0);

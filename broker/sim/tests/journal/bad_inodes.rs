@@ -1,11 +1,11 @@
 //! Files with damaged inodes, which cannot be opened, removed or renamed.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_chore, small_config, test_key};
+use holdfast_journal::conformance::{run_task, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, FileSystem, Finding, HoldingFileSystem, Journal, JournalConfig, JournalError, Op,
 };
-use holdfast_recovery::holds::{HoldNote, remove_expired, set_note};
+use holdfast_recovery::holds::{HoldRecord, remove_expired, write_record};
 use holdfast_sim::disk::SimDisk;
 
 use crate::damage::filled;
@@ -38,16 +38,16 @@ fn an_unneeded_file_that_cannot_be_removed_is_only_reported() {
     let old = named(&disk, "checkpoint").remove(0);
     disk.damage_inode(&old);
     write(&mut journal, vec![checkpoint(9)]);
-    while run_chore(&mut journal) {}
+    while run_task(&mut journal) {}
     let is_told = |findings: &[Finding]| matches!(findings, [finding] if finding.file == old);
-    let told = journal.upkeep().expect("it goes on").unwrap_or_default().findings;
+    let told = journal.maintenance_report().expect("it goes on").unwrap_or_default().findings;
     assert!(is_told(&told), "{told:?}");
     write(&mut journal, vec![Op::Entry { key, index: 10, term: 1, payload: Bytes::new() }]);
     drop(journal);
     for nonce in 2..5 {
         let (mut journal, findings) = open(&disk, nonce);
         assert!(is_told(&findings), "{findings:?}");
-        while run_chore(&mut journal) {}
+        while run_task(&mut journal) {}
     }
 }
 
@@ -66,7 +66,7 @@ fn a_segment_that_cannot_be_opened_counts_as_unreadable() {
         for nonce in 3..6 {
             let (mut journal, recovered) = Journal::open(disk.clone(), small_config(nonce)).expect("open");
             assert!(recovered.findings.iter().any(|finding| finding.file == name), "{:?}", recovered.findings);
-            while run_chore(&mut journal) {}
+            while run_task(&mut journal) {}
             assert!(named(&disk, "segment").contains(&name));
         }
     }
@@ -79,7 +79,8 @@ fn a_hold_that_cannot_be_removed_does_not_stop_the_others() {
     for hold in ["a", "b"] {
         let directory = disk.make_hold(hold).expect("make a hold");
         directory.create("segment", 1).expect("create");
-        set_note(&directory, &HoldNote { id: hold.into(), expires_at_ms: 1_000, ..HoldNote::default() }).expect("note");
+        write_record(&directory, &HoldRecord { id: hold.into(), expires_at_ms: 1_000, ..HoldRecord::default() })
+            .expect("note");
     }
     disk.open_hold("a").expect("open").damage_inode("segment");
     let removed = remove_expired(&disk, 1_000, false).expect("list");

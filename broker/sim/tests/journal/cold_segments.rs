@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast_journal::conformance::{recount, small_config, test_key};
 use holdfast_journal::{
-    Batch, BatchId, EntryReader, FileSystem, HoldingFileSystem, Journal, JournalConfig, JournalError, Location, Op,
-    Scrutiny, inspect,
+    Batch, BatchId, EntryReader, FileSystem, HoldingFileSystem, InspectionDepth, Journal, JournalConfig, JournalError,
+    Location, Op, inspect,
 };
 use holdfast_sim::disk::SimDisk;
 use holdfast_sim::rng::Rng;
@@ -34,7 +34,7 @@ struct Topic {
     journal: Journal<SimDisk>,
     places: BTreeMap<Message, Location>,
     /// A planted bug: a cold segment is attached without a sync.
-    skips_syncs_of_upkeep: bool,
+    skips_syncs_of_maintenance: bool,
 }
 
 fn config(nonce: u64) -> JournalConfig {
@@ -46,7 +46,7 @@ impl Topic {
     fn with_segments(segments: u64) -> Self {
         let disk = SimDisk::default();
         let (journal, _) = Journal::open(disk.clone(), config(0)).expect("open");
-        let mut topic = Self { disk, journal, places: BTreeMap::new(), skips_syncs_of_upkeep: false };
+        let mut topic = Self { disk, journal, places: BTreeMap::new(), skips_syncs_of_maintenance: false };
         topic.write(vec![Op::ReuseSegments]).expect("write");
         let last = segments * ROUNDS_PER_SEGMENT;
         for index in 1..=last {
@@ -83,13 +83,13 @@ impl Topic {
 
     fn step(&mut self) -> Result<(), JournalError> {
         self.journal.grant(SEGMENT_BYTES / 8);
-        if let Some(chore) = self.journal.next_chore() {
-            self.journal.chore_done(chore.run())?;
+        if let Some(task) = self.journal.next_task() {
+            self.journal.task_done(task.run())?;
         }
-        self.disk.skip_syncs(self.skips_syncs_of_upkeep && self.is_copying());
-        let upkeep = self.journal.upkeep();
+        self.disk.skip_syncs(self.skips_syncs_of_maintenance && self.is_copying());
+        let maintenance = self.journal.maintenance_report();
         self.disk.skip_syncs(false);
-        let Some(moves) = upkeep?.and_then(|upkeep| upkeep.moves) else { return Ok(()) };
+        let Some(moves) = maintenance?.and_then(|maintenance| maintenance.moves) else { return Ok(()) };
         for body in &moves.bodies {
             let place = self.places.get_mut(&Message { partition: body.key.group, index: body.index });
             assert_eq!(place.map(|place| std::mem::replace(place, body.to)), Some(body.from));
@@ -132,7 +132,7 @@ impl Topic {
             let partition = group.key.group;
             found.extend(group.bodies.iter().map(|(index, place)| (Message { partition, index: *index }, *place)));
         }
-        let is_damaged = inspect(&self.disk, Scrutiny::EveryByte).is_ok_and(|inspection| inspection.is_damaged);
+        let is_damaged = inspect(&self.disk, InspectionDepth::EveryByte).is_ok_and(|inspection| inspection.is_damaged);
         if is_damaged || !found.keys().eq(self.places.keys()) || self.is_copying() {
             return Err(format!("{} messages of {}; {:?}", found.len(), self.places.len(), recovered.findings));
         }
@@ -226,9 +226,9 @@ fn a_copy_does_not_undo_what_happened_to_its_message_meanwhile() {
 }
 
 /// The process dies at each call of the disk in turn, a sync fails, or others fill the disk.
-fn interrupt_sorting(seed: u64, skips_syncs_of_upkeep: bool) -> Result<(), String> {
+fn interrupt_sorting(seed: u64, skips_syncs_of_maintenance: bool) -> Result<(), String> {
     let (mut rng, mut topic) = (Rng::new(seed), Topic::with_segments(3));
-    topic.skips_syncs_of_upkeep = skips_syncs_of_upkeep;
+    topic.skips_syncs_of_maintenance = skips_syncs_of_maintenance;
     topic.begin_sorting();
     topic.places.remove(&Message { partition: 1, index: 1 });
     topic.write(vec![Op::Dead { key: test_key(1), indexes: vec![1] }]).expect("write");
@@ -275,7 +275,7 @@ fn groups_whose_logs_keep_scattered_segments_are_asked_once_if_that_is_worth_the
         }
         let requests = [(); 3].map(|()| {
             journal.age_segments();
-            journal.upkeep().unwrap().unwrap_or_default().pinning.len()
+            journal.maintenance_report().unwrap().unwrap_or_default().pinning.len()
         });
         assert_eq!(requests, [0, asked, 0]);
     }

@@ -7,11 +7,11 @@ use bytes::Bytes;
 
 use crate::model::{Model, Workload, recovered_equals};
 use holdfast_journal::conformance::{
-    check_all, check_full_disk, check_holds, check_power_loss, recount, run_chore, small_config, test_key,
+    check_all, check_full_disk, check_holds, check_power_loss, recount, run_task, small_config, test_key,
 };
 use holdfast_journal::{
-    Batch, BatchId, CheckpointStored, Chore, EntryReader as _, FileSystem, Journal, JournalError, Op, Scrutiny,
-    StoredFile, inspect,
+    Batch, BatchId, CheckpointStored, EntryReader as _, FileSystem, InspectionDepth, Journal, JournalError,
+    MaintenanceTask, Op, StoredFile, inspect,
 };
 use holdfast_sim::disk::SimDisk;
 use holdfast_sim::rng::Rng;
@@ -250,7 +250,7 @@ fn segments_sealed_after_a_start_keep_their_contents() {
     let mut fillers = 1..;
     let mut go_on = |journal: &mut Journal<SimDisk>, ops: Vec<Op>, segments: u64| {
         journal.write(&Batch { id: BatchId(0), ops }).expect("write");
-        while run_chore(journal) {}
+        while run_task(journal) {}
         let enough = journal.used_bytes() + segments * small_config(2).segment_bytes;
         let mut written = journal.used_bytes();
         while written <= enough {
@@ -262,7 +262,7 @@ fn segments_sealed_after_a_start_keep_their_contents() {
                 Op::Compact { key: filler, above: index - 1, up_to: index, live: Vec::new() },
             ];
             journal.write(&Batch { id: BatchId(0), ops }).expect("write");
-            while run_chore(journal) {}
+            while run_task(journal) {}
             written += 900;
         }
     };
@@ -281,7 +281,7 @@ fn segments_sealed_after_a_start_keep_their_contents() {
     for start in 1..5 {
         drop(journal);
         disk.process_crash();
-        let found = inspect(&disk, Scrutiny::EveryByte).expect("look");
+        let found = inspect(&disk, InspectionDepth::EveryByte).expect("look");
         assert!(!found.is_damaged, "start {start}: {:?}", found.findings);
         let recovered;
         (journal, recovered) = Journal::open(disk.clone(), small_config(2 + 2 * start)).expect("open");
@@ -306,8 +306,8 @@ fn run(seed: u64) -> u64 {
             drop(Journal::open(disk.clone(), small_config(seed * 1_000 + life * 5 + 1)));
             crash(&disk, &mut rng);
         }
-        let found =
-            inspect(&disk, Scrutiny::EveryByte).unwrap_or_else(|error| panic!("seed {seed}, life {life}: {error}"));
+        let found = inspect(&disk, InspectionDepth::EveryByte)
+            .unwrap_or_else(|error| panic!("seed {seed}, life {life}: {error}"));
         assert!(!found.is_damaged, "seed {seed}, life {life}: {:?}, {:?}", found.findings, found.groups);
         let opened = Journal::open(disk.clone(), small_config(seed * 1_000 + life * 5));
         let (mut journal, recovered) = opened.unwrap_or_else(|error| panic!("seed {seed}, life {life}: {error}"));
@@ -319,7 +319,7 @@ fn run(seed: u64) -> u64 {
         let mut settled = possible.swap_remove(found);
         possible = vec![settled.clone()];
         let mut workload = Workload::new(rng.split(life));
-        let mut chore = None;
+        let mut task = None;
         if !(seed + life).is_multiple_of(4) {
             journal.write(&Batch { id: BatchId(0), ops: vec![Op::ReuseSegments] }).expect("write");
         }
@@ -337,7 +337,7 @@ fn run(seed: u64) -> u64 {
                 Ok(written) => {
                     assert_eq!(written.len(), batches.len());
                     settled = after;
-                    let kept_up = keep_up(&mut journal, &mut settled, &mut chore, &mut rng);
+                    let kept_up = keep_up(&mut journal, &mut settled, &mut task, &mut rng);
                     possible = vec![settled.clone()];
                     if kept_up.is_err() {
                         break;
@@ -357,7 +357,7 @@ fn run(seed: u64) -> u64 {
         crash(&disk, &mut rng);
         // The journal may have made a checkpoint valid without reporting it. So each state is also possible with that
         // checkpoint.
-        possible = possible.iter().flat_map(Model::with_asides).collect();
+        possible = possible.iter().flat_map(Model::with_background_checkpoints).collect();
     }
     disk.reused_segments()
 }
@@ -367,24 +367,24 @@ fn run(seed: u64) -> u64 {
 fn keep_up(
     journal: &mut Journal<SimDisk>,
     model: &mut Model,
-    chore: &mut Option<Chore<SimDisk>>,
+    task: &mut Option<MaintenanceTask<SimDisk>>,
     rng: &mut Rng,
 ) -> Result<(), JournalError> {
-    if chore.is_some() && rng.chance(50) {
-        let done = chore.take().map(Chore::run);
-        done.map_or(Ok(()), |done| journal.chore_done(done))?;
+    if task.is_some() && rng.chance(50) {
+        let done = task.take().map(MaintenanceTask::run);
+        done.map_or(Ok(()), |done| journal.task_done(done))?;
     }
-    if chore.is_none() {
+    if task.is_none() {
         journal.grant(rng.range(0, 4_000));
-        *chore = journal.next_chore();
+        *task = journal.next_task();
     }
-    let upkeep = journal.upkeep()?.unwrap_or_default();
+    let maintenance = journal.maintenance_report()?.unwrap_or_default();
     recount(journal);
-    for CheckpointStored { key, id, stored } in upkeep.checkpoints {
+    for CheckpointStored { key, id, stored } in maintenance.checkpoints {
         assert!(stored, "the disk has room");
         model.stored(key, id);
     }
-    match upkeep.moves {
+    match maintenance.moves {
         Some(moves) if rng.chance(70) => {
             let ops = vec![Op::MovesTaken { id: moves.id }];
             journal.write(&Batch { id: BatchId(0), ops }).map(drop)

@@ -4,8 +4,8 @@ use crate::model::{Model, recovered_equals};
 use bytes::Bytes;
 use holdfast_journal::conformance::{small_config, test_key};
 use holdfast_journal::{
-    Batch, BatchId, EntryReader, FileSystem, GroupKey, HardState, Journal, JournalError, JournalReader, Location, Op,
-    Recovered, Scrutiny, StoredFile, inspect,
+    Batch, BatchId, EntryReader, FileSystem, HardState, InspectionDepth, Journal, JournalError, JournalReader,
+    Location, Op, RaftGroupKey, Recovered, StoredFile, inspect,
 };
 use holdfast_sim::disk::SimDisk;
 
@@ -156,7 +156,7 @@ fn damage_to_the_last_batch_of_an_idle_journal_is_not_a_torn_tail() {
     let scene = scene_then(6, |disk, mut journal| {
         let (syncs, used) = (disk.syncs(), journal.used_bytes());
         for _ in 0..20 {
-            journal.upkeep().expect("upkeep");
+            journal.maintenance_report().expect("upkeep");
         }
         assert_eq!(disk.syncs(), syncs + 1, "an idle spell costs one write");
         assert_eq!(journal.used_bytes(), used + BLOCK as u64, "of one block");
@@ -307,7 +307,7 @@ fn a_group_recreated_after_unknown_damage_is_whole_at_later_starts() {
         let (recovered, _) = open(&disk, 2);
         assert!(recovered.groups.iter().all(|group| group.corruption.is_some()), "all may have lost something");
         let (mut journal, _) = Journal::open(disk.clone(), small_config(3)).expect("open");
-        let is_anew = |key: GroupKey| (0..anew).any(|group| test_key(group) == key);
+        let is_anew = |key: RaftGroupKey| (0..anew).any(|group| test_key(group) == key);
         let ops = (0..anew).map(|group| Op::Destroy { key: test_key(group) }).collect();
         journal.write(&Batch { id: BatchId(0), ops }).expect("destroyed");
         let mut model = Model::default();
@@ -487,7 +487,7 @@ fn a_missing_segment_is_reported_until_the_member_has_noted_it() {
         let (recovered, _) = open(&disk, nonce);
         assert!(recovered.forgetful && is_suspect(&recovered), "opening {nonce}");
         assert_eq!(recovered.identity, Some(Bytes::from_static(b"me")));
-        let looked = inspect(&disk, Scrutiny::AsAtStart).expect("it can be looked at");
+        let looked = inspect(&disk, InspectionDepth::AsAtStart).expect("it can be looked at");
         assert!(looked.forgetful && looked.is_damaged, "after opening {nonce}");
     }
     let (mut journal, _) = Journal::open(disk.clone(), small_config(5)).expect("open");

@@ -2,8 +2,10 @@
 //! moves messages out of old segments, or marks a checkpoint as stored.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_chore, small_config, test_key};
-use holdfast_journal::{Batch, BatchId, CheckpointStored, FileSystem, GroupKey, Journal, JournalConfig, Op, Upkeep};
+use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::{
+    Batch, BatchId, CheckpointStored, FileSystem, Journal, JournalConfig, MaintenanceReport, Op, RaftGroupKey,
+};
 use holdfast_sim::disk::SimDisk;
 
 const ASIDES: u64 = 20;
@@ -34,22 +36,22 @@ fn nearly_full(reserve_bytes: u64) -> (SimDisk, Journal<SimDisk>, u64) {
 fn asides() -> impl Iterator<Item = Op> {
     let aside = |id| {
         let (key, machine) = (test_key(id), Bytes::from(vec![7; 800]));
-        Op::CheckpointAside { key, id, index: 1, term: 1, conf: Bytes::new(), machine }
+        Op::BackgroundCheckpoint { key, id, index: 1, term: 1, conf: Bytes::new(), machine }
     };
     (1..=ASIDES).map(aside)
 }
 
-fn kept_up(journal: &mut Journal<SimDisk>) -> Upkeep {
-    let mut all = Upkeep::default();
-    for upkeep in (0..4).filter_map(|_| journal.upkeep().expect("want of room ends no member")) {
-        all.checkpoints.extend(upkeep.checkpoints);
-        all.space = upkeep.space.or(all.space);
+fn kept_up(journal: &mut Journal<SimDisk>) -> MaintenanceReport {
+    let mut all = MaintenanceReport::default();
+    for maintenance in (0..4).filter_map(|_| journal.maintenance_report().expect("want of room ends no member")) {
+        all.checkpoints.extend(maintenance.checkpoints);
+        all.space = maintenance.space.or(all.space);
     }
     all
 }
 
-fn stored(upkeep: &Upkeep) -> usize {
-    upkeep.checkpoints.iter().filter(|CheckpointStored { stored, .. }| *stored).count()
+fn stored(maintenance: &MaintenanceReport) -> usize {
+    maintenance.checkpoints.iter().filter(|CheckpointStored { stored, .. }| *stored).count()
 }
 
 /// Regression: the journal wrote its own records beyond the end of the open segment. The disk was full, and so the
@@ -58,9 +60,9 @@ fn stored(upkeep: &Upkeep) -> usize {
 fn the_journals_own_records_use_the_reserve_on_a_full_disk() {
     let (disk, mut journal, last) = nearly_full(64 << 10);
     write(&mut journal, [entry(last + 1)].into_iter().chain(asides()).collect());
-    let upkeep = kept_up(&mut journal);
-    assert_eq!(stored(&upkeep), ASIDES as usize);
-    assert!(upkeep.space.is_some_and(|space| space.low && space.reserve_bytes == 0), "{upkeep:?}");
+    let maintenance = kept_up(&mut journal);
+    assert_eq!(stored(&maintenance), ASIDES as usize);
+    assert!(maintenance.space.is_some_and(|space| space.low && space.reserve_bytes == 0), "{maintenance:?}");
     drop(journal);
     let (_, recovered) = Journal::open(disk, small_config(4)).expect("open again");
     assert_eq!(recovered.groups.iter().filter(|group| group.checkpoint.is_some()).count(), ASIDES as usize);
@@ -81,20 +83,20 @@ fn the_journals_own_records_wait_for_space_without_a_reserve() {
 /// Regression: a quota was used up, which the file system does not show. The journal tried to create its reserve again
 /// and again, and did no other background work.
 #[test]
-fn a_reserve_refused_by_a_quota_does_not_stop_other_chores() {
+fn a_reserve_refused_by_a_quota_does_not_stop_other_tasks() {
     const RESERVE: u64 = 64 << 10;
     let (disk, mut journal, last) = nearly_full(RESERVE);
     disk.set_quota(Some(disk.used_bytes()));
     write(&mut journal, [entry(last + 1)].into_iter().chain(asides()).collect());
     assert!(kept_up(&mut journal).space.is_some_and(|space| space.reserve_bytes == 0), "it is spent");
     let (key, machine) = (test_key(1), Bytes::from(vec![7; 2_000]));
-    write(&mut journal, vec![Op::CheckpointAside { key, id: 1, index: 1, term: 1, conf: Bytes::new(), machine }]);
-    assert!((0..20).any(|_| !run_chore(&mut journal)), "the chores come to an end");
+    write(&mut journal, vec![Op::BackgroundCheckpoint { key, id: 1, index: 1, term: 1, conf: Bytes::new(), machine }]);
+    assert!((0..20).any(|_| !run_task(&mut journal)), "the chores come to an end");
     assert_eq!(stored(&kept_up(&mut journal)), 1);
     // The reported free space does not show that the quota was raised.
     disk.set_quota(None);
     let is_whole = |journal: &mut Journal<SimDisk>| {
-        run_chore(journal);
+        run_task(journal);
         kept_up(journal).space.is_some_and(|space| !space.low && space.reserve_bytes == RESERVE)
     };
     assert!((0..100).any(|_| is_whole(&mut journal)), "publishers would wait for ever");
@@ -152,7 +154,7 @@ fn no_empty_batch_is_written_while_a_segment_waits_for_space() {
         let checkpoint = Op::Checkpoint { key, index: 1, term: 1, conf: Bytes::new(), machine };
         let (_disk, mut journal) = started_on_a_full_disk(states(groups).into_iter().chain([checkpoint]).collect());
         let before = journal.used_bytes();
-        journal.upkeep().expect("want of room ends no member");
+        journal.maintenance_report().expect("want of room ends no member");
         if journal.segment_count() < 3 {
             gone += 1;
         } else {
@@ -184,7 +186,7 @@ fn a_checkpoint_counts_although_moved_messages_wait_for_space() {
     while journal.segment_count() < 9 {
         last += 1;
         write(&mut journal, vec![filler(last, 4_000)]);
-        while run_chore(&mut journal) {}
+        while run_task(&mut journal) {}
     }
     // One entry in each segment stays live. The open segment is filled before the next one is created.
     let compacted = [
@@ -196,10 +198,11 @@ fn a_checkpoint_counts_although_moved_messages_wait_for_space() {
     write(&mut journal, compacted.into());
     disk.set_capacity(Some(disk.used_bytes() + 500));
     // The first chores read messages to move. The later ones write the checkpoint's file.
-    (0..20).for_each(|_| _ = run_chore(&mut journal));
-    let aside = Op::CheckpointAside { key, id: 7, index: last + 1, term: 1, conf: Bytes::new(), machine: Bytes::new() };
+    (0..20).for_each(|_| _ = run_task(&mut journal));
+    let aside =
+        Op::BackgroundCheckpoint { key, id: 7, index: last + 1, term: 1, conf: Bytes::new(), machine: Bytes::new() };
     write(&mut journal, vec![aside]);
-    (0..20).for_each(|_| _ = run_chore(&mut journal));
+    (0..20).for_each(|_| _ = run_task(&mut journal));
     assert_eq!(stored(&kept_up(&mut journal)), 1);
 }
 
@@ -243,7 +246,7 @@ fn a_start_may_use_the_reserve_to_record_a_lost_file() {
 
 /// A journal on a nearly full disk, and the last index of its queues. The `fast` queues are consumed, but their logs
 /// still have the entries. Nobody reads the `archive`.
-fn nearly_full_of_queues(archive: GroupKey, fast: &[GroupKey]) -> (SimDisk, Journal<SimDisk>, u64) {
+fn nearly_full_of_queues(archive: RaftGroupKey, fast: &[RaftGroupKey]) -> (SimDisk, Journal<SimDisk>, u64) {
     const SEGMENTS: usize = 20;
     let disk = SimDisk::default();
     let config = JournalConfig { low_space_bytes: 64 << 10, ..small_config(1) };
@@ -252,14 +255,14 @@ fn nearly_full_of_queues(archive: GroupKey, fast: &[GroupKey]) -> (SimDisk, Jour
     while journal.segment_count() < SEGMENTS {
         last += 1;
         let payload = Bytes::from(vec![last as u8; 1_400]);
-        let entry = |key: &GroupKey| Op::Entry { key: *key, index: last, term: 1, payload: payload.clone() };
+        let entry = |key: &RaftGroupKey| Op::Entry { key: *key, index: last, term: 1, payload: payload.clone() };
         write(&mut journal, fast.iter().chain([&archive]).map(entry).collect());
-        while run_chore(&mut journal) {}
+        while run_task(&mut journal) {}
     }
     (disk, journal, last)
 }
 
-fn compacted(key: GroupKey, up_to: u64, live: Vec<u64>) -> Vec<Op> {
+fn compacted(key: RaftGroupKey, up_to: u64, live: Vec<u64>) -> Vec<Op> {
     vec![
         Op::HardState { key, term: 1, vote: 1, commit: up_to },
         Op::Checkpoint { key, index: up_to, term: 1, conf: Bytes::new(), machine: Bytes::new() },
@@ -272,7 +275,8 @@ fn compacted(key: GroupKey, up_to: u64, live: Vec<u64>) -> Vec<Op> {
 fn queues_that_keep_full_segments_are_named_on_a_nearly_full_disk() {
     let keys = [test_key(1), test_key(2), test_key(3)];
     let (disk, mut journal, last) = nearly_full_of_queues(keys[0], &keys[1..]);
-    let named = |journal: &mut Journal<SimDisk>| journal.upkeep().expect("upkeep").unwrap_or_default().pinning;
+    let named =
+        |journal: &mut Journal<SimDisk>| journal.maintenance_report().expect("upkeep").unwrap_or_default().pinning;
     assert_eq!(named(&mut journal), [], "there is room, and all that is in the logs may be needed");
     disk.set_capacity(Some(disk.used_bytes() + 1_000));
     assert_eq!(named(&mut journal), keys);
@@ -282,7 +286,7 @@ fn queues_that_keep_full_segments_are_named_on_a_nearly_full_disk() {
         journal.grant(0);
         named(&mut journal)
     });
-    let again: Vec<Vec<GroupKey>> = again.filter(|named| !named.is_empty()).collect();
+    let again: Vec<Vec<RaftGroupKey>> = again.filter(|named| !named.is_empty()).collect();
     assert!(again.len() > 1 && again.iter().all(|named| *named == [keys[0], keys[2]]), "{again:?}");
 }
 
@@ -298,10 +302,10 @@ fn a_nearly_full_disk_collects_garbage_from_mostly_live_segments() {
         let mut space = None;
         for _ in 0..400 {
             journal.grant(1_000);
-            run_chore(journal);
-            let upkeep = journal.upkeep().expect("upkeep").unwrap_or_default();
-            space = upkeep.space.or(space);
-            if let Some(moves) = upkeep.moves {
+            run_task(journal);
+            let maintenance = journal.maintenance_report().expect("upkeep").unwrap_or_default();
+            space = maintenance.space.or(space);
+            if let Some(moves) = maintenance.moves {
                 write(journal, vec![Op::MovesTaken { id: moves.id }]);
             }
         }
@@ -327,22 +331,22 @@ fn a_segment_in_preparation_can_be_used_on_a_full_disk() {
     let config = JournalConfig { reserve_bytes: 0, ..small_config(2) };
     let (mut journal, _) = Journal::open(disk.clone(), config).expect("open");
     let mut entries = (1..).map(entry);
-    let mut next_chore = |journal: &mut Journal<SimDisk>| {
+    let mut next_task = |journal: &mut Journal<SimDisk>| {
         loop {
             write(journal, entries.by_ref().take(1).collect());
-            if let Some(chore) = journal.next_chore() {
-                return chore;
+            if let Some(task) = journal.next_task() {
+                return task;
             }
         }
     };
-    let made = next_chore(&mut journal);
-    journal.chore_done(made.run()).expect("it is made");
-    let prepared = next_chore(&mut journal);
+    let made = next_task(&mut journal);
+    journal.task_done(made.run()).expect("it is made");
+    let prepared = next_task(&mut journal);
     disk.set_capacity(Some(disk.used_bytes()));
     while journal.segment_count() == 1 {
         write(&mut journal, entries.by_ref().take(1).collect());
     }
-    journal.chore_done(prepared.run()).expect("nothing is to be prepared any more");
+    journal.task_done(prepared.run()).expect("nothing is to be prepared any more");
     write(&mut journal, entries.by_ref().take(1).collect());
     drop(journal);
     disk.set_capacity(None);

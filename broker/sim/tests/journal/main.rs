@@ -1,17 +1,17 @@
 //! The production journal over the simulated disk.
 
-mod asides;
+mod background_checkpoints;
 mod bad_blocks;
 mod bad_inodes;
 mod cold_segments;
 mod crashes;
 mod damage;
+mod disk_pressure;
 mod full_disk;
-mod gathering;
+mod long_lived_messages;
 mod model;
-mod pressure;
+mod read_errors;
 mod relocation;
 mod resumed_scrub;
-mod reuse;
-mod sealed;
-mod unreadable;
+mod sealed_segments;
+mod segment_reuse;

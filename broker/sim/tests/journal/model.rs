@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_journal::conformance::test_key;
-use holdfast_journal::{Batch, BatchId, Checkpoint, EntryReader, GroupKey, HardState, Op, Recovered, RecoveredGroup};
+use holdfast_journal::{
+    Batch, BatchId, Checkpoint, EntryReader, HardState, Op, RaftGroupKey, Recovered, RecoveredGroup,
+};
 use holdfast_sim::Violation;
 use holdfast_sim::rng::Rng;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Model {
-    pub groups: BTreeMap<GroupKey, ModelGroup>,
+    pub groups: BTreeMap<RaftGroupKey, ModelGroup>,
     pub identity: Option<Bytes>,
 }
 
@@ -76,7 +78,7 @@ impl Model {
                 }
                 group.compacted = *index;
             }
-            Op::CheckpointAside { id, index, term, conf, machine, .. } => {
+            Op::BackgroundCheckpoint { id, index, term, conf, machine, .. } => {
                 let (conf, machine) = (conf.clone(), machine.clone());
                 group.aside = Some((*id, Checkpoint { index: *index, term: *term, conf, machine }));
             }
@@ -93,7 +95,7 @@ impl Model {
     }
 
     /// The checkpoint was stored in the background, and is valid from now on.
-    pub fn stored(&mut self, key: GroupKey, id: u64) {
+    pub fn stored(&mut self, key: RaftGroupKey, id: u64) {
         let Some(group) = self.groups.get_mut(&key) else { return };
         if let Some((_, checkpoint)) = group.aside.take_if(|(pending, _)| *pending == id) {
             group.checkpoint = Some(checkpoint);
@@ -101,7 +103,7 @@ impl Model {
     }
 
     /// The states that a crash may leave: each checkpoint that is being stored may be valid or lost.
-    pub fn with_asides(&self) -> Vec<Model> {
+    pub fn with_background_checkpoints(&self) -> Vec<Model> {
         let mut all = vec![self.clone()];
         for (key, group) in &self.groups {
             let Some((id, _)) = &group.aside else { continue };
@@ -146,7 +148,7 @@ impl Workload {
         (0..len).map(|position| (fill >> (position % 8 * 8)) as u8).collect()
     }
 
-    fn ops(&mut self, key: GroupKey, group: &ModelGroup) -> Vec<Op> {
+    fn ops(&mut self, key: RaftGroupKey, group: &ModelGroup) -> Vec<Op> {
         let term = group.hard_state.map_or(1, |state| state.term);
         match self.rng.range(0, 100) {
             0..55 => self.append(key, group, term),
@@ -168,7 +170,7 @@ impl Workload {
         }
     }
 
-    fn append(&mut self, key: GroupKey, group: &ModelGroup, term: u64) -> Vec<Op> {
+    fn append(&mut self, key: RaftGroupKey, group: &ModelGroup, term: u64) -> Vec<Op> {
         let mut index = group.last() + 1;
         if self.rng.chance(15) && group.last() > group.compacted {
             index = self.rng.range(group.compacted + 1, group.last() + 1);
@@ -178,21 +180,21 @@ impl Workload {
             .collect()
     }
 
-    fn hard_state(&mut self, key: GroupKey, group: &ModelGroup, term: u64) -> Op {
+    fn hard_state(&mut self, key: RaftGroupKey, group: &ModelGroup, term: u64) -> Op {
         Op::HardState { key, term, vote: self.rng.range(0, 4), commit: group.last() }
     }
 
-    fn checkpoint(&mut self, key: GroupKey, index: u64, term: u64) -> Op {
+    fn checkpoint(&mut self, key: RaftGroupKey, index: u64, term: u64) -> Op {
         Op::Checkpoint { key, index, term, conf: self.payload(), machine: self.payload() }
     }
 
-    fn checkpoint_aside(&mut self, key: GroupKey, group: &ModelGroup, term: u64) -> Vec<Op> {
+    fn checkpoint_aside(&mut self, key: RaftGroupKey, group: &ModelGroup, term: u64) -> Vec<Op> {
         let (id, index, conf, machine) = (self.rng.draw(), group.last(), self.payload(), self.payload());
         let hard_state = self.hard_state(key, group, term);
-        vec![hard_state, Op::CheckpointAside { key, id, index, term, conf, machine }]
+        vec![hard_state, Op::BackgroundCheckpoint { key, id, index, term, conf, machine }]
     }
 
-    fn compact(&mut self, key: GroupKey, group: &ModelGroup, term: u64) -> Vec<Op> {
+    fn compact(&mut self, key: RaftGroupKey, group: &ModelGroup, term: u64) -> Vec<Op> {
         let up_to = self.rng.range(group.compacted + 1, group.last() + 1);
         let kept = self.rng.range(0, 60);
         let above = if self.rng.chance(50) { group.compacted } else { self.rng.range(0, group.compacted + 1) };
@@ -208,7 +210,7 @@ impl Workload {
     }
 
     /// The operations that install a Raft snapshot.
-    fn install(&mut self, key: GroupKey, group: &ModelGroup, term: u64) -> Vec<Op> {
+    fn install(&mut self, key: RaftGroupKey, group: &ModelGroup, term: u64) -> Vec<Op> {
         let index = group.last() + self.rng.range(1, 20);
         let mut live: Vec<u64> = (index.saturating_sub(10).max(1)..=index).filter(|_| self.rng.chance(30)).collect();
         let mut ops: Vec<Op> =
@@ -226,7 +228,8 @@ impl Workload {
 
 /// Checks that a start found this state. Additional bodies are allowed.
 pub fn recovered_equals(recovered: &Recovered, model: &Model, reader: &impl EntryReader) -> Result<(), Violation> {
-    let found: BTreeMap<GroupKey, &RecoveredGroup> = recovered.groups.iter().map(|group| (group.key, group)).collect();
+    let found: BTreeMap<RaftGroupKey, &RecoveredGroup> =
+        recovered.groups.iter().map(|group| (group.key, group)).collect();
     if recovered.identity != model.identity {
         return Err(Violation("another identity".into()));
     }

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{recount, run_chore, small_config, test_key};
+use holdfast_journal::conformance::{recount, run_task, small_config, test_key};
 use holdfast_journal::{
-    Batch, BatchId, EntryReader, FileSystem, GroupKey, Journal, JournalConfig, Location, Op, Recovered, StoredFile,
-    Upkeep,
+    Batch, BatchId, EntryReader, FileSystem, Journal, JournalConfig, Location, MaintenanceReport, Op, RaftGroupKey,
+    Recovered, StoredFile,
 };
 use holdfast_sim::disk::SimDisk;
 use holdfast_sim::rng::Rng;
@@ -39,7 +39,7 @@ struct Scene {
     disk: SimDisk,
     config: JournalConfig,
     rng: Rng,
-    replicas: BTreeMap<GroupKey, Replica>,
+    replicas: BTreeMap<RaftGroupKey, Replica>,
     /// Answers to the journal's requests, for the next batch.
     answers: Vec<Op>,
     starts: u64,
@@ -102,8 +102,8 @@ impl Scene {
     }
 
     /// Appends, acknowledges and sometimes compacts. `keep` says which messages are not acknowledged.
-    fn step(&mut self, journal: &mut Journal<SimDisk>, keep: impl Fn(GroupKey, u64) -> bool) {
-        let keys: Vec<GroupKey> = self.replicas.keys().copied().collect();
+    fn step(&mut self, journal: &mut Journal<SimDisk>, keep: impl Fn(RaftGroupKey, u64) -> bool) {
+        let keys: Vec<RaftGroupKey> = self.replicas.keys().copied().collect();
         let key = keys[self.rng.index(keys.len())];
         let mut ops = std::mem::take(&mut self.answers);
         let mut payloads = Vec::new();
@@ -132,9 +132,9 @@ impl Scene {
     fn compact(
         &mut self,
         journal: &mut Journal<SimDisk>,
-        key: GroupKey,
+        key: RaftGroupKey,
         up_to: u64,
-        keep: impl Fn(GroupKey, u64) -> bool,
+        keep: impl Fn(RaftGroupKey, u64) -> bool,
     ) {
         let replica = self.replicas.get_mut(&key).expect("the replica");
         let above = replica.log.split_off(&(up_to + 1));
@@ -152,7 +152,7 @@ impl Scene {
         journal.write(&Batch { id: BatchId(0), ops }).expect("write");
     }
 
-    fn acknowledge(&mut self, journal: &mut Journal<SimDisk>, key: GroupKey) {
+    fn acknowledge(&mut self, journal: &mut Journal<SimDisk>, key: RaftGroupKey) {
         let replica = self.replicas.get_mut(&key).expect("the replica");
         let ordinary = replica.bodies.keys().copied().filter(|index| index % 10 == 3 && *index + 200 < replica.last);
         let indexes: Vec<u64> = ordinary.collect();
@@ -164,18 +164,18 @@ impl Scene {
 
     fn keep_up(&mut self, journal: &mut Journal<SimDisk>) {
         for _ in 0..3 {
-            if let Some(chore) = journal.next_chore() {
-                journal.chore_done(chore.run()).expect("a chore");
+            if let Some(task) = journal.next_task() {
+                journal.task_done(task.run()).expect("a chore");
             }
         }
-        if let Some(upkeep) = journal.upkeep().expect("upkeep") {
-            self.take_upkeep(&upkeep);
+        if let Some(maintenance) = journal.maintenance_report().expect("upkeep") {
+            self.take_maintenance(&maintenance);
         }
     }
 
-    fn take_upkeep(&mut self, upkeep: &Upkeep) {
-        assert!(upkeep.damaged.is_empty() && upkeep.findings.is_empty(), "{upkeep:?}");
-        let Some(moves) = &upkeep.moves else { return };
+    fn take_maintenance(&mut self, maintenance: &MaintenanceReport) {
+        assert!(maintenance.damaged.is_empty() && maintenance.findings.is_empty(), "{maintenance:?}");
+        let Some(moves) = &maintenance.moves else { return };
         for body in &moves.bodies {
             let Some(replica) = self.replicas.get_mut(&body.key) else { continue };
             assert!(body.index <= replica.compacted, "only what is below the prefix is moved");
@@ -206,7 +206,7 @@ impl Scene {
     }
 }
 
-fn run(seed: u64, segments: u64, crashes: bool, keep: impl Fn(GroupKey, u64) -> bool) -> Scene {
+fn run(seed: u64, segments: u64, crashes: bool, keep: impl Fn(RaftGroupKey, u64) -> bool) -> Scene {
     let mut scene = Scene::new(seed);
     let mut journal = scene.open();
     while scene.written_bytes < segments * scene.config.segment_bytes {
@@ -233,7 +233,7 @@ fn run(seed: u64, segments: u64, crashes: bool, keep: impl Fn(GroupKey, u64) -> 
 
 #[test]
 fn an_old_message_does_not_pin_the_log_through_50_gb_of_traffic() {
-    let old = |key: GroupKey, index: u64| key == test_key(1) && index == 5;
+    let old = |key: RaftGroupKey, index: u64| key == test_key(1) && index == 5;
     let scene = run(1, SEGMENTS_OF_50_GB, true, old);
     assert!(scene.replicas[&test_key(1)].bodies.contains_key(&5));
     assert!(scene.moved > 0 && scene.starts > 5);
@@ -251,7 +251,7 @@ fn the_disk_holds_at_most_twice_the_live_data() {
 fn an_emptied_segment_stays_until_the_new_places_are_known() {
     let mut scene = Scene::new(9);
     let mut journal = scene.open();
-    let old = |key: GroupKey, index: u64| key == test_key(1) && index == 5;
+    let old = |key: RaftGroupKey, index: u64| key == test_key(1) && index == 5;
     // The journal reports new locations, but the replica never confirms them.
     while scene.moved == 0 {
         scene.step(&mut journal, old);
@@ -269,7 +269,7 @@ fn an_emptied_segment_stays_until_the_new_places_are_known() {
     scene.answers.push(Op::MovesTaken { id: u64::MAX });
     scene.step(&mut journal, old);
     scene.keep_up(&mut journal);
-    while run_chore(&mut journal) {}
+    while run_task(&mut journal) {}
     assert_ne!(segments(&scene.disk), oldest);
 }
 
@@ -283,12 +283,12 @@ fn a_group_that_keeps_old_segments_is_named_until_it_compacts() {
     let mut named = 0;
     for _ in 0..600 {
         scene.step(&mut journal, |_, _| false);
-        while let Some(chore) = journal.next_chore() {
-            journal.chore_done(chore.run()).expect("a chore");
+        while let Some(task) = journal.next_task() {
+            journal.task_done(task.run()).expect("a chore");
         }
-        let upkeep = journal.upkeep().expect("upkeep").unwrap_or_default();
-        named += upkeep.pinning.iter().filter(|key| **key == idle).count();
-        scene.take_upkeep(&upkeep);
+        let maintenance = journal.maintenance_report().expect("upkeep").unwrap_or_default();
+        named += maintenance.pinning.iter().filter(|key| **key == idle).count();
+        scene.take_maintenance(&maintenance);
     }
     assert!(named > 1, "it is named, and again when it had no effect");
     let ops = vec![
@@ -315,10 +315,10 @@ fn an_idle_journal_names_the_groups_that_keep_the_segments_of_a_purged_queue() {
         journal.write(&Batch { id: BatchId(0), ops }).expect("write");
         let mut named = Vec::new();
         for _ in 0..30 {
-            while let Some(chore) = journal.next_chore() {
-                journal.chore_done(chore.run()).expect("a chore");
+            while let Some(task) = journal.next_task() {
+                journal.task_done(task.run()).expect("a chore");
             }
-            named.extend(journal.upkeep().expect("upkeep").unwrap_or_default().pinning);
+            named.extend(journal.maintenance_report().expect("upkeep").unwrap_or_default().pinning);
         }
         named
     };
@@ -367,10 +367,11 @@ fn moved_bytes_are_limited_by_writes_and_grants() {
         let (mut moved, mut idle) = (0, 0);
         while idle < 10 {
             idle += 1;
-            while let Some(chore) = journal.next_chore() {
-                journal.chore_done(chore.run()).expect("a chore");
+            while let Some(task) = journal.next_task() {
+                journal.task_done(task.run()).expect("a chore");
             }
-            if let Some(moves) = journal.upkeep().expect("upkeep").and_then(|upkeep| upkeep.moves) {
+            if let Some(moves) = journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.moves)
+            {
                 moved += moves.bodies.iter().map(|body| u64::from(body.to.len)).sum::<u64>();
                 write(journal, vec![Op::MovesTaken { id: moves.id }]);
                 idle = 0;

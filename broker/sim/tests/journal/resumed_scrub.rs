@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_journal::conformance::{run_chore, small_config, test_key};
+use holdfast_journal::conformance::{run_task, small_config, test_key};
 use holdfast_journal::{Batch, BatchId, FileSystem, Journal, Op, StoredFile};
 use holdfast_sim::disk::SimDisk;
 use holdfast_sim::rng::Rng;
@@ -26,7 +26,7 @@ fn scrubbing() -> (SimDisk, Journal<SimDisk>) {
             let segment = disk.open(&format!("segment-{:010}.log", at.segment)).expect("open");
             segment.write_at(u64::from(at.offset + at.len), &[0]).and_then(|()| segment.sync_data()).expect("write");
         }
-        while run_chore(&mut journal) {}
+        while run_task(&mut journal) {}
     }
     journal.begin_scrub();
     (disk, journal)
@@ -36,9 +36,16 @@ fn scrubbing() -> (SimDisk, Journal<SimDisk>) {
 fn scrub(journal: &mut Journal<SimDisk>, files: usize) -> BTreeSet<String> {
     for _ in 0..files {
         journal.grant(1 << 20);
-        while run_chore(journal) {}
+        while run_task(journal) {}
     }
-    journal.upkeep().expect("upkeep").unwrap_or_default().findings.into_iter().map(|finding| finding.file).collect()
+    journal
+        .maintenance_report()
+        .expect("upkeep")
+        .unwrap_or_default()
+        .findings
+        .into_iter()
+        .map(|finding| finding.file)
+        .collect()
 }
 
 fn restarted(disk: &SimDisk) -> Journal<SimDisk> {
@@ -54,7 +61,7 @@ fn a_scrub_ends_although_the_member_restarts_after_every_second_file() {
     let (mut found, mut restarts) = (BTreeSet::new(), 0);
     while journal.is_scrubbing() {
         found.extend(scrub(&mut journal, 2));
-        while run_chore(&mut journal) {}
+        while run_task(&mut journal) {}
         disk.process_crash();
         journal = restarted(&disk);
         restarts += 1;

@@ -1,15 +1,15 @@
 //! Backups and archives while members die, stop and are cut off: a few seeds. `holdfast-sim --profile backups` and
 //! `--profile archive` run more.
 
-use holdfast_sim::drawn::Drawn;
-use holdfast_sim::plan::{Cut, Profile};
+use holdfast_sim::dynamic_faults::DynamicProfile;
 use holdfast_sim::run::Run;
+use holdfast_sim::run_plan::{PlanSubset, Profile};
 
 #[test]
 #[ignore = "slow"]
 fn a_barrier_is_consistent_over_all_queues_under_faults() {
     for seed in 1..=2 {
-        if let Err(failure) = Drawn::Backups.play(seed, None, &Cut::default(), None) {
+        if let Err(failure) = DynamicProfile::Backups.play(seed, None, &PlanSubset::default(), None) {
             panic!("seed {seed}: {}\n{}", failure.what, failure.trace.join("\n"));
         }
     }

@@ -1,13 +1,13 @@
 //! Whole members with clients: a few seeds. `make sim` runs many more.
 
 use holdfast_journal::FileSystem;
+use holdfast_sim::broker_process::Process;
 use holdfast_sim::client::Role;
-use holdfast_sim::faults::{FAULTS, How};
+use holdfast_sim::faults::{Coverage, FAULTS};
 use holdfast_sim::mutants::Mutation;
-use holdfast_sim::plan::{Plan, Profile, SECOND_US};
-use holdfast_sim::process::Process;
 use holdfast_sim::rng::Rng;
-use holdfast_sim::run::{Run, found};
+use holdfast_sim::run::{Run, bootstrap};
+use holdfast_sim::run_plan::{Plan, Profile, SECOND_US};
 use holdfast_sim::world::World;
 
 fn passes(profile: Profile, seed: u64) {
@@ -133,8 +133,8 @@ fn the_same_seed_gives_the_same_run() {
 fn every_simulated_fault_strikes_in_its_profile() {
     for (place, fault) in FAULTS.iter().enumerate() {
         assert_eq!(usize::from(fault.number), place + 1);
-        let strikes = Profile::Fault(fault.number).plan(1).strikes.len();
-        assert_eq!(strikes > 0, matches!(fault.how, How::Simulated(..)), "fault {}", fault.number);
+        let strikes = Profile::Fault(fault.number).plan(1).faults.len();
+        assert_eq!(strikes > 0, matches!(fault.how, Coverage::Simulated(..)), "fault {}", fault.number);
     }
 }
 
@@ -170,14 +170,14 @@ fn an_old_unacked_message_does_not_pin_the_log_of_any_member() {
     // A log is compacted only after a checkpoint was encoded, for which the simulator may take 0.9 s. Meanwhile a
     // member writes 50 segments, which is more than the test allows.
     world.longest_encoding_us = SECOND_US / 100;
-    found(&mut world).expect("a cluster");
+    bootstrap(&mut world).expect("a cluster");
     let run_for = |world: &mut World, us: u64| {
         let until = world.now_us + us;
         while world.step(until).unwrap_or_else(|what| panic!("{what}")) {}
     };
     let producer = |total, eagerness| Role::Producer { total, eagerness, confirms: 100 };
     world.add_client("orders", producer(1, 100));
-    world.add_client("orders", Role::Keeper);
+    world.add_client("orders", Role::Scheduler);
     run_for(&mut world, SECOND_US);
     let (_, old) = live(&world.processes[0]);
     assert!(old.is_some());

@@ -1,14 +1,14 @@
 //! Members that come, go, lose their disks and find them damaged: one seed. `holdfast-sim --profile membership` runs
 //! more.
 
-use holdfast_sim::drawn::Drawn;
+use holdfast_sim::dynamic_faults::DynamicProfile;
 use holdfast_sim::membership::Kind;
 use holdfast_sim::mutants::Mutation;
-use holdfast_sim::plan::Cut;
 use holdfast_sim::run::{Failure, Summary};
+use holdfast_sim::run_plan::PlanSubset;
 
 fn play(kind: Kind, seed: u64, mutation: Option<Mutation>) -> Result<Summary, Box<Failure>> {
-    Drawn::Members(kind).play(seed, mutation, &Cut::default(), None)
+    DynamicProfile::Members(kind).play(seed, mutation, &PlanSubset::default(), None)
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn queues_with_two_replicas_recover_from_a_lost_disk_by_themselves() {
 #[ignore = "slow"]
 fn a_disk_that_was_copied_later_is_kept_until_it_is_given_up() {
     for seed in 1..=8 {
-        if let Err(failure) = Drawn::Diverged.play(seed, None, &Cut::default(), None) {
+        if let Err(failure) = DynamicProfile::Diverged.play(seed, None, &PlanSubset::default(), None) {
             panic!("seed {seed}: {}\n{}", failure.what, failure.trace.join("\n"));
         }
     }
@@ -73,7 +73,7 @@ fn runs_with_lost_disks_find_members_that_never_sync() {
 #[ignore = "slow"]
 fn copies_of_the_disks_do_not_harm_their_originals() {
     for seed in 1..=4 {
-        if let Err(failure) = Drawn::Copies.play(seed, None, &Cut::default(), None) {
+        if let Err(failure) = DynamicProfile::Copies.play(seed, None, &PlanSubset::default(), None) {
             panic!("seed {seed}: {}\n{}", failure.what, failure.trace.join("\n"));
         }
     }
@@ -82,7 +82,7 @@ fn copies_of_the_disks_do_not_harm_their_originals() {
 #[test]
 fn quotas_destroy_no_work() {
     for seed in 1..=3 {
-        if let Err(failure) = Drawn::Quotas.play(seed, None, &Cut::default(), None) {
+        if let Err(failure) = DynamicProfile::Quotas.play(seed, None, &PlanSubset::default(), None) {
             panic!("seed {seed}: {}\n{}", failure.what, failure.trace.join("\n"));
         }
     }

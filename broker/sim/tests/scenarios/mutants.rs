@@ -2,18 +2,18 @@
 //!
 //! `make mutants` also plants the bugs inside production crates, and prints how many seeds each bug needed.
 
-use holdfast_sim::campaign::{Campaign, find};
 #[cfg(feature = "mutants")]
-use holdfast_sim::drawn::Drawn;
+use holdfast_sim::dynamic_faults::DynamicProfile;
 use holdfast_sim::minimize::minimize;
 #[cfg(feature = "mutants")]
-use holdfast_sim::minimize::minimize_drawn;
+use holdfast_sim::minimize::minimize_dynamic;
 use holdfast_sim::mutants::Mutation;
-#[cfg(feature = "mutants")]
-use holdfast_sim::plan::{Cut, Profile};
 use holdfast_sim::run::Run;
+#[cfg(feature = "mutants")]
+use holdfast_sim::run_plan::{PlanSubset, Profile};
+use holdfast_sim::seed_runner::{Campaign, find};
 
-const CAMPAIGN: Campaign = Campaign { first: 1, seeds: 200, threads: 2, least_per_minute: 0 };
+const CAMPAIGN: Campaign = Campaign { first: 1, seeds: 200, threads: 2, min_per_minute: 0 };
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "hundreds of seeds: run it in a release build")]
@@ -30,7 +30,7 @@ fn a_minimised_failing_run_still_fails_when_replayed() {
     let failure = find(&CAMPAIGN, bug).expect("a build that never syncs loses something");
     let run = Run { mutation: Some(bug), ..Run::new(bug.profile(), failure.seed) };
     let (smaller, failure) = minimize(&run).expect("the same run fails again");
-    assert!(smaller.plan().strikes.len() < run.plan().strikes.len());
+    assert!(smaller.plan().faults.len() < run.plan().faults.len());
     let again = smaller.play(None).expect_err("what is left of it still fails");
     assert_eq!(again.what, failure.what);
 }
@@ -39,11 +39,12 @@ fn a_minimised_failing_run_still_fails_when_replayed() {
 #[test]
 fn a_minimised_run_with_random_faults_still_fails_when_replayed() {
     let bug = Some(Mutation::LateReportAccepted);
-    let play = |seed: u64, cut: &Cut| Drawn::Replicas.play(seed, bug, cut, None).err();
-    let found = (1..=200).find_map(|seed| play(seed, &Cut::default()));
+    let play = |seed: u64, cut: &PlanSubset| DynamicProfile::Replicas.play(seed, bug, cut, None).err();
+    let found = (1..=200).find_map(|seed| play(seed, &PlanSubset::default()));
     let whole = found.expect("what a disk says too late breaks a log");
-    let (cut, failure) = minimize_drawn(Drawn::Replicas, whole.seed, bug, &Cut::default()).expect("it fails again");
-    assert!(cut.strikes.as_ref().is_some_and(|kept| !kept.is_empty() && kept.len() < whole.drawn.len()), "{cut:?}");
+    let (cut, failure) =
+        minimize_dynamic(DynamicProfile::Replicas, whole.seed, bug, &PlanSubset::default()).expect("it fails again");
+    assert!(cut.faults.as_ref().is_some_and(|kept| !kept.is_empty() && kept.len() < whole.drawn.len()), "{cut:?}");
     let again = play(whole.seed, &cut).expect("what is left of it still fails");
     assert_eq!(again.what, failure.what);
 }

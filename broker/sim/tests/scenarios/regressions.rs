@@ -2,9 +2,9 @@
 //! beside the code, because a seed may give another run after a change.
 
 use holdfast_sim::client::Role;
-use holdfast_sim::plan::Profile;
 use holdfast_sim::rng::Rng;
-use holdfast_sim::run::found;
+use holdfast_sim::run::bootstrap;
+use holdfast_sim::run_plan::Profile;
 use holdfast_sim::world::{Event, MEMBERS, World};
 
 /// Regression: after a restart, outdated metadata showed a queue whose replicas were already destroyed. The group began
@@ -14,7 +14,7 @@ fn a_deleted_queue_does_not_return_when_its_members_restart() {
     let seed = 1;
     let mut rng = Rng::new(seed);
     let mut world = World::new(&mut rng, &Profile::Mixed.plan(seed), None).expect("blank disks");
-    found(&mut world).expect("a cluster");
+    bootstrap(&mut world).expect("a cluster");
     for _ in 0..3 {
         world.add_client("churn", Role::Churner { same_name: false });
     }
@@ -48,7 +48,7 @@ fn a_member_resumed_after_its_boot_ended_delivers_nothing_twice() {
     for seed in 1..=3 {
         let mut rng = Rng::new(seed);
         let mut world = World::new(&mut rng, &Profile::Small.plan(seed), None).expect("blank disks");
-        found(&mut world).expect("a cluster");
+        bootstrap(&mut world).expect("a cluster");
         for _ in 0..2 {
             world.add_client("orders", Role::Producer { total: u64::MAX, eagerness: 80, confirms: 100 });
         }

@@ -1,6 +1,6 @@
 //! Replication under faults, without clients: three hosts with production journals.
 
-use holdfast_sim::replicas::run_seed;
+use holdfast_sim::raft_only::run_seed;
 
 #[test]
 fn replicas_agree_and_lose_nothing_under_random_faults() {

@@ -3,20 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_engine::backup::{Manifest, MissingGroup};
+use holdfast_engine::backup::{Manifest, MissingRaftGroup};
 use holdfast_journal::{FileSystem, StoredFile};
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Message;
-use holdfast_queue::ids::GroupId;
-use holdfast_queue::in_place::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_queue::ids::RaftGroupId;
+use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_recovery::restore::{HoldCopy, check};
+use holdfast_sim::backup_restore::{back_up, backed_up_messages, bootstrap_disk, consume, copy_of, new_cluster};
 use holdfast_sim::client::Role;
 use holdfast_sim::disk::SimDisk;
 use holdfast_sim::ledger::Ledger;
-use holdfast_sim::plan::{Plan, Profile};
-use holdfast_sim::restored::{back_up, consume, copy_of, founder, held, new_cluster};
 use holdfast_sim::rng::Rng;
-use holdfast_sim::run::found;
+use holdfast_sim::run::bootstrap;
+use holdfast_sim::run_plan::{Plan, Profile};
 use holdfast_sim::world::World;
 
 const SECOND_US: u64 = 1_000_000;
@@ -39,7 +39,7 @@ fn backed_up(seed: u64) -> BackedUp {
     let mut plan = Profile::Mixed.plan(seed);
     (plan.min_in_sync, plan.has_small_limits) = (0, true);
     let mut world = World::new(&mut rng, &plan, None).expect("they start");
-    found(&mut world).expect("a cluster");
+    bootstrap(&mut world).expect("a cluster");
     for queue in ["orders", "events"] {
         world.add_client(queue, Role::Producer { total: 300, eagerness: 60, confirms: 100 });
     }
@@ -91,14 +91,14 @@ fn a_damaged_copy_is_replaced_by_another_or_refused_by_file_name() {
         let what = [Damage::Changed, Damage::Truncated, Damage::Missing][number % 3];
         let mut some = again(&copies[..2]);
         damage(&some[0], &file.name, file.length, what);
-        let (_, restored) = founder(&manifest, &some, &new, SEGMENT_BYTES).expect("the other copy is whole");
+        let (_, restored) = bootstrap_disk(&manifest, &some, &new, SEGMENT_BYTES).expect("the other copy is whole");
         assert_eq!(
             (restored.messages, restored.read.as_slice()),
             (manifest.totals.messages, ["m1".to_owned()].as_slice())
         );
         assert!(restored.damaged.iter().any(|text| text.contains(&file.name)), "{what:?} {}: {restored:?}", file.name);
         some.truncate(1);
-        let why = founder(&manifest, &some, &new, SEGMENT_BYTES).expect_err("no whole copy").to_string();
+        let why = bootstrap_disk(&manifest, &some, &new, SEGMENT_BYTES).expect_err("no whole copy").to_string();
         for word in [file.name.as_str(), "'orders'", "'events'"] {
             assert!(why.contains(word), "{what:?} {}: `{word}` in {why}", file.name);
         }
@@ -110,14 +110,16 @@ fn a_damaged_copy_is_replaced_by_another_or_refused_by_file_name() {
 fn a_restore_combines_copies_and_fails_when_a_group_is_missing() {
     let BackedUp { mut rng, plan, mut manifest, copies, .. } = backed_up(4);
     let new = new_cluster(&mut rng);
-    let expected = held(&manifest, &copies).expect("sound copies");
+    let expected = backed_up_messages(&manifest, &copies).expect("sound copies");
     manifest.groups[0].holders = vec!["m2".into()];
     manifest.groups[1].holders = vec!["m0".into()];
     manifest.groups[2].holders = vec!["m1".into(), "m0".into()];
-    let (disk, restored) = founder(&manifest, &copies, &new, plan.segment_bytes).expect("together they have all");
+    let (disk, restored) =
+        bootstrap_disk(&manifest, &copies, &new, plan.segment_bytes).expect("together they have all");
     assert_eq!(restored.read, ["m2", "m0"]);
-    let why =
-        founder(&manifest, &copies[1..], &new, plan.segment_bytes).expect_err("that of m0 is not here").to_string();
+    let why = bootstrap_disk(&manifest, &copies[1..], &new, plan.segment_bytes)
+        .expect_err("that of m0 is not here")
+        .to_string();
     let queue = &manifest.groups[1].state.queues[0].name;
     assert!(why.contains(&format!("'{queue}'")) && why.contains("takes that of m0"), "{why}");
     let mut world = World::on(&mut rng, &plan, None, vec![disk]).expect("it starts");
@@ -130,11 +132,11 @@ fn a_queue_left_out_of_a_backup_is_restored_empty() {
     let left_out = manifest.groups.remove(1);
     let queue = &left_out.state.queues[0];
     let name = format!("{}/{}", queue.vhost, queue.name);
-    manifest.missing.push(MissingGroup { group: left_out.place.group, queues: vec![name.clone()] });
+    manifest.missing.push(MissingRaftGroup { group: left_out.place.group, queues: vec![name.clone()] });
     let new = new_cluster(&mut rng);
-    let (disk, restored) = founder(&manifest, &copies, &new, plan.segment_bytes).expect("the rest");
+    let (disk, restored) = bootstrap_disk(&manifest, &copies, &new, plan.segment_bytes).expect("the rest");
     assert_eq!((restored.missing, restored.messages), (vec![name], 300));
-    let mut expected = held(&manifest, &copies).expect("sound copies");
+    let mut expected = backed_up_messages(&manifest, &copies).expect("sound copies");
     expected.insert(queue.name.clone(), Vec::new());
     let mut world = World::on(&mut rng, &plan, None, vec![disk]).expect("it starts");
     consume(&mut world, &expected).expect("every message of the other queue, and a queue that works");
@@ -144,7 +146,7 @@ fn a_queue_left_out_of_a_backup_is_restored_empty() {
 fn a_restored_journal_that_differs_from_its_manifest_is_refused() {
     let BackedUp { mut rng, manifest, copies, .. } = backed_up(6);
     let (new, other) = (new_cluster(&mut rng), new_cluster(&mut rng));
-    let (disk, _) = founder(&manifest, &copies, &new, SEGMENT_BYTES).expect("a restore");
+    let (disk, _) = bootstrap_disk(&manifest, &copies, &new, SEGMENT_BYTES).expect("a restore");
     let all = BTreeSet::new();
     check(&disk, &manifest, &new, &all).expect("it is as it should be");
     check(&disk, &manifest, &other, &all).expect_err("another restore of the same backup");
@@ -163,7 +165,7 @@ fn a_restored_journal_that_differs_from_its_manifest_is_refused() {
         check(&disk, &with(change), &new, &all).expect_err(what);
     }
     let lied = with(changes[0].1);
-    let why = founder(&lied, &copies, &new, SEGMENT_BYTES).expect_err("no copy is so").to_string();
+    let why = bootstrap_disk(&lied, &copies, &new, SEGMENT_BYTES).expect_err("no copy is so").to_string();
     assert!(why.contains("not what the manifest says"), "{why}");
 }
 
@@ -171,7 +173,7 @@ fn a_restored_journal_that_differs_from_its_manifest_is_refused() {
 fn a_restored_cluster_and_the_original_refuse_each_other() {
     let BackedUp { mut rng, plan, mut world, manifest, copies } = backed_up(7);
     let new = new_cluster(&mut rng);
-    let (disk, _) = founder(&manifest, &copies, &new, plan.segment_bytes).expect("a restore");
+    let (disk, _) = bootstrap_disk(&manifest, &copies, &new, plan.segment_bytes).expect("a restore");
     // The founder of the new cluster starts with the name and address of m0. The original m1 still runs, and m2 is
     // blank.
     world.crash(1, false);
@@ -181,7 +183,7 @@ fn a_restored_cluster_and_the_original_refuse_each_other() {
     while mixed.step(end).expect("no violation") {}
     let cluster = |member: usize| {
         let host = mixed.processes[member].running.as_ref()?.member.host()?;
-        let meta = host.machine(GroupId::META)?.meta()?;
+        let meta = host.machine(RaftGroupId::META)?.meta()?;
         let names: Vec<String> = meta.members().map(|(_, info)| info.name.clone()).collect();
         Some((meta.cluster()?.cluster_id.clone(), names))
     };
@@ -190,7 +192,7 @@ fn a_restored_cluster_and_the_original_refuse_each_other() {
     assert_eq!(cluster(1).map(|(id, names)| (id, names.len())), Some(("simulated".into(), 3)));
     let refusals = mixed.trace.lines().filter(|line| line.contains("belongs to cluster")).count();
     assert!(refusals > 0, "they have met");
-    let incarnations = |member: usize| -> BTreeMap<GroupId, (u32, u64)> {
+    let incarnations = |member: usize| -> BTreeMap<RaftGroupId, (u32, u64)> {
         let views = mixed.processes[member].running.as_ref().expect("it runs").views();
         views.map(|view| (view.group, view.incarnation)).collect()
     };
@@ -210,20 +212,20 @@ fn a_half_restored_queue_is_dropped_when_its_cluster_is_restored() {
         RestoreStep::BeginQueue { target: target(), auto_delete: false, arguments: Arguments::default() },
         RestoreStep::Messages { target: target(), first: 0, messages: vec![message] },
     ] {
-        let request = world.ask(0, AdminAction::RestoreStep(Box::new(step))).expect("no violation");
+        let request = world.admin_request(0, AdminAction::RestoreStep(Box::new(step))).expect("no violation");
         let end = world.now_us + 20 * SECOND_US;
-        while world.answer(request).is_none() {
+        while world.admin_response(request).is_none() {
             assert!(world.step(end).expect("no violation"), "not answered in time");
         }
-        assert_eq!(world.answer(request), Some(&Ok(())));
+        assert_eq!(world.admin_response(request), Some(&Ok(())));
     }
     let (manifest, copies) = back_up(&mut world, "later").expect("a backup");
     assert_eq!(manifest.totals.queues, 3);
     let new = new_cluster(&mut rng);
-    let (disk, restored) = founder(&manifest, &copies, &new, plan.segment_bytes).expect("the rest");
+    let (disk, restored) = bootstrap_disk(&manifest, &copies, &new, plan.segment_bytes).expect("the rest");
     assert_eq!((restored.queues, restored.abandoned.len(), restored.dropped), (2, 1, vec!["//half".to_owned()]));
     check(&disk, &manifest, &new, &BTreeSet::new()).expect_err("nothing else may lack");
-    let mut expected = held(&manifest, &copies).expect("sound copies");
+    let mut expected = backed_up_messages(&manifest, &copies).expect("sound copies");
     expected.remove("half");
     let mut world = World::on(&mut rng, &plan, None, vec![disk]).expect("it starts");
     consume(&mut world, &expected).expect("every message of the other queues");

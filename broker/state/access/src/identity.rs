@@ -6,7 +6,7 @@ use holdfast_queue::meta::{
     CANARY_VHOST, ClientIdInKeys, ExchangeKind, MetaMachine, Permission, Spelling, TOPICS_EXCHANGE,
 };
 
-use crate::{Delegation, MQTT_ONLY_TAG, ObjectKind, Scopes, Wish, canary};
+use crate::{Delegation, MQTT_ONLY_TAG, ObjectKind, RequestedAccess, Scopes, canary_permissions};
 
 /// The default is a client that has not logged in, and may do nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct Identity {
     pub tags: Vec<String>,
     /// When its connections are closed, in milliseconds since 1970.
     pub expires_ms: Option<u64>,
-    pub rights: Rights,
+    pub permissions: PermissionSource,
     /// Only MQTT clients have one.
     pub client_id: Option<Arc<ClientIdInKeys>>,
 }
@@ -66,7 +66,7 @@ impl Source {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Rights {
+pub enum PermissionSource {
     #[default]
     None,
     /// The current permissions of the cluster's user with the identity's name.
@@ -83,17 +83,28 @@ pub enum Rights {
 
 impl Identity {
     pub fn stored(name: &str, tags: &[String]) -> Self {
-        Self { name: name.into(), source: Source::Stored, tags: tags.into(), rights: Rights::Stored, ..Self::default() }
+        Self {
+            name: name.into(),
+            source: Source::Stored,
+            tags: tags.into(),
+            permissions: PermissionSource::Stored,
+            ..Self::default()
+        }
     }
 
     pub fn admin_certificate() -> Self {
         let tags = vec!["administrator".into()];
-        Self { source: Source::AdminCertificate, tags, rights: Rights::All, ..Self::default() }
+        Self { source: Source::AdminCertificate, tags, permissions: PermissionSource::All, ..Self::default() }
     }
 
     /// The broker itself, under the name that RabbitMQ uses.
     pub fn broker() -> Self {
-        Self { name: "rmq-internal".into(), source: Source::Broker, rights: Rights::All, ..Self::default() }
+        Self {
+            name: "rmq-internal".into(),
+            source: Source::Broker,
+            permissions: PermissionSource::All,
+            ..Self::default()
+        }
     }
 
     pub fn is_admin_certificate(&self) -> bool {
@@ -102,36 +113,38 @@ impl Identity {
 
     /// The stored user whose permissions apply, if there is one.
     pub fn stored_name(&self) -> Option<&str> {
-        (self.rights == Rights::Stored).then_some(&self.name)
+        (self.permissions == PermissionSource::Stored).then_some(&self.name)
     }
 
     pub fn scopes(&self) -> Option<&Scopes> {
-        if let Rights::Scopes(scopes) = &self.rights { Some(scopes) } else { None }
+        if let PermissionSource::Scopes(scopes) = &self.permissions { Some(scopes) } else { None }
     }
 
     #[inline]
     pub fn delegation(&self) -> Option<&Arc<Delegation>> {
-        if let Rights::Delegated(delegation) = &self.rights { Some(delegation) } else { None }
+        if let PermissionSource::Delegated(delegation) = &self.permissions { Some(delegation) } else { None }
     }
 
     /// For a copy that makes requests of its own, and so must not share a [`Delegation`].
     pub fn detach(&mut self) {
-        if let Rights::Delegated(delegation) = &mut self.rights {
-            *delegation = Delegation::new(delegation.asker.clone());
+        if let PermissionSource::Delegated(delegation) = &mut self.permissions {
+            *delegation = Delegation::new(delegation.subject.clone());
         }
     }
 
     pub(crate) fn may_enter(&self, meta: &MetaMachine, vhost: &str) -> bool {
-        match &self.rights {
-            Rights::None => false,
+        match &self.permissions {
+            PermissionSource::None => false,
             _ if self.is_deleted(meta) => false,
-            Rights::Canary { .. } => vhost == CANARY_VHOST,
+            PermissionSource::Canary { .. } => vhost == CANARY_VHOST,
             // Not even a wildcard grants it, since its users could make an update fail.
             _ if vhost == CANARY_VHOST => false,
-            Rights::Stored => meta.may_enter(&self.name, vhost),
-            Rights::Scopes(scopes) => scopes.may_enter(vhost),
-            Rights::Delegated(delegation) => meta.vhost(vhost).is_some() && delegation.allows(vhost, Wish::Enter),
-            Rights::All => true,
+            PermissionSource::Stored => meta.may_enter(&self.name, vhost),
+            PermissionSource::Scopes(scopes) => scopes.may_enter(vhost),
+            PermissionSource::Delegated(delegation) => {
+                meta.vhost(vhost).is_some() && delegation.allows(vhost, RequestedAccess::Enter)
+            }
+            PermissionSource::All => true,
         }
     }
 
@@ -145,16 +158,18 @@ impl Identity {
         kind: ObjectKind,
         name: &str,
     ) -> bool {
-        match &self.rights {
-            Rights::None => false,
-            Rights::Stored => meta.may(&self.name, vhost, permission, name),
-            Rights::Canary { member } => vhost == CANARY_VHOST && canary::may(member, permission, name),
-            Rights::Scopes(scopes) => scopes.may(vhost, permission, name),
-            Rights::Delegated(delegation) => {
+        match &self.permissions {
+            PermissionSource::None => false,
+            PermissionSource::Stored => meta.may(&self.name, vhost, permission, name),
+            PermissionSource::Canary { member } => {
+                vhost == CANARY_VHOST && canary_permissions::may(member, permission, name)
+            }
+            PermissionSource::Scopes(scopes) => scopes.may(vhost, permission, name),
+            PermissionSource::Delegated(delegation) => {
                 let name = if name.is_empty() { "amq.default" } else { name };
                 vhost != CANARY_VHOST && delegation.allows_object(vhost, permission, kind, name)
             }
-            Rights::All => true,
+            PermissionSource::All => true,
         }
     }
 
@@ -168,9 +183,9 @@ impl Identity {
         exchange: &str,
         key: &[u8],
     ) -> bool {
-        match &self.rights {
-            Rights::None => false,
-            Rights::Stored => {
+        match &self.permissions {
+            PermissionSource::None => false,
+            PermissionSource::Stored => {
                 let id = self.client_id.as_deref();
                 let may_with = |id| meta.may_use_topic(&self.name, vhost, permission, exchange, key, id);
                 // In Mosquitto's rules, `%c` is one level. A longer id gains nothing by them, and its denials still apply.
@@ -178,32 +193,35 @@ impl Identity {
                     id.and_then(ClientIdInKeys::without_levels).filter(|_| self.has_tag(meta, MQTT_ONLY_TAG));
                 may_with(id) && (stricter.is_none() || may_with(stricter))
             }
-            Rights::Canary { member } => key == member.as_bytes(),
-            Rights::Scopes(scopes) => {
+            PermissionSource::Canary { member } => key == member.as_bytes(),
+            PermissionSource::Scopes(scopes) => {
                 let spelling = if self.client_id.is_some() { Spelling::Mqtt } else { Spelling::Unchanged };
                 // A missing exchange is reported as such.
                 scopes.may_use_topic(vhost, permission, exchange, key, spelling)
                     || !meta.exchange(vhost, exchange).is_ok_and(|it| it.kind == ExchangeKind::Topic)
             }
-            Rights::Delegated(delegation) => {
+            PermissionSource::Delegated(delegation) => {
                 !meta.exchange(vhost, exchange).is_ok_and(|it| it.kind == ExchangeKind::Topic)
-                    || delegation.allows(vhost, Wish::Topic { permission, exchange: exchange.into(), key: key.into() })
+                    || delegation.allows(
+                        vhost,
+                        RequestedAccess::Topic { permission, exchange: exchange.into(), key: key.into() },
+                    )
             }
-            Rights::All => true,
+            PermissionSource::All => true,
         }
     }
 
     pub(crate) fn may_use_all_topics(&self, meta: &MetaMachine, vhost: &str, permission: Permission) -> bool {
-        match &self.rights {
-            Rights::None | Rights::Canary { .. } => false,
-            Rights::Stored => meta.may_use_all_topics(&self.name, vhost, permission, TOPICS_EXCHANGE),
-            Rights::Scopes(scopes) => scopes.may_use_all_topics(vhost, permission, TOPICS_EXCHANGE),
+        match &self.permissions {
+            PermissionSource::None | PermissionSource::Canary { .. } => false,
+            PermissionSource::Stored => meta.may_use_all_topics(&self.name, vhost, permission, TOPICS_EXCHANGE),
+            PermissionSource::Scopes(scopes) => scopes.may_use_all_topics(vhost, permission, TOPICS_EXCHANGE),
             // The service has no such question. As a binding key, `#` is all topics; as a routing key, it is only one.
-            Rights::Delegated(_) => {
+            PermissionSource::Delegated(_) => {
                 (permission == Permission::Read || self.has_tag(meta, "administrator"))
                     && self.may_use_topic(meta, vhost, permission, TOPICS_EXCHANGE, b"#")
             }
-            Rights::All => true,
+            PermissionSource::All => true,
         }
     }
 
@@ -218,8 +236,8 @@ impl Identity {
 
     /// For a stored user, the current tags count.
     pub fn has_tag(&self, meta: &MetaMachine, tag: &str) -> bool {
-        let tags = match self.rights {
-            Rights::Stored => meta.user(&self.name).map_or(&[][..], |user| &user.tags),
+        let tags = match self.permissions {
+            PermissionSource::Stored => meta.user(&self.name).map_or(&[][..], |user| &user.tags),
             _ => &self.tags,
         };
         tags.iter().any(|own| own == tag)
@@ -229,7 +247,7 @@ impl Identity {
     pub fn is_deleted(&self, meta: &MetaMachine) -> bool {
         match self.source.is_external() {
             true => self.conflict_with(meta.user(&self.name)).is_some(),
-            false => self.rights == Rights::Stored && meta.user(&self.name).is_none(),
+            false => self.permissions == PermissionSource::Stored && meta.user(&self.name).is_none(),
         }
     }
 }

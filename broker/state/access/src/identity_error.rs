@@ -1,6 +1,6 @@
 //! Why somebody whom a provider vouches for gets no identity.
 
-use crate::external::PROVIDER_TAG;
+use crate::external_users::PROVIDER_TAG;
 use crate::scopes::{MAX_BYTES, MAX_SCOPES};
 
 /// The texts are for the log. Values that nobody has checked are held as an [`excerpt`](crate::excerpt).

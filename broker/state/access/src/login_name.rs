@@ -3,7 +3,7 @@
 use holdfast_queue::meta::MetaMachine;
 
 /// No virtual host has a longer name.
-const MOST_NAME_BYTES: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// One way to read what a client has sent as its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ impl<'a> LoginName<'a> {
     /// at any colon, or else the whole name in the default virtual host.
     #[must_use]
     pub fn or_other(self, sent: &'a str, default_vhost: &'a str, candidates: Candidates, meta: &MetaMachine) -> Self {
-        let splits = sent.match_indices(':').map(|(at, _)| at).take_while(|at| *at <= MOST_NAME_BYTES);
+        let splits = sent.match_indices(':').map(|(at, _)| at).take_while(|at| *at <= MAX_NAME_BYTES);
         let splits =
             splits.map(|at| Self { vhost: if at == 0 { default_vhost } else { &sent[..at] }, user: &sent[at + 1..] });
         let whole = Self { vhost: default_vhost, user: sent };

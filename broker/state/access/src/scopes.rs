@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_queue::meta::{CANARY_VHOST, Permission, Spelling, has_wildcard_word};
 
 use crate::IdentityError;
-use crate::wildcard::{Variables, Wildcard};
+use crate::scope_pattern::{Variables, Wildcard};
 
 /// Limits for one login. The core thread may visit every scope for each publish.
 pub(crate) const MAX_SCOPES: usize = 2048;

@@ -18,7 +18,7 @@ macro_rules! number {
 
 number!(
     /// A Raft group. Group 0 holds the metadata, every other one holds queues.
-    GroupId
+    RaftGroupId
 );
 number!(
     /// A queue, numbered by the metadata machine. A queue that is deleted and declared again is another queue.
@@ -45,7 +45,7 @@ pub struct ReplicaId {
 }
 
 impl ReplicaId {
-    pub const fn founder(member: MemberId) -> ReplicaId {
+    pub const fn initial_voter(member: MemberId) -> ReplicaId {
         ReplicaId { member, generation: 0 }
     }
 
@@ -69,8 +69,8 @@ impl fmt::Display for ReplicaId {
     }
 }
 
-impl GroupId {
-    pub const META: GroupId = GroupId(0);
+impl RaftGroupId {
+    pub const META: RaftGroupId = RaftGroupId(0);
 }
 
 /// Distinguishes a group from its earlier incarnations (docs/decisions.md, "Identity and incarnation"). It is compared

@@ -11,7 +11,7 @@ use std::fmt;
 use std::panic::Location;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::ids::{GroupId, QueueId};
+use crate::ids::{QueueId, RaftGroupId};
 
 /// Asserts a condition. The text states the invariant. Every build evaluates the condition, so it must be cheap.
 #[macro_export]
@@ -65,7 +65,7 @@ pub enum Inconsistency {
     #[error("vhost '{name}': {found}")]
     Vhost { name: String, found: String },
     #[error("group {id}: {found}")]
-    Group { id: GroupId, found: String },
+    Group { id: RaftGroupId, found: String },
     /// In the counters and indexes that span several objects.
     #[error("{0}")]
     Bookkeeping(String),

@@ -5,20 +5,20 @@
 
 pub mod arguments;
 pub mod codec;
-mod dense;
-pub mod holdings;
+pub mod command_sequences;
+mod dense_map;
 pub mod ids;
-pub mod in_place;
 pub mod invariant;
 pub mod machine;
+pub mod memory_accounts;
 pub mod meta;
 #[cfg(feature = "mutants")]
 pub mod mutants;
-pub mod packed;
+pub mod packed_map;
 mod planted_bug;
 pub mod queue;
+pub mod restore_steps;
 mod router;
-pub mod sequences;
 mod snapshot;
 pub mod time;
 mod version;

@@ -32,7 +32,7 @@ pub trait Machine: Clone + Send + 'static {
     fn snapshot(&self) -> Bytes;
 
     /// A forced recovery calls this before it applies entries that a later leader may have replaced.
-    fn doubt_the_rest(&mut self) {}
+    fn begin_uncertain_entries(&mut self) {}
 
     /// The approximate number of records in a snapshot. If there are many, a copy of the machine is encoded on another
     /// thread. 0 = encode it immediately.
@@ -183,9 +183,9 @@ impl Machine for AnyMachine {
         Bytes::from(out)
     }
 
-    fn doubt_the_rest(&mut self) {
+    fn begin_uncertain_entries(&mut self) {
         if let AnyMachine::Queue(machine) = self {
-            machine.doubt_the_rest();
+            machine.begin_uncertain_entries();
         }
     }
 

@@ -33,15 +33,15 @@ pub enum Stamp {
     Agreed(u64),
     /// The leader knows no agreed time, and has counted on from the group's last stamp. This may be far behind. Needs
     /// [`crate::MachineVersion::AGREED_TIME`].
-    Adrift(u64),
+    NoClusterTime(u64),
 }
 
-/// Marks [`Stamp::Adrift`]. No clock shows a time with this bit.
-const ADRIFT: u64 = 1 << 63;
+/// Marks [`Stamp::NoClusterTime`]. No clock shows a time with this bit.
+const NO_CLUSTER_TIME: u64 = 1 << 63;
 
 impl Stamp {
     pub fn time_ms(self) -> u64 {
-        let (Stamp::Agreed(time_ms) | Stamp::Adrift(time_ms)) = self;
+        let (Stamp::Agreed(time_ms) | Stamp::NoClusterTime(time_ms)) = self;
         time_ms
     }
 
@@ -49,11 +49,11 @@ impl Stamp {
     pub fn to_bits(self) -> u64 {
         match self {
             Stamp::Agreed(time_ms) => time_ms,
-            Stamp::Adrift(time_ms) => time_ms | ADRIFT,
+            Stamp::NoClusterTime(time_ms) => time_ms | NO_CLUSTER_TIME,
         }
     }
 
     pub fn from_bits(bits: u64) -> Stamp {
-        if bits & ADRIFT == 0 { Stamp::Agreed(bits) } else { Stamp::Adrift(bits & !ADRIFT) }
+        if bits & NO_CLUSTER_TIME == 0 { Stamp::Agreed(bits) } else { Stamp::NoClusterTime(bits & !NO_CLUSTER_TIME) }
     }
 }

@@ -43,7 +43,7 @@ impl MachineVersion {
     /// Limits may have [`crate::meta::Quotas`], and members tell each other what is used of them.
     pub const QUOTAS: MachineVersion = MachineVersion(11);
     /// The metadata tell a user or virtual host from a deleted one of the same name ([`crate::meta::AccessEra`]).
-    pub const NAMESAKES: MachineVersion = MachineVersion(11);
+    pub const CREATION_ERAS: MachineVersion = MachineVersion(11);
     /// Users may have SCRAM verifiers ([`crate::meta::StoredPassword`]).
     pub const SCRAM: MachineVersion = MachineVersion(11);
     /// Users may have password hashes of Mosquitto, and the tag that limits them to MQTT.
@@ -52,7 +52,7 @@ impl MachineVersion {
     pub const COUNTED_CLASSES: MachineVersion = MachineVersion(9);
     /// Policies take `target-group-size`, a negative `delivery-limit`, and the keys that only tune RabbitMQ's internals.
     pub const MORE_POLICY_KEYS: MachineVersion = MachineVersion(9);
-    /// Members ask each other for their clocks, and an entry may have a [`crate::time::Stamp::Adrift`].
+    /// Members ask each other for their clocks, and an entry may have a [`crate::time::Stamp::NoClusterTime`].
     pub const AGREED_TIME: MachineVersion = MachineVersion(9);
     /// Queues record how large the properties of each message are, so that they can report the size of the bodies.
     /// Members report details of queues, connections and consumers, and their own counters.
@@ -117,7 +117,7 @@ impl MachineVersion {
     /// A canary also has a stream and an MQTT session's queue, which the canaries of earlier members would delete.
     pub const CANARY_TOPICS: MachineVersion = MachineVersion(11);
     /// Members report who holds what, and tell each other which virtual hosts have caused their alarms.
-    pub const HOLDINGS: MachineVersion = MachineVersion(11);
+    pub const MEMORY_USAGE: MachineVersion = MachineVersion(11);
     /// Gateways learn what trims, retention and compaction have removed from a stream.
     pub const TOLD_REMOVALS: MachineVersion = MachineVersion(11);
     /// A stream finds AMQP messages by their [`crate::queue::RECORD_TIMESTAMP`].
@@ -134,8 +134,8 @@ impl MachineVersion {
     /// Queues may have message groups ([`crate::queue::Grouping`]).
     pub const MESSAGE_GROUPS: MachineVersion = MachineVersion(11);
     /// Queues can be paused, and browsed by clients. They record the time of each delivery, and leaders list these.
-    pub const STEERING: MachineVersion = MachineVersion(11);
-    /// Members accept [`crate::in_place::RestoreStep::Pause`].
+    pub const MESSAGE_OPERATIONS: MachineVersion = MachineVersion(11);
+    /// Members accept [`crate::restore_steps::RestoreStep::Pause`].
     pub const RESTORED_PAUSES: MachineVersion = MachineVersion(12);
     /// Adds [`crate::queue::QueueCommand::Repack`], and the places of repacked messages in snapshots.
     pub const REPACKING: MachineVersion = MachineVersion(12);

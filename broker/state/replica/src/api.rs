@@ -1,23 +1,23 @@
 //! The types that callers exchange with a replica host ([`crate::Host`]).
 
 use bytes::Bytes;
-use holdfast_journal::{Batch, GroupKey, Incarnation as JournalIncarnation, Location, ReadError};
-use holdfast_queue::ids::{GroupId, Incarnation, MemberId, ReplicaId};
+use holdfast_journal::{Batch, Incarnation as JournalIncarnation, Location, RaftGroupKey, ReadError};
+use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
 
 use crate::envelope::Envelope;
-use crate::log::encoding::Encoding;
+use crate::log::background_encoding::Encoding;
 
-pub fn group_key(group: GroupId, incarnation: Incarnation) -> GroupKey {
+pub fn group_key(group: RaftGroupId, incarnation: Incarnation) -> RaftGroupKey {
     let incarnation = JournalIncarnation { counter: incarnation.counter, nonce: incarnation.nonce };
-    GroupKey { group: group.0, incarnation }
+    RaftGroupKey { group: group.0, incarnation }
 }
 
 /// A new group, as the metadata describe it. All founding voters and learners create their replicas from the same
 /// value. The value names the first leader, so that declaring a queue needs no election (docs/decisions.md, "One Raft
 /// group for each queue").
 #[derive(Clone, Debug)]
-pub struct GroupBirth<M> {
-    pub key: GroupKey,
+pub struct RaftGroupSpec<M> {
+    pub key: RaftGroupKey,
     /// The founding voters, never those of a later membership. Replicas that are added later join by
     /// [`crate::Host::join_group`].
     pub voters: Vec<MemberId>,
@@ -47,7 +47,7 @@ pub struct ProposalId {
 pub enum CreateError {
     /// This member already has a group of this number, under this or another incarnation.
     #[error("group {} is already here under incarnation {}", .present.group, .present.incarnation.counter)]
-    Exists { present: GroupKey },
+    Exists { present: RaftGroupKey },
     /// This member is neither among the founding voters nor the learners.
     #[error("this member is not in the new group")]
     NotAMember,
@@ -152,7 +152,7 @@ pub enum HostOutput<E> {
     Encode(Encoding),
     /// The entry at this index was applied.
     Applied {
-        group: GroupId,
+        group: RaftGroupId,
         index: u64,
         term: u64,
         /// Whether the effects may be carried out. This member then leads, has applied the first entry of its own term,
@@ -166,33 +166,33 @@ pub enum HostOutput<E> {
     /// The group's leadership has changed, as far as this member knows. `me_leading` is true only after this member has
     /// applied the first entry of its own term. Its machine is then complete, and the caller can derive from it which
     /// effects clients still need.
-    LeaderChanged { group: GroupId, leader: Option<MemberId>, term: u64, me_leading: bool },
+    LeaderChanged { group: RaftGroupId, leader: Option<MemberId>, term: u64, me_leading: bool },
     /// A Raft snapshot at this index replaced the machine.
-    SnapshotInstalled { group: GroupId, index: u64 },
+    SnapshotInstalled { group: RaftGroupId, index: u64 },
     /// The entry at this index changed the membership. For a joint membership, `voters` holds those of both halves.
     ///
     /// On the leader, the change may now be acted upon, for example by destroying a removed replica (see
-    /// [`GroupStatus::change_durable`]). On another member, the output means that its own replica will still know the
+    /// [`RaftGroupStatus::change_durable`]). On another member, the output means that its own replica will still know the
     /// change after a restart.
-    MembershipChanged { group: GroupId, index: u64, voters: Vec<ReplicaId>, learners: Vec<ReplicaId> },
+    MembershipChanged { group: RaftGroupId, index: u64, voters: Vec<ReplicaId>, learners: Vec<ReplicaId> },
     /// A peer sent an envelope of a later incarnation, or of a different incarnation with the same counter. Either this
     /// replica is outdated, or the two groups were created or recovered independently (docs/decisions.md, "Identity and
     /// incarnation").
-    OtherIncarnation { group: GroupId, from: MemberId, theirs: Incarnation },
+    OtherIncarnation { group: RaftGroupId, from: MemberId, theirs: Incarnation },
     /// Records of a running replica are damaged. The replica takes no part in the group until its peers have sent the
     /// records again.
-    Repairing { group: GroupId, why: String },
+    Repairing { group: RaftGroupId, why: String },
     /// A replica has recovered the records that its disk had lost, and takes part again. Its peers have sent `entries`
     /// of these records.
-    Repaired { group: GroupId, entries: usize },
+    Repaired { group: RaftGroupId, entries: usize },
     /// The replica's code panicked. The replica is about to start again from its disk.
-    Panicked { group: GroupId, why: String },
+    Panicked { group: RaftGroupId, why: String },
     /// The replica has started again after a panic.
-    Rebuilt { group: GroupId },
+    Rebuilt { group: RaftGroupId },
     /// The replica no longer takes part in the group, because its disk or its state cannot be trusted.
-    Quarantined { group: GroupId, why: String },
+    Quarantined { group: RaftGroupId, why: String },
     /// The member's replica of a group that is led here has made no progress for [`crate::STUCK_AFTER`].
-    Stuck { group: GroupId, member: MemberId },
+    Stuck { group: RaftGroupId, member: MemberId },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -226,8 +226,8 @@ pub struct PeerStatus {
 
 /// The state of a group, as this member sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupStatus {
-    pub key: GroupKey,
+pub struct RaftGroupStatus {
+    pub key: RaftGroupKey,
     /// The generation of this member's replica. `None` if the replica is quarantined and too damaged to tell.
     pub generation: Option<u32>,
     pub role: Role,
@@ -262,10 +262,10 @@ pub struct GroupStatus {
     pub quarantined: Option<String>,
 }
 
-impl GroupStatus {
+impl RaftGroupStatus {
     /// Fields that only a running replica can fill are 0 or empty.
-    pub(crate) fn quarantined(key: GroupKey, generation: Option<u32>, why: &str) -> Self {
-        GroupStatus {
+    pub(crate) fn quarantined(key: RaftGroupKey, generation: Option<u32>, why: &str) -> Self {
+        RaftGroupStatus {
             key,
             generation,
             role: Role::Quarantined,

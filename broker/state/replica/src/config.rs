@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-use crate::log::replay::ReplayProgress;
-use crate::snapshot::room::Claims;
+use crate::log::replay_progress::ReplayProgress;
+use crate::snapshot::disk_reservation::DiskReservations;
 
 /// Limits and times of a [`crate::Host`].
 #[derive(Clone, Debug)]
@@ -40,7 +40,7 @@ pub struct HostConfig {
     pub trim_interval: Duration,
     /// Machines with at least this many records are encoded and decoded on another thread. They would block the
     /// replica host for 10 ms or more.
-    pub encode_aside_records: usize,
+    pub background_encode_records: usize,
     /// The maximum number of dead payloads that a group reports to the journal in one tick. The purge of a long queue
     /// may leave ten million.
     pub give_up_at_once: usize,
@@ -73,7 +73,7 @@ pub struct HostConfig {
     /// The largest [`crate::Window`]: how many elections, logins and the like are under way when thousands are due.
     pub window: usize,
     /// With more awake groups, their heartbeats are rationed if ticks are late.
-    pub crowd: usize,
+    pub overload_threshold: usize,
     /// While the leader is suspected, a replica whose campaign found no majority waits this long before it campaigns
     /// again.
     pub campaign_retry: Duration,
@@ -87,7 +87,7 @@ pub struct HostConfig {
     /// From the start, logs are kept for an archive until [`crate::Host::set_archived`] says how far it has them.
     pub keeps_for_archive: bool,
     /// The disk space that was reserved or taken to copy groups. All replica hosts of the member share this count.
-    pub claims: Claims,
+    pub disk_reservations: DiskReservations,
     /// All replica hosts of the member share it.
     pub replay: ReplayProgress,
     /// Whether each entry that a queue's replica replays gives a [`crate::HostOutput::Applied`], or only the last one.
@@ -112,7 +112,7 @@ impl Default for HostConfig {
             checkpoint_bytes: 16 << 20,
             max_tail_bytes: 512 << 20,
             trim_interval: Duration::from_secs(20),
-            encode_aside_records: 100_000,
+            background_encode_records: 100_000,
             give_up_at_once: 1_000_000,
             max_log_bytes: 512 << 20,
             cache_bytes: 64 << 20,
@@ -128,13 +128,13 @@ impl Default for HostConfig {
             max_machine_bytes: 4 << 30,
             campaigns_per_tick: 64,
             window: 64,
-            crowd: 64,
+            overload_threshold: 64,
             campaign_retry: Duration::from_millis(150),
             slow_disk: Duration::from_secs(1),
             slow_links: Duration::from_secs(1),
             slow_links_again: Duration::from_secs(5),
             keeps_for_archive: false,
-            claims: Claims::default(),
+            disk_reservations: DiskReservations::default(),
             replay: ReplayProgress::default(),
             reports_replayed_entries: true,
         }

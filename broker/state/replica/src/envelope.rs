@@ -6,16 +6,16 @@
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes};
-use holdfast_journal::GroupKey;
+use holdfast_journal::RaftGroupKey;
 use holdfast_queue::codec::Pieces;
-use holdfast_queue::ids::{GroupId, Incarnation};
+use holdfast_queue::ids::{Incarnation, RaftGroupId};
 use holdfast_queue::time::Instant;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 use crate::api::{HOST_PAYLOAD, group_key};
-use crate::bytes_reader::{Malformed, Reader, put_bytes, put_varint};
-use crate::log::history::History;
-use crate::repair::start_repair::{FoundEntry, put_indexes, read_indexes};
+use crate::byte_codec::{Malformed, Reader, put_bytes, put_varint};
+use crate::log::term_history::TermHistory;
+use crate::repair::startup_repair::{FoundEntry, put_indexes, read_indexes};
 
 /// The version that this build writes. Other versions are refused.
 pub const ENVELOPE_VERSION: u8 = 2;
@@ -28,7 +28,7 @@ const SHARED_BYTES: usize = 8 << 10;
 pub struct Envelope {
     /// A hash of the sender's cluster id.
     pub(crate) cluster: u64,
-    pub(crate) key: GroupKey,
+    pub(crate) key: RaftGroupKey,
     /// The replicas that send and receive this envelope. An envelope from or to an earlier replica of a member has no
     /// meaning for a later replica.
     pub(crate) generations: Generations,
@@ -73,11 +73,11 @@ pub(crate) enum Body {
     /// Offers a Raft snapshot, for the first time or again after an interruption.
     SnapshotOffer(SnapshotOffer),
     SnapshotChunk(SnapshotChunk),
-    SnapshotAnswer(SnapshotAnswer),
+    SnapshotResponse(SnapshotResponse),
     /// Needs [`holdfast_queue::MachineVersion::DIVERGED_REPLICAS`].
     Sample(Sample),
     /// The leader's. Needs [`holdfast_queue::MachineVersion::TERM_HISTORIES`].
-    History(History),
+    History(TermHistory),
     /// Asks for entries that the sender's disk lost.
     Fetch {
         indexes: Vec<u64>,
@@ -151,7 +151,7 @@ pub(crate) struct SnapshotChunk {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SnapshotAnswer {
+pub(crate) struct SnapshotResponse {
     pub id: u64,
     pub state: SnapshotState,
 }
@@ -189,7 +189,7 @@ const KIND_WAKE: u8 = 2;
 const KIND_RESIGNED: u8 = 3;
 const KIND_SNAPSHOT_OFFER: u8 = 4;
 const KIND_SNAPSHOT_CHUNK: u8 = 5;
-const KIND_SNAPSHOT_ANSWER: u8 = 6;
+const KIND_SNAPSHOT_RESPONSE: u8 = 6;
 const KIND_CHANGE_KNOWN: u8 = 7;
 const KIND_FETCH: u8 = 8;
 const KIND_FETCHED: u8 = 9;
@@ -197,8 +197,8 @@ const KIND_SAMPLE: u8 = 10;
 const KIND_HISTORY: u8 = 11;
 
 impl Envelope {
-    pub fn group(&self) -> GroupId {
-        GroupId(self.key.group)
+    pub fn group(&self) -> RaftGroupId {
+        RaftGroupId(self.key.group)
     }
 
     /// The sender's term, when it sent this envelope, and when the receiver sent the envelope that this one answers.
@@ -208,14 +208,14 @@ impl Envelope {
     }
 
     /// Returns the group of an encoded envelope, without decoding the rest.
-    pub fn group_of(bytes: &Bytes) -> Result<GroupId, EnvelopeError> {
+    pub fn group_of(bytes: &Bytes) -> Result<RaftGroupId, EnvelopeError> {
         let mut reader = Reader::new(bytes.clone());
         let version = reader.u8()?;
         if version != ENVELOPE_VERSION {
             return Err(EnvelopeError::Version(version));
         }
         reader.u64()?;
-        Ok(GroupId(reader.varint()?))
+        Ok(RaftGroupId(reader.varint()?))
     }
 
     /// Where an encoded Raft message has the payloads of its entries. `None` for all other envelopes.
@@ -242,7 +242,7 @@ impl Envelope {
             Body::History(_) => "history",
             Body::SnapshotOffer(_) => "snapshot offer",
             Body::SnapshotChunk(_) => "snapshot chunk",
-            Body::SnapshotAnswer(_) => "snapshot answer",
+            Body::SnapshotResponse(_) => "snapshot answer",
             Body::Fetch { .. } => "fetch",
             Body::Fetched { .. } => "fetched",
         }
@@ -285,7 +285,7 @@ impl Envelope {
             return Err(EnvelopeError::Version(version));
         }
         let cluster = reader.u64()?;
-        let group = GroupId(reader.varint()?);
+        let group = RaftGroupId(reader.varint()?);
         let counter = u32::try_from(reader.varint()?).map_err(|_| Malformed)?;
         let key = group_key(group, Incarnation { counter, nonce: reader.u64()? });
         let mut generation = || u32::try_from(reader.varint()?).map_err(|_| Malformed);
@@ -365,8 +365,8 @@ impl Body {
                 entries.iter().for_each(|entry| entry.encode(out));
                 put_indexes(out, gone);
             }
-            Body::SnapshotAnswer(answer) => {
-                out.put_u8(KIND_SNAPSHOT_ANSWER);
+            Body::SnapshotResponse(answer) => {
+                out.put_u8(KIND_SNAPSHOT_RESPONSE);
                 out.put_u64_le(answer.id);
                 match answer.state {
                     SnapshotState::Want { position, have } => {
@@ -392,7 +392,7 @@ impl Body {
             KIND_WAKE => Body::Wake,
             KIND_CHANGE_KNOWN => Body::ChangeKnown { index: reader.varint()? },
             KIND_RESIGNED => Body::Resigned,
-            KIND_HISTORY => Body::History(History::decode(reader)?),
+            KIND_HISTORY => Body::History(TermHistory::decode(reader)?),
             KIND_SAMPLE => Body::Sample(Sample::decode(reader)?),
             KIND_SNAPSHOT_OFFER => Body::SnapshotOffer(SnapshotOffer {
                 id: reader.u64()?,
@@ -410,7 +410,7 @@ impl Body {
                 crc: reader.u32()?,
                 piece: reader.bytes()?,
             }),
-            KIND_SNAPSHOT_ANSWER => {
+            KIND_SNAPSHOT_RESPONSE => {
                 let id = reader.u64()?;
                 let state = match reader.u8()? {
                     0 => SnapshotState::Want { position: reader.varint()?, have: reader.varint()? },
@@ -419,7 +419,7 @@ impl Body {
                     3 => SnapshotState::Again { position: reader.varint()? },
                     _ => return Err(Malformed),
                 };
-                Body::SnapshotAnswer(SnapshotAnswer { id, state })
+                Body::SnapshotResponse(SnapshotResponse { id, state })
             }
             KIND_FETCH => Body::Fetch { indexes: read_indexes(reader)? },
             KIND_FETCHED => {
@@ -449,7 +449,7 @@ const MESSAGE_KINDS: [MessageType; 9] = [
 ];
 
 /// Tells whether a Raft message of this type may be sent as [`Body::Raft`].
-pub(crate) fn travels(kind: MessageType) -> bool {
+pub(crate) fn is_sendable(kind: MessageType) -> bool {
     MESSAGE_KINDS.contains(&kind)
 }
 
@@ -555,7 +555,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn sample(body: Body) -> Envelope {
-        let key = group_key(GroupId(7), Incarnation { counter: 3, nonce: 0xdead_beef });
+        let key = group_key(RaftGroupId(7), Incarnation { counter: 3, nonce: 0xdead_beef });
         let generations = Generations { from: 300, to: 2 };
         Envelope {
             cluster: 1,
@@ -589,7 +589,7 @@ mod tests {
             sample(Body::Wake),
             sample(Body::ChangeKnown { index: 300 }),
             sample(Body::Resigned),
-            sample(Body::History(History::default())),
+            sample(Body::History(TermHistory::default())),
             sample(Body::Sample(Sample { reported: 300, index: 299, term: 3, payload: 7, checksum: 9 })),
             sample(Body::SnapshotOffer(SnapshotOffer {
                 id: 1,
@@ -607,9 +607,12 @@ mod tests {
                 crc: 9,
                 piece: Bytes::from_static(b"abc"),
             })),
-            sample(Body::SnapshotAnswer(SnapshotAnswer { id: 1, state: SnapshotState::Want { position: 5, have: 6 } })),
-            sample(Body::SnapshotAnswer(SnapshotAnswer { id: 1, state: SnapshotState::Again { position: 300 } })),
-            sample(Body::SnapshotAnswer(SnapshotAnswer { id: 1, state: SnapshotState::Refused })),
+            sample(Body::SnapshotResponse(SnapshotResponse {
+                id: 1,
+                state: SnapshotState::Want { position: 5, have: 6 },
+            })),
+            sample(Body::SnapshotResponse(SnapshotResponse { id: 1, state: SnapshotState::Again { position: 300 } })),
+            sample(Body::SnapshotResponse(SnapshotResponse { id: 1, state: SnapshotState::Refused })),
             sample(Body::Fetch { indexes: vec![1, 300] }),
             sample(Body::Fetched {
                 entries: vec![

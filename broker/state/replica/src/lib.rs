@@ -42,7 +42,7 @@
 
 mod api;
 mod archive;
-mod bytes_reader;
+mod byte_codec;
 mod config;
 mod elections;
 mod envelope;
@@ -56,25 +56,25 @@ mod repair;
 mod snapshot;
 
 pub use api::{
-    CompactedLog, CreateError, EntryId, GroupBirth, GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError,
-    PeerStatus, ProposalId, ProposeError, Role, TransferError, group_key, is_machine_payload,
+    CompactedLog, CreateError, EntryId, HostOutput, LogTotals, MembershipChange, PayloadError, PeerStatus, ProposalId,
+    ProposeError, RaftGroupSpec, RaftGroupStatus, Role, TransferError, group_key, is_machine_payload,
 };
-pub use archive::floor::Kept;
-pub use archive::notes::Note;
-pub use archive::source::{Allowance, Content, Extent, MachineAt, PinId, Record, StatePiece};
+pub use archive::export::{Content, ExportBudget, LogExtent, MachineAt, PinId, Record, StatePiece};
+pub use archive::log_positions::ReplicaPosition;
+pub use archive::log_retention::RetainedForArchive;
 pub use config::HostConfig;
 pub use envelope::{ENVELOPE_VERSION, Envelope, EnvelopeError};
 pub use host::Host;
-pub use host::guard::is_guarded;
-pub use load::turns::Turns;
-pub use load::window::Window;
-pub use log::encoding::{Encoded, Encoding};
-pub use log::replay::ReplayProgress;
+pub use host::panic_guard::is_guarded;
+pub use load::concurrency_window::ConcurrencyWindow;
+pub use load::work_queue::GroupWorkQueue;
+pub use log::background_encoding::{Encoded, Encoding};
+pub use log::replay_progress::ReplayProgress;
 pub use membership::changes::CAUGHT_UP_LAG;
-pub use membership::in_force::Membership;
+pub use membership::possible_voters::Membership;
 pub use recovery::copy_error::CopyError;
-pub use recovery::salvage::{GroupCopy, Loss, Tail, VoterHalves, reborn};
-pub use recovery::succession::{NextIncarnation, SuccessionError};
-pub use repair::divergence::{DivergedReplica, SoundReplicas};
-pub use repair::stuck::STUCK_AFTER;
-pub use snapshot::room::Claims;
+pub use recovery::forced_takeover::{NextIncarnation, TakeoverError};
+pub use recovery::salvage::{Loss, RaftGroupCopy, Tail, VoterHalves, new_incarnation_ops};
+pub use repair::divergence::{DivergedReplica, HealthyReplicas};
+pub use repair::stuck_replicas::STUCK_AFTER;
+pub use snapshot::disk_reservation::DiskReservations;

@@ -5,10 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_queue::codec::Codec;
 
-use crate::keys::Key;
+use crate::encryption::{Opened, open, seal_as};
+use crate::encryption_keys::Key;
 use crate::retention::BATCH;
-use crate::seal::{Opened, open, seal_as};
-use crate::{Claim, Creation, Draft, Error, Head, Keys, Page, Salt, Sealed, Store, StoreError, Turn, names};
+use crate::{
+    Creation, Error, FencingRecord, Head, Keys, OwnershipTransition, Page, PageDraft, Salt, Sealed, Store, StoreError,
+    object_names,
+};
 
 pub(crate) const MAX_PAGE_BYTES: usize = 256 << 20;
 /// A day has 17,280 pages. One round trip for each would take most of the time of a restore.
@@ -26,7 +29,7 @@ pub struct Archive {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Commit {
     Stored,
-    /// Another page has this number. [`Archive::follow`] reads it; then see [`Head::standing`] and
+    /// Another page has this number. [`Archive::follow`] reads it; then see [`Head::ownership`] and
     /// [`Head::check_author`]. It may be an earlier attempt of the same coordinator.
     Lost,
 }
@@ -43,7 +46,10 @@ impl Archive {
     /// Fails unless the store takes a write and refuses a second one of the same name. Call it before the first page.
     pub fn probe(&self) -> Result<(), Error> {
         for _ in 0..2 {
-            match self.store.create(names::PROBE, Bytes::from_static(b"An archive of Holdfast is kept here.\n"))? {
+            match self
+                .store
+                .create(object_names::PROBE, Bytes::from_static(b"An archive of Holdfast is kept here.\n"))?
+            {
                 Creation::Exists => return Ok(()),
                 Creation::Created => {}
                 Creation::Unknown(why) => return Err(StoreError::Unreachable(why).into()),
@@ -72,9 +78,13 @@ impl Archive {
     ///
     /// After [`Commit::Lost`], an error or a restart: follow the archive, see whose claim it has, and if it has none,
     /// read to the newest point and try again.
-    pub fn claim(&self, head: &mut Head, claim: Claim, salt: Salt) -> Result<Commit, Error> {
-        let next = head.next(Draft { author: head.author.clone(), turn: Turn::Claim { claim }, ..Draft::default() })?;
-        let newest = names::page(head.page);
+    pub fn claim(&self, head: &mut Head, claim: FencingRecord, salt: Salt) -> Result<Commit, Error> {
+        let next = head.next(PageDraft {
+            author: head.author.clone(),
+            transition: OwnershipTransition::Claim { claim },
+            ..PageDraft::default()
+        })?;
+        let newest = object_names::page(head.page);
         let Opened { key: name, value, .. } = self.open(&newest, self.store.get(&newest)?, MAX_PAGE_BYTES)?;
         let outcome = self.commit_with(&next.page, value.as_ref().map(|key| (name.as_str(), key)), salt)?;
         if outcome == Commit::Stored {
@@ -84,7 +94,7 @@ impl Archive {
     }
 
     fn commit_with(&self, page: &Page, key: Option<(&str, &Key)>, salt: Salt) -> Result<Commit, Error> {
-        let (name, content) = (names::page(page.number), page.to_bytes());
+        let (name, content) = (object_names::page(page.number), page.to_bytes());
         if content.len() > MAX_PAGE_BYTES {
             return Err(Error::NotAllowed(format!("{name} would have more than {MAX_PAGE_BYTES} bytes")));
         }
@@ -115,8 +125,9 @@ impl Archive {
                 Some(high) => low + (high - low) / 2,
                 None => low.saturating_add(step),
             };
-            let listed = self.store.list(names::PAGES, &names::after(names::PAGES, from), BATCH)?;
-            match listed.iter().filter_map(|name| names::number(name)).filter(|number| *number > from).max() {
+            let listed =
+                self.store.list(object_names::PAGES, &object_names::after(object_names::PAGES, from), BATCH)?;
+            match listed.iter().filter_map(|name| object_names::number(name)).filter(|number| *number > from).max() {
                 Some(last) if listed.len() < BATCH => return Ok(last),
                 Some(last) => low = last,
                 None => high = Some(from),
@@ -142,8 +153,12 @@ impl Archive {
         let last = self.page(number)?;
         let first = if last.full_page < number { Some(self.page(last.full_page)?) } else { None };
         let before = first.as_ref().unwrap_or(&last).before.as_deref();
-        let not_full =
-            || Error::damaged(&names::page(last.full_page), format!("{} needs a full page", names::page(number)));
+        let not_full = || {
+            Error::damaged(
+                &object_names::page(last.full_page),
+                format!("{} needs a full page", object_names::page(number)),
+            )
+        };
         let mut head = before.ok_or_else(not_full)?.clone();
         if let Some(first) = &first {
             head.apply(first, last_point)?;
@@ -161,8 +176,9 @@ impl Archive {
         let before = head.page;
         loop {
             // A listing also shows the pages behind one that is missing.
-            let listed = self.store.list(names::PAGES, &names::after(names::PAGES, head.page), BATCH)?;
-            let last = listed.iter().filter_map(|name| names::number(name)).max().unwrap_or(0);
+            let listed =
+                self.store.list(object_names::PAGES, &object_names::after(object_names::PAGES, head.page), BATCH)?;
+            let last = listed.iter().filter_map(|name| object_names::number(name)).max().unwrap_or(0);
             if head.page == 0 && last > 0 {
                 *head = self.head()?;
             }
@@ -183,7 +199,7 @@ impl Archive {
     pub fn follow_some(&self, head: &mut Head, bytes: u64) -> Result<bool, Error> {
         let (before, mut left) = (head.page, bytes.max(1));
         while head.page - before < PAGES_AT_ONCE && left > 0 {
-            let Some(object) = self.store.get(&names::page(head.next_page()))? else { break };
+            let Some(object) = self.store.get(&object_names::page(head.next_page()))? else { break };
             let (page, mut next) = (self.open_page(head.next_page(), Some(object))?, head.clone());
             next.apply(&page, u64::MAX)?;
             *head = next;
@@ -195,21 +211,27 @@ impl Archive {
 
     /// Whether the page of `head` is the newest. Fails if it is gone, or if the next one is missing among later ones.
     pub fn is_newest(&self, head: &Head) -> Result<bool, Error> {
-        let listed = self.store.list(names::PAGES, &names::after(names::PAGES, head.page.saturating_sub(1)), 2)?;
-        let mut numbers = listed.iter().filter_map(|name| names::number(name));
+        let listed = self.store.list(
+            object_names::PAGES,
+            &object_names::after(object_names::PAGES, head.page.saturating_sub(1)),
+            2,
+        )?;
+        let mut numbers = listed.iter().filter_map(|name| object_names::number(name));
         match (numbers.next(), numbers.next()) {
-            (first, _) if first != Some(head.page) => Err(Error::Missing { name: names::page(head.page) }),
-            (_, Some(next)) if next != head.next_page() => Err(Error::Missing { name: names::page(head.next_page()) }),
+            (first, _) if first != Some(head.page) => Err(Error::Missing { name: object_names::page(head.page) }),
+            (_, Some(next)) if next != head.next_page() => {
+                Err(Error::Missing { name: object_names::page(head.next_page()) })
+            }
             (_, next) => Ok(next.is_none()),
         }
     }
 
     pub fn has_page(&self, number: u64) -> Result<bool, Error> {
-        Ok(self.store.get(&names::page(number))?.is_some())
+        Ok(self.store.get(&object_names::page(number))?.is_some())
     }
 
     pub fn page(&self, number: u64) -> Result<Page, Error> {
-        self.open_page(number, self.store.get(&names::page(number))?)
+        self.open_page(number, self.store.get(&object_names::page(number))?)
     }
 
     /// The pages `first..=last`, a few at a time.
@@ -225,13 +247,13 @@ impl Archive {
     ) -> impl Iterator<Item = Result<Vec<Result<Page, Error>>, Error>> {
         (first..=last).step_by(PAGES_AT_ONCE as usize).map(move |from| {
             let numbers = from..=last.min(from.saturating_add(PAGES_AT_ONCE - 1));
-            let objects = self.store.get_all(&numbers.clone().map(names::page).collect::<Vec<_>>())?;
+            let objects = self.store.get_all(&numbers.clone().map(object_names::page).collect::<Vec<_>>())?;
             Ok(numbers.zip(objects).map(|(number, object)| self.open_page(number, object)).collect())
         })
     }
 
     fn open_page(&self, number: u64, object: Option<Bytes>) -> Result<Page, Error> {
-        let name = names::page(number);
+        let name = object_names::page(number);
         let page = Page::from_bytes(&self.open(&name, object, MAX_PAGE_BYTES)?.content);
         let page = page.map_err(|error| Error::damaged(&name, error))?;
         if page.number == number { Ok(page) } else { Err(Error::damaged(&name, "it has another number")) }

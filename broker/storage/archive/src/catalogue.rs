@@ -1,16 +1,16 @@
 //! From when to when a restore is possible.
 
-use crate::{Backup, Gap, Head, Mark};
+use crate::{Backup, Gap, Head, PointRef};
 
 /// What status and listings show.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Catalogue {
     /// The first point of the window. Backups may be older.
-    pub first: Option<Mark>,
+    pub first: Option<PointRef>,
     /// The newest point, or that of a successor's claim.
-    pub last: Option<Mark>,
+    pub last: Option<PointRef>,
     /// The newest exact point of the window, which may be in the tail behind a claim.
-    pub last_exact: Option<Mark>,
+    pub last_exact: Option<PointRef>,
     /// Oldest first, and none of the tail behind a claim.
     pub gaps: Vec<Gap>,
     pub backups: Vec<Backup>,
@@ -25,13 +25,13 @@ impl Head {
             first,
             last: self.last(),
             last_exact: self.exact.filter(|exact| first.is_some_and(|first| first.point <= exact.point)),
-            gaps: gaps.filter(|gap| self.standing.claim().is_none_or(|it| gap.from_ms < it.point.time_ms)).collect(),
+            gaps: gaps.filter(|gap| self.ownership.claim().is_none_or(|it| gap.from_ms < it.point.time_ms)).collect(),
             backups: self.backups.clone(),
         }
     }
 
     /// The last point that is not in the tail behind a claim.
-    pub fn last(&self) -> Option<Mark> {
-        self.standing.claim().map(|claim| claim.point).or(self.newest)
+    pub fn last(&self) -> Option<PointRef> {
+        self.ownership.claim().map(|claim| claim.point).or(self.newest)
     }
 }

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{GroupId, Incarnation};
+use holdfast_queue::ids::{Incarnation, RaftGroupId};
 
 use crate::encoding::codec_struct;
-use crate::shared::Sharing;
-use crate::succession::IllegalTurn;
-use crate::track::{Debt, Track};
+use crate::log_coverage::{BaseRequirement, LogCoverage};
+use crate::shared_parts::Sharing;
+use crate::takeover::IllegalTransition;
 use crate::{
-    Author, Backup, Base, Digest, Error, Gap, LogPosition, Mark, Page, Point, Range, Shipment, Standing, TOLERANCE_MS,
-    names,
+    ArchiveOwnership, Author, Backup, Base, Digest, Error, Gap, LogPosition, Page, Point, PointRef, Range, Shipment,
+    TOLERANCE_MS, object_names,
 };
 
 /// Beyond this number, the oldest gaps are joined.
@@ -25,15 +25,15 @@ pub struct Head {
     pub(crate) full_page: u64,
     /// Of the newest page. A claim repeats that of the page before.
     pub author: Author,
-    pub standing: Standing,
-    pub newest: Option<Mark>,
+    pub ownership: ArchiveOwnership,
+    pub newest: Option<PointRef>,
     /// The newest exact point.
-    pub exact: Option<Mark>,
+    pub exact: Option<PointRef>,
     /// The places in the newest point.
-    pub places: BTreeMap<GroupId, LogPosition>,
+    pub places: BTreeMap<RaftGroupId, LogPosition>,
     /// The groups that are behind in the newest point.
-    pub behind: BTreeSet<GroupId>,
-    pub(crate) tracks: BTreeMap<(GroupId, Incarnation), Track>,
+    pub behind: BTreeSet<RaftGroupId>,
+    pub(crate) tracks: BTreeMap<(RaftGroupId, Incarnation), LogCoverage>,
     /// The complete bases of the window, oldest first.
     pub bases: Vec<Base>,
     /// The base in progress. Its `complete` means nothing yet.
@@ -52,7 +52,7 @@ pub struct Head {
 
 codec_struct! {
     Head {
-        page, digest, full_page, author, standing, newest, exact, places, behind, tracks, bases, begun,
+        page, digest, full_page, author, ownership, newest, exact, places, behind, tracks, bases, begun,
         bytes_since_base, backups, gaps, first_page, first_part; sharing
     }
 }
@@ -63,7 +63,7 @@ pub(crate) enum IllegalPage {
     #[error("it gives up all bases")]
     NoBaseLeft,
     #[error(transparent)]
-    Turn(#[from] IllegalTurn),
+    Transition(#[from] IllegalTransition),
 }
 
 impl Head {
@@ -76,17 +76,19 @@ impl Head {
     pub fn check_author(&self, cluster_id: &str, has_had: impl FnOnce(u64) -> bool) -> Result<(), Error> {
         match self.page == 0 || (self.author.cluster_id == cluster_id && has_had(self.author.token)) {
             true => Ok(()),
-            false => Err(Error::Taken { name: names::page(self.page), cluster_id: self.author.cluster_id.clone() }),
+            false => {
+                Err(Error::Taken { name: object_names::page(self.page), cluster_id: self.author.cluster_id.clone() })
+            }
         }
     }
 
     /// The archived index: the archive needs no entry up to it any more. `None` if it needs a whole state first.
-    pub fn archived(&self, group: GroupId, incarnation: Incarnation) -> Option<u64> {
+    pub fn archived(&self, group: RaftGroupId, incarnation: Incarnation) -> Option<u64> {
         self.tracks.get(&(group, incarnation)).map(|track| track.tip)
     }
 
     /// [`Head::archived`] of all groups.
-    pub fn all_archived(&self) -> impl Iterator<Item = (GroupId, Incarnation, u64)> + '_ {
+    pub fn all_archived(&self) -> impl Iterator<Item = (RaftGroupId, Incarnation, u64)> + '_ {
         self.tracks.iter().map(|((group, incarnation), track)| (*group, *incarnation, track.tip))
     }
 
@@ -106,14 +108,14 @@ impl Head {
 
     /// Applies the next page, but none of its points after `last_point`.
     pub(crate) fn apply(&mut self, page: &Page, last_point: u64) -> Result<(), Error> {
-        let damaged = |why: String| Error::damaged(&names::page(page.number), why);
+        let damaged = |why: String| Error::damaged(&object_names::page(page.number), why);
         if page.number != self.next_page() || page.previous != self.digest {
-            let before = names::page(self.page);
+            let before = object_names::page(self.page);
             return Err(damaged(format!("it does not follow {before}: one of them is of another archive")));
         }
         self.begin_page(page);
         for shipment in &page.shipments {
-            self.note_parts(shipment.page);
+            self.record_parts(shipment.page);
             if let Some(range) = shipment.ranges.iter().find(|range| !self.add_range(shipment, range)) {
                 return Err(damaged(format!("its range of group {} does not connect", range.group)));
             }
@@ -139,12 +141,14 @@ impl Head {
         if page.begins_base {
             self.begun = Some(Base { first_page: page.number, first_part: page.number, ..Base::default() });
             self.bytes_since_base = 0;
-            self.tracks.values_mut().for_each(|track| track.debt = Debt::State { at_least: track.tip });
+            self.tracks
+                .values_mut()
+                .for_each(|track| track.base_requirement = BaseRequirement::State { at_least: track.tip });
         }
     }
 
     /// Notes that the current page lists parts with this page number in their names.
-    pub(crate) fn note_parts(&mut self, number: u64) {
+    pub(crate) fn record_parts(&mut self, number: u64) {
         self.bases.iter_mut().chain(&mut self.begun).for_each(|base| base.first_part = base.first_part.min(number));
     }
 
@@ -178,7 +182,7 @@ impl Head {
 
     pub(crate) fn add_point(&mut self, point: &Point) {
         let number = self.newest.map_or(1, |newest| newest.point.saturating_add(1));
-        let mark = Mark { point: number, time_ms: point.time_ms, page: self.page };
+        let mark = PointRef { point: number, time_ms: point.time_ms, page: self.page };
         for group in &point.deleted {
             if let Some(place) = self.places.remove(group) {
                 self.tracks.remove(&(*group, place.incarnation));
@@ -215,14 +219,14 @@ impl Head {
         }
     }
 
-    fn complete_base(&mut self, mark: Mark) {
+    fn complete_base(&mut self, mark: PointRef) {
         let Some(base) = self.begun else { return };
         // A shipment that came after its group was deleted leaves a track whose debt nobody would pay.
         self.tracks.retain(|(group, incarnation), track| {
             let is_placed = self.places.get(group).is_some_and(|place| place.incarnation == *incarnation);
-            track.debt == Debt::Nothing || is_placed || self.behind.contains(group)
+            track.base_requirement == BaseRequirement::Nothing || is_placed || self.behind.contains(group)
         });
-        if self.tracks.values().all(|track| track.debt == Debt::Nothing) {
+        if self.tracks.values().all(|track| track.base_requirement == BaseRequirement::Nothing) {
             self.bases.push(Base { complete: mark, ..base });
             self.begun = None;
         }
@@ -238,7 +242,7 @@ impl Head {
             self.gaps.retain(|gap| gap.to_ms > Some(oldest.complete.time_ms));
         }
         self.trim_sharing(page);
-        self.standing = self.standing.after(&page.turn, self.newest, self.exact)?;
+        self.ownership = self.ownership.after(&page.transition, self.newest, self.exact)?;
         self.digest = page.digest();
         Ok(())
     }

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::archive::MAX_PAGE_BYTES;
-use crate::seal::seal;
-use crate::{Archive, Error, Head, Salt, names};
+use crate::encryption::seal;
+use crate::{Archive, Error, Head, Salt, object_names};
 
 /// What an object shows about the key that has sealed it.
 struct Evidence {
@@ -36,7 +36,7 @@ impl Archive {
     pub fn register_keys(&self, salt: Salt) -> Result<(), Error> {
         let mut unknown: BTreeSet<&str> = BTreeSet::new();
         for key in self.keys().names() {
-            match self.evidence_at(&names::key(key))? {
+            match self.evidence_at(&object_names::key(key))? {
                 Some(evidence) => evidence.check()?,
                 None => unknown.extend([key]),
             }
@@ -46,7 +46,7 @@ impl Archive {
             self.check_by_pages(unknown)?;
         }
         let Some((key, value)) = unrecorded else { return Ok(()) };
-        let record = seal(names::key(key), &[], Some((key, value)), &salt)?;
+        let record = seal(object_names::key(key), &[], Some((key, value)), &salt)?;
         self.evidence(&record.name, self.create(&record)?).map_or(Ok(()), |earlier| earlier.check())
     }
 
@@ -65,7 +65,9 @@ impl Archive {
         let bases = head.bases.iter().chain(head.backups.iter().map(|backup| &backup.base));
         let pages: BTreeSet<u64> = bases.map(|base| base.first_page).chain([head.page]).collect();
         for page in pages.into_iter().rev() {
-            if let Some(evidence) = self.evidence_at(&names::page(page))?.filter(|it| keys.remove(it.key.as_str())) {
+            if let Some(evidence) =
+                self.evidence_at(&object_names::page(page))?.filter(|it| keys.remove(it.key.as_str()))
+            {
                 evidence.check()?;
             }
             if keys.is_empty() {

@@ -3,8 +3,8 @@
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 
 use crate::encoding::codec_struct;
-use crate::seal::FIRST_FORMAT;
-use crate::{Digest, FORMAT, Head, Mark, Point, Shipment, Turn};
+use crate::encryption::FIRST_FORMAT;
+use crate::{Digest, FORMAT, Head, OwnershipTransition, Point, PointRef, Shipment};
 
 /// The cluster that writes the archive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct Base {
     /// The size of the whole states until the next base, before compression.
     pub bytes: u64,
     /// The first point that is past all its states.
-    pub complete: Mark,
+    pub complete: PointRef,
 }
 
 /// A point with a name. Retention keeps it, and its base.
@@ -35,7 +35,7 @@ pub struct Base {
 pub struct Backup {
     pub name: String,
     pub base: Base,
-    pub point: Mark,
+    pub point: PointRef,
 }
 
 /// Made by [`Head::next`]. Its changes apply in the order of its fields.
@@ -49,9 +49,9 @@ pub struct Page {
     /// In a *full* page, the head before it.
     pub before: Option<Box<Head>>,
     /// The newest point before this page, so that a time is found by bisection.
-    pub newest: Option<Mark>,
+    pub newest: Option<PointRef>,
     /// The newest exact point before this page.
-    pub exact: Option<Mark>,
+    pub exact: Option<PointRef>,
     pub author: Author,
     pub begins_base: bool,
     pub shipments: Vec<Shipment>,
@@ -60,7 +60,7 @@ pub struct Page {
     pub kept: Vec<Backup>,
     /// Retention gives up the bases before this page; 0 gives up none.
     pub keep_from: u64,
-    pub turn: Turn,
+    pub transition: OwnershipTransition,
 }
 
 impl Page {
@@ -99,7 +99,7 @@ impl Codec for Page {
         self.released.encode(out);
         self.kept.encode(out);
         self.keep_from.encode(out);
-        self.turn.encode(out);
+        self.transition.encode(out);
         if self.format() > FIRST_FORMAT {
             self.before.iter().for_each(|head| head.sharing.encode(out));
             self.shipments.iter().for_each(|shipment| shipment.shared.encode(out));
@@ -121,7 +121,7 @@ impl Codec for Page {
             released: Codec::decode(input)?,
             kept: Codec::decode(input)?,
             keep_from: Codec::decode(input)?,
-            turn: Codec::decode(input)?,
+            transition: Codec::decode(input)?,
         };
         if input.remaining() > 0 {
             if let Some(head) = &mut page.before {

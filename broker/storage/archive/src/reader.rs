@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_queue::ids::{GroupId, Incarnation};
+use holdfast_queue::ids::{Incarnation, RaftGroupId};
 
 use crate::encoding::codec_struct;
-use crate::fetcher::Fetcher;
-use crate::unpacker::Unpacker;
-use crate::{Archive, Base, Digest, Error, Kind, LogPosition, Page, Plan, Range, names};
+use crate::part_reader::Unpacker;
+use crate::prefetch::Fetcher;
+use crate::{Archive, Base, Digest, Error, Kind, LogPosition, Page, Plan, Range, object_names};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub incarnation: Incarnation,
     pub piece: Piece,
 }
@@ -70,9 +70,9 @@ codec_struct! { Bookmark { cluster_id, epoch, base, next_page, previous, unfinis
 /// Holds 16 pages, 33 MiB of fetched parts, three open ones and one record at a time, and the place of each group.
 #[derive(Clone, Debug, Default)]
 pub struct Reader {
-    only: Option<BTreeSet<GroupId>>,
+    only: Option<BTreeSet<RaftGroupId>>,
     bookmark: Option<Bookmark>,
-    places: BTreeMap<GroupId, LogPosition>,
+    places: BTreeMap<RaftGroupId, LogPosition>,
 }
 
 impl Reader {
@@ -82,13 +82,13 @@ impl Reader {
     }
 
     /// Reads only these groups, and only the parts that hold them.
-    pub fn only(groups: impl IntoIterator<Item = GroupId>) -> Reader {
+    pub fn only(groups: impl IntoIterator<Item = RaftGroupId>) -> Reader {
         Reader { only: Some(groups.into_iter().collect()), ..Reader::default() }
     }
 
     /// Goes on with all groups after a restart. `places` says what the caller has. They may be further than they were
     /// when `bookmark` was taken, but not less far.
-    pub fn resume(bookmark: Bookmark, places: BTreeMap<GroupId, LogPosition>) -> Reader {
+    pub fn resume(bookmark: Bookmark, places: BTreeMap<RaftGroupId, LogPosition>) -> Reader {
         Reader { only: None, bookmark: Some(bookmark), places }
     }
 
@@ -97,7 +97,7 @@ impl Reader {
         self.bookmark.as_ref()
     }
 
-    pub fn places(&self) -> &BTreeMap<GroupId, LogPosition> {
+    pub fn places(&self) -> &BTreeMap<RaftGroupId, LogPosition> {
         &self.places
     }
 
@@ -126,8 +126,8 @@ impl Reader {
 struct Pass<'a, E> {
     archive: &'a Archive,
     plan: &'a Plan,
-    only: Option<&'a BTreeSet<GroupId>>,
-    places: &'a mut BTreeMap<GroupId, LogPosition>,
+    only: Option<&'a BTreeSet<RaftGroupId>>,
+    places: &'a mut BTreeMap<RaftGroupId, LogPosition>,
     take: &'a mut dyn FnMut(Item) -> Result<(), E>,
 }
 
@@ -145,7 +145,7 @@ impl<'a, E: From<Error>> Pass<'a, E> {
         for (number, digest) in bookmark.unfinished.clone() {
             let page = archive.page(number)?;
             if page.digest() != digest {
-                return Err(Error::damaged(&names::page(number), "it has changed since it was read").into());
+                return Err(Error::damaged(&object_names::page(number), "it has changed since it was read").into());
             }
             if self.read_pages(&[page], |_| true)?.is_empty() {
                 bookmark.unfinished.remove(&number);
@@ -158,7 +158,7 @@ impl<'a, E: From<Error>> Pass<'a, E> {
                 let digest = page.digest();
                 if previous.is_some_and(|it| it != page.previous) || (page.number == last && digest != last_digest) {
                     let why = "it or the page before it is of another archive";
-                    return Err(Error::damaged(&names::page(page.number), why).into());
+                    return Err(Error::damaged(&object_names::page(page.number), why).into());
                 }
                 previous = Some(digest);
             }
@@ -170,7 +170,7 @@ impl<'a, E: From<Error>> Pass<'a, E> {
             None => Ok(()),
             Some((group, place)) => {
                 let why = format!("the pages up to it do not bring group {group} to index {}", place.index);
-                Err(Error::damaged(&names::page(last), why).into())
+                Err(Error::damaged(&object_names::page(last), why).into())
             }
         }
     }
@@ -179,13 +179,13 @@ impl<'a, E: From<Error>> Pass<'a, E> {
     fn begin(&mut self, bookmark: &Bookmark) -> Result<(), Error> {
         let Plan { author, places, point, last_page, .. } = self.plan;
         if author.cluster_id != bookmark.cluster_id {
-            return Err(Error::Taken { name: names::page(last_page.0), cluster_id: author.cluster_id.clone() });
+            return Err(Error::Taken { name: object_names::page(last_page.0), cluster_id: author.cluster_id.clone() });
         }
         if author.epoch != bookmark.epoch {
             return Err(Error::NewEpoch { epoch: author.epoch });
         }
         let wanted =
-            |group: &GroupId, have: &LogPosition| places.get(group).filter(|it| it.incarnation == have.incarnation);
+            |group: &RaftGroupId, have: &LogPosition| places.get(group).filter(|it| it.incarnation == have.incarnation);
         if self.places.iter().any(|(group, have)| wanted(group, have).is_some_and(|it| it.index < have.index)) {
             return Err(Error::NotAllowed(format!("the point {} is before what was read already", point.point)));
         }
@@ -193,14 +193,14 @@ impl<'a, E: From<Error>> Pass<'a, E> {
         Ok(())
     }
 
-    fn wants(&self, group: GroupId) -> bool {
+    fn wants(&self, group: RaftGroupId) -> bool {
         self.only.is_none_or(|only| only.contains(&group))
     }
 
     /// Reads what the plan needs of the chosen ranges. Returns the pages of which later points need more.
     fn read_pages(&mut self, pages: &[Page], is_chosen: fn(&Range) -> bool) -> Result<BTreeMap<u64, Digest>, E> {
         if let Some(page) = pages.iter().find(|page| page.author.cluster_id != self.plan.author.cluster_id) {
-            return Err(Error::damaged(&names::page(page.number), "it is of another cluster").into());
+            return Err(Error::damaged(&object_names::page(page.number), "it is of another cluster").into());
         }
         let mut fetcher = self.fetcher(pages, is_chosen);
         let mut unfinished = BTreeMap::new();
@@ -268,6 +268,6 @@ impl<'a, E: From<Error>> Pass<'a, E> {
 }
 
 /// The index of the range's group and incarnation in `places`; 0 if it is not there.
-fn index_in(places: &BTreeMap<GroupId, LogPosition>, range: &Range) -> u64 {
+fn index_in(places: &BTreeMap<RaftGroupId, LogPosition>, range: &Range) -> u64 {
     places.get(&range.group).filter(|place| place.incarnation == range.incarnation).map_or(0, |place| place.index)
 }

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::{Archive, Error, Head, StoreError, Sweep, names};
+use crate::{Archive, Error, Head, StoreError, Sweep, object_names};
 
 const BASE_EVERY_MS: u64 = 24 * 60 * 60 * 1000;
 const BASE_AFTER_BYTES: u64 = 4 << 30;
@@ -108,12 +108,12 @@ struct Folder {
 impl Folder {
     fn pages(head: &Head) -> Folder {
         let kept = head.backups.iter().map(|it| it.base.first_page..=it.point.page).collect();
-        Folder { name: names::PAGES, end: head.first_page, kept, after: String::new() }
+        Folder { name: object_names::PAGES, end: head.first_page, kept, after: String::new() }
     }
 
     fn parts(head: &Head) -> Folder {
         let kept = head.backups.iter().map(|it| it.base.first_part..=it.point.page).collect();
-        Folder { name: names::PARTS, end: head.first_part, kept, after: String::new() }
+        Folder { name: object_names::PARTS, end: head.first_part, kept, after: String::new() }
     }
 
     fn kept_until(&self, number: u64) -> Option<u64> {
@@ -124,12 +124,15 @@ impl Folder {
     fn step(self, archive: &Archive, deletions: &mut Deletions) -> Result<Option<Folder>, Error> {
         let mut listed = archive.store.list(self.name, &self.after, BATCH)?;
         let last = listed.get(BATCH - 1).cloned();
-        listed.retain(|name| names::number(name).is_some_and(|it| it < self.end && self.kept_until(it).is_none()));
+        listed
+            .retain(|name| object_names::number(name).is_some_and(|it| it < self.end && self.kept_until(it).is_none()));
         deletions.delete(archive, &listed)?;
         let Some(last) = last else { return Ok(None) };
-        let after = match names::number(&last) {
+        let after = match object_names::number(&last) {
             Some(number) if number >= self.end => return Ok(None),
-            number => number.and_then(|it| self.kept_until(it)).map_or(last, |until| names::after(self.name, until)),
+            number => {
+                number.and_then(|it| self.kept_until(it)).map_or(last, |until| object_names::after(self.name, until))
+            }
         };
         Ok(Some(Folder { after, ..self }))
     }

@@ -1,6 +1,6 @@
 //! Finds the way to earlier points past pages that are damaged, missing, or encrypted with a lost key.
 
-use crate::{Archive, Error, Head, Mark, Target, names};
+use crate::{Archive, Error, Head, PointRef, Target, object_names};
 
 /// The usual time between two points.
 const POINTS_APART_MS: u64 = 1000;
@@ -26,7 +26,7 @@ impl Salvaged {
 
 impl Target {
     /// Whether the points after `last` are of no use for this time or point.
-    pub(crate) fn is_reached_at(&self, last: Option<Mark>) -> bool {
+    pub(crate) fn is_reached_at(&self, last: Option<PointRef>) -> bool {
         last.is_some_and(|last| match self {
             Target::Time(time_ms) => *time_ms < last.time_ms.saturating_add(POINTS_APART_MS),
             Target::Point(point) => *point <= last.point,
@@ -66,8 +66,10 @@ impl Archive {
             let mut outcome: Result<T, Error> = read(number);
             // Retention leaves long holes before the window, and between backups.
             if matches!(outcome, Err(Error::Missing { .. })) {
-                let listed: Vec<String> = self.store.list(names::PAGES, &names::after(names::PAGES, number), 1)?;
-                let next = listed.iter().filter_map(|name| names::number(name)).find(|it| (number..=high).contains(it));
+                let listed: Vec<String> =
+                    self.store.list(object_names::PAGES, &object_names::after(object_names::PAGES, number), 1)?;
+                let next =
+                    listed.iter().filter_map(|name| object_names::number(name)).find(|it| (number..=high).contains(it));
                 outcome = next.map_or(outcome, &read);
             }
             if matches!(outcome, Ok(_) | Err(Error::Store(_))) {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{GroupId, Incarnation};
+use holdfast_queue::ids::{Incarnation, RaftGroupId};
 
 use crate::encoding::{codec_enum, codec_struct};
-use crate::{Digest, SharedPart, SharedState, names};
+use crate::{Digest, SharedPart, SharedState, object_names};
 
 /// A sequence of records, cut into parts. It belongs to the archive once a page lists it.
 ///
@@ -33,7 +33,7 @@ pub struct Part {
 /// The records in a shipment that take one group from the index `after` to the index `to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub incarnation: Incarnation,
     pub kind: Kind,
     pub after: u64,
@@ -59,7 +59,7 @@ pub enum Kind {
 
 impl Shipment {
     pub fn part_name(&self, part: u64) -> String {
-        names::part(self.page, self.id, part)
+        object_names::part(self.page, self.id, part)
     }
 
     pub(crate) fn shared_parts(&self, range: &Range) -> &[SharedPart] {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::fetcher::Fetcher;
-use crate::shared::PartId;
-use crate::unpacker::Unpacker;
-use crate::{Archive, Error, Head, Page, names};
+use crate::part_reader::Unpacker;
+use crate::prefetch::Fetcher;
+use crate::shared_parts::PartId;
+use crate::{Archive, Error, Head, Page, object_names};
 
 /// A verification stops after this many problems.
 const MAX_PROBLEMS: usize = 100;
@@ -36,9 +36,9 @@ impl Archive {
             for outcomes in self.each_page(from.max(done.saturating_add(1)), to) {
                 let mut pages = Vec::new();
                 for outcome in outcomes? {
-                    let Some(page) = verified.note(outcome)? else { continue };
+                    let Some(page) = verified.record(outcome)? else { continue };
                     let before = replayed.take().filter(|before: &Head| before.next_page() == page.number);
-                    replayed = verified.note(replay(before, &page))?.flatten();
+                    replayed = verified.record(replay(before, &page))?.flatten();
                     pages.push(page);
                 }
                 verified.pages += pages.len() as u64;
@@ -61,7 +61,7 @@ impl Archive {
             let mut fetcher = Fetcher::new(self);
             new.iter().for_each(|part| fetcher.expect_shared(part));
             for part in new {
-                let content = verified.note(fetcher.open(&part.id.name(), &part.stored, page.number))?;
+                let content = verified.record(fetcher.open(&part.id.name(), &part.stored, page.number))?;
                 verified.bytes += content.map_or(0, |content| content.len() as u64);
             }
         }
@@ -75,7 +75,7 @@ impl Archive {
         for (page, shipment) in shipments() {
             let mut unpacker = Unpacker::new(&mut fetcher, shipment, page);
             for range in &shipment.ranges {
-                if verified.note(unpacker.read(range, 0, range.to, |_| Ok(())))?.is_some() {
+                if verified.record(unpacker.read(range, 0, range.to, |_| Ok(())))?.is_some() {
                     verified.ranges += 1;
                     verified.bytes += range.bytes;
                 }
@@ -92,12 +92,12 @@ fn replay(before: Option<Head>, page: &Page) -> Result<Option<Head>, Error> {
     head.apply(page, u64::MAX)?;
     match agrees {
         true => Ok(Some(head)),
-        false => Err(Error::damaged(&names::page(page.number), "its head is not what the pages before it give")),
+        false => Err(Error::damaged(&object_names::page(page.number), "its head is not what the pages before it give")),
     }
 }
 
 impl Verified {
-    fn note<T>(&mut self, outcome: Result<T, Error>) -> Result<Option<T>, Error> {
+    fn record<T>(&mut self, outcome: Result<T, Error>) -> Result<Option<T>, Error> {
         match outcome {
             Ok(value) => return Ok(Some(value)),
             Err(error @ Error::Store(_)) => return Err(error),

@@ -1,13 +1,13 @@
 //! Checks for every [`FileSystem`], and for a journal on it. The real and the simulated file system run the same
 //! checks. Each check panics if it fails.
 
-pub use crate::upkeep::accounting::recount::recount;
+pub use crate::maintenance::accounting::recount::recount;
 
+use crate::disk::backup_hold::{HeldView, HoldingFileSystem};
 use crate::disk::filesystem::{FileSystem, StoredFile};
-use crate::disk::hold::{HeldView, HoldingFileSystem};
 use crate::reading::reader::{EntryReader, ReadError};
-use crate::recovery::inspection::{Scrutiny, inspect_with_reader};
-use crate::types::{Batch, BatchId, GroupKey, Incarnation, JournalConfig, JournalError, Location, Op, Space};
+use crate::recovery::inspection::{InspectionDepth, inspect_with_reader};
+use crate::types::{Batch, BatchId, Incarnation, JournalConfig, JournalError, Location, Op, RaftGroupKey, Space};
 use crate::writing::writer::Journal;
 use bytes::Bytes;
 use std::io;
@@ -49,9 +49,9 @@ fn parts_are_written_one_behind_the_other<F: FileSystem>(fs: &F) {
 
 /// Plants a bug: the journal does not remember the holds that `make_holds` makes.
 pub fn forgetting_holds<F: FileSystem, T>(journal: &Journal<F>, make_holds: impl FnOnce() -> T) -> T {
-    let first = journal.keeper.reuse.first.load(Ordering::Relaxed);
+    let first = journal.scheduler.reuse.first.load(Ordering::Relaxed);
     let made = make_holds();
-    journal.keeper.reuse.first.store(first, Ordering::Relaxed);
+    journal.scheduler.reuse.first.store(first, Ordering::Relaxed);
     made
 }
 
@@ -79,7 +79,7 @@ fn a_hold_does_not_change_with_the_journal<F: HoldingFileSystem>(fs: &F) {
         let payload = Bytes::from(vec![index as u8; 3_000]);
         let op = Op::Entry { key: test_key(1), index, term: 1, payload };
         journal.write(&Batch { id: BatchId(index), ops: vec![op] }).expect("write");
-        run_chore(journal);
+        run_task(journal);
     };
     (1..=20).for_each(|index| write(&mut journal, index));
     let (hold, files) = journal.hold("h").expect("hold");
@@ -89,10 +89,10 @@ fn a_hold_does_not_change_with_the_journal<F: HoldingFileSystem>(fs: &F) {
     for _ in 0..60 {
         let op = Op::HardState { key: test_key(2), term: 1, vote: 1, commit: 0 };
         journal.write(&Batch { id: BatchId(0), ops: vec![op] }).expect("write");
-        run_chore(&mut journal);
+        run_task(&mut journal);
     }
     let view = HeldView::new(hold, files);
-    let (found, reader) = inspect_with_reader(&view, Scrutiny::EveryByte).expect("look");
+    let (found, reader) = inspect_with_reader(&view, InspectionDepth::EveryByte).expect("look");
     let [group] = found.groups.as_slice() else { panic!("{found:?}") };
     assert!(!found.is_damaged, "{found:?}");
     assert_eq!(group.entries.last().map(|entry| entry.index), Some(20));
@@ -130,8 +130,8 @@ pub fn check_full_disk<F: FileSystem>(fs: &F) {
     let mut last = 0;
     let mut was_killed = false;
     let failed = loop {
-        run_chore(&mut journal);
-        spaces.extend(journal.upkeep().expect("upkeep").and_then(|upkeep| upkeep.space));
+        run_task(&mut journal);
+        spaces.extend(journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space));
         let is_short = |space: &Space| space.reserve_bytes == 0 && space.free_bytes < segment_bytes;
         if !was_killed && spaces.last().is_some_and(is_short) {
             was_killed = true;
@@ -165,8 +165,8 @@ pub fn check_full_disk<F: FileSystem>(fs: &F) {
     let hard_state = |term| Op::HardState { key: test_key(2), term, vote: 1, commit: 0 };
     for term in 1..200 {
         journal.write(&Batch { id: BatchId(0), ops: vec![hard_state(term)] }).expect("elections go on");
-        run_chore(&mut journal);
-        spaces.extend(journal.upkeep().expect("upkeep").and_then(|upkeep| upkeep.space));
+        run_task(&mut journal);
+        spaces.extend(journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space));
     }
     let end = spaces.last().expect("a report");
     assert!(!end.low && end.reserve_bytes == config.reserve_bytes, "there is room again, and a reserve: {end:?}");
@@ -194,7 +194,8 @@ fn the_reserve_is_spent_when_the_disk_is_full<F: FileSystem>(fs: &F, journal: &m
     let checkpoint = Op::Checkpoint { key: test_key(3), index: 9, term: 1, conf: Bytes::new(), machine };
     let ops = vec![checkpoint, Op::Identity(Bytes::from_static(b"who it is"))];
     journal.write(&Batch { id: BatchId(0), ops }).expect("the reserve is spent for it");
-    let space = journal.upkeep().expect("upkeep").and_then(|upkeep| upkeep.space).expect("a report");
+    let space =
+        journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space).expect("a report");
     assert!(space.low && space.reserve_bytes == 0, "{space:?}");
 }
 
@@ -284,8 +285,8 @@ fn free_space_is_reported<F: FileSystem>(fs: &F) {
     assert!(space.free_bytes > 0 && space.free_bytes <= space.total_bytes);
 }
 
-pub fn test_key(group: u64) -> GroupKey {
-    GroupKey { group, incarnation: Incarnation { counter: 1, nonce: group * 7 + 1 } }
+pub fn test_key(group: u64) -> RaftGroupKey {
+    RaftGroupKey { group, incarnation: Incarnation { counter: 1, nonce: group * 7 + 1 } }
 }
 
 /// Small segments, so that tests have many. Checkpoints are files if the nonce is odd, and in the log if it is even.
@@ -387,9 +388,9 @@ fn a_reader_follows_the_writer_over_segments<F: FileSystem>(fs: &F) {
     );
 }
 
-pub fn run_chore<F: FileSystem>(journal: &mut Journal<F>) -> bool {
-    let Some(chore) = journal.next_chore() else { return false };
-    journal.chore_done(chore.run()).expect("the chore is done");
+pub fn run_task<F: FileSystem>(journal: &mut Journal<F>) -> bool {
+    let Some(task) = journal.next_task() else { return false };
+    journal.task_done(task.run()).expect("the chore is done");
     true
 }
 
@@ -402,7 +403,7 @@ fn a_spare_segment_is_used_or_removed<F: FileSystem>(fs: &F) {
         journal.write(&Batch { id: BatchId(index), ops: vec![entry(1, index)] }).expect("write");
         index
     };
-    while !run_chore(&mut journal) {
+    while !run_task(&mut journal) {
         write_one(&mut journal);
     }
     assert_eq!((names(), journal.segment_count()), (2, 1), "a spare segment is made ahead of time");
@@ -412,7 +413,7 @@ fn a_spare_segment_is_used_or_removed<F: FileSystem>(fs: &F) {
     assert_eq!(names(), 2, "the spare segment is the one that is written to");
     while names() == 2 {
         write_one(&mut journal);
-        run_chore(&mut journal);
+        run_task(&mut journal);
     }
     assert_eq!(journal.segment_count(), 2);
     // A spare segment that is ready too late is removed.
@@ -420,15 +421,15 @@ fn a_spare_segment_is_used_or_removed<F: FileSystem>(fs: &F) {
     assert_eq!(recovered.findings, [], "a spare segment is nothing");
     let late = loop {
         write_one(&mut journal);
-        if let Some(chore) = journal.next_chore() {
-            break chore.run();
+        if let Some(task) = journal.next_task() {
+            break task.run();
         }
     };
     let before = journal.segment_count();
     while journal.segment_count() == before {
         write_one(&mut journal);
     }
-    journal.chore_done(late).expect("the late chore is done");
+    journal.task_done(late).expect("the late chore is done");
     assert_eq!(names(), journal.segment_count());
     let last = write_one(&mut journal);
     let (_, recovered) = Journal::open(fs.clone(), small_config(3)).expect("open again");
@@ -438,7 +439,8 @@ fn a_spare_segment_is_used_or_removed<F: FileSystem>(fs: &F) {
 fn a_reserve_is_kept_and_counted<F: FileSystem>(fs: &F) {
     let config = JournalConfig { reserve_bytes: 64 << 10, low_space_bytes: 1, ..small_config(1) };
     let (mut journal, _) = Journal::open(fs.clone(), config).expect("open");
-    let space = journal.upkeep().expect("upkeep").and_then(|upkeep| upkeep.space).expect("a first look");
+    let space =
+        journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space).expect("a first look");
     assert_eq!((space.reserve_bytes, space.low), (64 << 10, false));
     assert!(space.free_bytes > 0 && space.free_bytes <= space.total_bytes);
     assert_eq!(fs.open("reserve").expect("the reserve").len().expect("len"), 64 << 10);
@@ -447,7 +449,8 @@ fn a_reserve_is_kept_and_counted<F: FileSystem>(fs: &F) {
     fs.open("reserve").expect("open").set_len(5).expect("cut");
     let (mut journal, recovered) = Journal::open(fs.clone(), config).expect("open again");
     assert_eq!(recovered.findings, []);
-    let space = journal.upkeep().expect("upkeep").and_then(|upkeep| upkeep.space).expect("a first look");
+    let space =
+        journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space).expect("a first look");
     assert_eq!((space.reserve_bytes, space.low), (64 << 10, false));
 }
 
@@ -490,7 +493,7 @@ fn a_journal_keeps_reported_writes_after_a_power_loss<F: FileSystem>(fs: &F, los
         for _ in 0..7 {
             reported += 1;
             journal.write(&Batch { id: BatchId(reported), ops: vec![entry(1, reported)] }).expect("write");
-            run_chore(&mut journal);
+            run_task(&mut journal);
         }
         drop(journal);
         lose_power(fs);
@@ -505,9 +508,9 @@ fn a_journal_keeps_reported_writes_after_a_power_loss<F: FileSystem>(fs: &F, los
 pub fn churn<F: FileSystem>(journal: &mut Journal<F>, term: u64) -> Result<Location, JournalError> {
     let entry = Op::Entry { key: test_key(1), index: 1, term, payload: Bytes::from(vec![term as u8; 3_000]) };
     let written = journal.write(&Batch { id: BatchId(0), ops: vec![entry] })?;
-    while let Some(chore) = journal.next_chore() {
-        journal.chore_done(chore.run())?;
+    while let Some(task) = journal.next_task() {
+        journal.task_done(task.run())?;
     }
-    journal.upkeep()?;
+    journal.maintenance_report()?;
     Ok(written.records[0].location)
 }

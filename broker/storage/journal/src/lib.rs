@@ -23,7 +23,7 @@
 //! | `writing` | The path of a commit: one batch, one write, one sync. |
 //! | `reading` | Reads payloads and segments. |
 //! | `recovery` | Opens the journal after a stop or a crash. |
-//! | `upkeep` | Background work, which commits do not wait for: freeing space, checkpoints, scrubbing. |
+//! | `maintenance` | Background work, which commits do not wait for: freeing space, checkpoints, scrubbing. |
 //! | `format` | The bytes of the journal's files. |
 //! | `disk` | The volume that the journal is on. |
 //! | `indexes` | Compact collections of Raft indexes. A journal may have many millions of records. |
@@ -48,24 +48,24 @@
 pub mod conformance;
 mod disk;
 mod format;
-#[cfg(test)]
-mod growth_tests;
 mod indexes;
+mod maintenance;
 mod reading;
 mod recovery;
+#[cfg(test)]
+mod scalability_tests;
 mod types;
-mod upkeep;
 mod writing;
 
+pub use disk::backup_hold::{HeldFile, HeldView, HeldViewFile, HoldingFileSystem, is_segment};
 pub use disk::filesystem::{DiskSpace, FileSystem, RealFileSystem, StoredFile};
-pub use disk::hold::{HeldFile, HeldView, HeldViewFile, HoldingFileSystem, is_segment};
+pub use maintenance::task::{CompletedTask, MaintenanceTask};
 pub use reading::any_reader::AnyReader;
 pub use reading::reader::{EntryReader, JournalReader, ReadError};
-pub use recovery::inspection::{Inspection, Scrutiny, SegmentReport, inspect, inspect_with_reader};
+pub use recovery::inspection::{Inspection, InspectionDepth, SegmentReport, inspect, inspect_with_reader};
 pub use types::{
-    Batch, BatchId, Checkpoint, CheckpointStored, Corruption, Damage, Finding, GroupKey, HardState, Incarnation,
-    JournalConfig, JournalError, Location, MovedBody, Moves, Op, Recovered, RecoveredEntry, RecoveredGroup, Space,
-    Upkeep, Usage, Written, WrittenRecord,
+    Batch, BatchId, Checkpoint, CheckpointStored, Corruption, Damage, Finding, HardState, Incarnation, JournalConfig,
+    JournalError, Location, MaintenanceReport, MovedBody, Moves, Op, RaftGroupKey, Recovered, RecoveredEntry,
+    RecoveredGroup, Space, Usage, Written, WrittenRecord,
 };
-pub use upkeep::chore::{Chore, Done};
 pub use writing::writer::Journal;

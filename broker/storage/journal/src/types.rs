@@ -19,12 +19,12 @@ pub struct Incarnation {
 
 /// Group 0 holds the metadata.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct GroupKey {
+pub struct RaftGroupKey {
     pub group: u64,
     pub incarnation: Incarnation,
 }
 
-impl fmt::Display for GroupKey {
+impl fmt::Display for RaftGroupKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "group {} ({}.{:016x})", self.group, self.incarnation.counter, self.incarnation.nonce)
     }
@@ -45,54 +45,54 @@ pub struct Batch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
     /// A Raft log entry. It replaces the group's entries from its index on (Raft §5.3). `index` is above the prefix.
-    Entry { key: GroupKey, index: u64, term: u64, payload: Bytes },
+    Entry { key: RaftGroupKey, index: u64, term: u64, payload: Bytes },
     /// Replaces the group's hard state (Raft §5.2: term and vote are durable before any reply).
-    HardState { key: GroupKey, term: u64, vote: u64, commit: u64 },
+    HardState { key: RaftGroupKey, term: u64, vote: u64, commit: u64 },
     /// The payload of a compacted entry, received with a Raft snapshot. The log does not change. If the log still has
     /// an entry at this index, the body replaces the entry's payload once the entry is compacted.
-    Body { key: GroupKey, index: u64, payload: Bytes },
+    Body { key: RaftGroupKey, index: u64, payload: Bytes },
     /// The state of the group's machine at `index`, without message bodies, and the membership at `index`.
     ///
     /// The checkpoint replaces the previous one when the batch is durable. Records that need it (`Compact`, `Reset`)
     /// may be in the same batch. A hard state with a commit index of at least `index` must be in this batch or an
     /// earlier one.
-    Checkpoint { key: GroupKey, index: u64, term: u64, conf: Bytes, machine: Bytes },
+    Checkpoint { key: RaftGroupKey, index: u64, term: u64, conf: Bytes, machine: Bytes },
     /// The same as [`Op::Checkpoint`], but stored in the background, so that no commit waits for it. `index` must be
     /// above the index of the previous checkpoint.
     ///
-    /// The checkpoint is valid once [`Upkeep::checkpoints`] reports its `id`. Operations that need it must not be
+    /// The checkpoint is valid once [`MaintenanceReport::checkpoints`] reports its `id`. Operations that need it must not be
     /// written earlier. The journal drops the checkpoint without a report if another checkpoint, a `Reset` or a
     /// `Destroy` of the group comes first.
-    CheckpointAside { key: GroupKey, id: u64, index: u64, term: u64, conf: Bytes, machine: Bytes },
+    BackgroundCheckpoint { key: RaftGroupKey, id: u64, index: u64, term: u64, conf: Bytes, machine: Bytes },
     /// Compacts the log, which then begins after `up_to`. A checkpoint at or above `up_to` must be durable or in this
     /// batch.
     ///
     /// `live` lists the indexes in `above + 1..=up_to` whose payloads are still needed, ascending. All bodies at or
     /// below `above` stay, so that the caller need not list a whole long queue each time. `above` is 0, or at most the
     /// `up_to` of the previous compaction.
-    Compact { key: GroupKey, above: u64, up_to: u64, live: Vec<u64> },
+    Compact { key: RaftGroupKey, above: u64, up_to: u64, live: Vec<u64> },
     /// Drops bodies that are no longer needed. Unknown indexes are ignored.
     ///
     /// Above the prefix, only bodies of committed entries may be dropped. A restart may find a dropped body again, and
     /// use it instead of the log entry at the same index. Both must therefore be the same entry.
-    Dead { key: GroupKey, indexes: Vec<u64> },
+    Dead { key: RaftGroupKey, indexes: Vec<u64> },
     /// A Raft snapshot at `index` was installed. The log is now empty and begins after `index`, which must not be below
     /// its previous beginning.
     ///
     /// Log entries at or below `index` become bodies, unless there is a body at their index already. The `Compact` that
     /// follows says which bodies are live.
-    Reset { key: GroupKey, index: u64, term: u64 },
+    Reset { key: RaftGroupKey, index: u64, term: u64 },
     /// Ends the group's [`Corruption`]. Each missing record ([`Corruption::missing`]) is in this batch or an earlier
     /// one, or is not needed any more.
-    Repaired { key: GroupKey },
+    Repaired { key: RaftGroupKey },
     /// Removes the group with everything that was written under this key.
-    Destroy { key: GroupKey },
+    Destroy { key: RaftGroupKey },
     /// The caller uses the new locations of all bodies up to this [`Moves::id`]. The old segments may now be removed.
     /// Not stored.
     MovesTaken { id: u64 },
-    /// Requests the checkpoint that a start would find for the group after this batch. [`Upkeep::read_back`] returns it
+    /// Requests the checkpoint that a start would find for the group after this batch. [`MaintenanceReport::read_back`] returns it
     /// later. Not stored.
-    ReadBack { key: GroupKey },
+    ReadBack { key: RaftGroupKey },
     /// Allows the journal to use the files of dead segments again, until it is closed. Segments then have a format that
     /// builds before machine version 9 refuse. Not stored.
     ReuseSegments,
@@ -102,13 +102,13 @@ pub enum Op {
 
 impl Op {
     /// `None` for operations that are not about one group.
-    pub fn key(&self) -> Option<GroupKey> {
+    pub fn key(&self) -> Option<RaftGroupKey> {
         match self {
             Op::Entry { key, .. }
             | Op::HardState { key, .. }
             | Op::Body { key, .. }
             | Op::Checkpoint { key, .. }
-            | Op::CheckpointAside { key, .. }
+            | Op::BackgroundCheckpoint { key, .. }
             | Op::Compact { key, .. }
             | Op::Dead { key, .. }
             | Op::Reset { key, .. }
@@ -140,12 +140,12 @@ pub struct Written {
     /// The `Entry` and `Body` operations of the batch, in order.
     pub records: Vec<WrittenRecord>,
     /// The checkpoints of the batch, with their indexes.
-    pub checkpoints: Vec<(GroupKey, u64)>,
+    pub checkpoints: Vec<(RaftGroupKey, u64)>,
 }
 
-/// Results of background work, and findings; see [`crate::Journal::upkeep`].
+/// Results of background work, and findings; see [`crate::Journal::maintenance_report`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Upkeep {
+pub struct MaintenanceReport {
     /// Set after a start, and whenever the free space has changed notably.
     pub space: Option<Space>,
     /// Bodies that were moved durably. Answer with [`Op::MovesTaken`] when the new locations are in use.
@@ -155,16 +155,16 @@ pub struct Upkeep {
     /// that have begun to keep one since are also listed when the journal becomes idle.
     ///
     /// On a nearly full disk, every group whose log reaches into a full segment is listed, and again after a while.
-    pub pinning: Vec<GroupKey>,
+    pub pinning: Vec<RaftGroupKey>,
     /// Payloads that are needed but unreadable. The replica must stop serving, as after a start that found
     /// [`Corruption`].
     pub damaged: Vec<Damage>,
     /// Groups whose checkpoint is damaged. They should take a new one while their state is in memory.
-    pub lost_checkpoints: Vec<GroupKey>,
-    /// Checkpoints of [`Op::CheckpointAside`] that are now valid, or for which there was no space.
+    pub lost_checkpoints: Vec<RaftGroupKey>,
+    /// Checkpoints of [`Op::BackgroundCheckpoint`] that are now valid, or for which there was no space.
     pub checkpoints: Vec<CheckpointStored>,
     /// The checkpoints that [`Op::ReadBack`] requested. `None` means that a start would find no valid checkpoint.
-    pub read_back: Vec<(GroupKey, Option<Checkpoint>)>,
+    pub read_back: Vec<(RaftGroupKey, Option<Checkpoint>)>,
     pub findings: Vec<Finding>,
 }
 
@@ -179,10 +179,10 @@ pub struct Usage {
     pub relocated_bytes: u64,
 }
 
-/// The outcome of an [`Op::CheckpointAside`].
+/// The outcome of an [`Op::BackgroundCheckpoint`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckpointStored {
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     pub id: u64,
     /// False if the disk was full. The previous checkpoint stays valid.
     pub stored: bool,
@@ -198,7 +198,7 @@ pub struct Moves {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MovedBody {
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     pub index: u64,
     /// The previous location. If the caller knows another location, the body was replaced meanwhile, and the move does
     /// not apply.
@@ -208,7 +208,7 @@ pub struct MovedBody {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     pub index: u64,
     /// The file and position, for log messages.
     pub why: String,
@@ -235,7 +235,7 @@ pub struct Space {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrittenRecord {
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     pub index: u64,
     /// 0 for a body.
     pub term: u64,
@@ -271,7 +271,7 @@ pub struct RecoveredEntry {
 /// What the disk has of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveredGroup {
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     /// `commit` is at least the checkpoint's index, since only committed state is checkpointed.
     pub hard_state: Option<HardState>,
     pub checkpoint: Option<Checkpoint>,

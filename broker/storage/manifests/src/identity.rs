@@ -4,7 +4,7 @@
 //! "Identity and incarnation"). A change of the identity is durable in the journal before the member acts on it.
 
 use holdfast_journal::Recovered;
-use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId};
+use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId};
 use holdfast_replica::{DivergedReplica, group_key};
 
 pub use crate::uuid::MemberUuid;
@@ -80,7 +80,9 @@ impl Identity {
     pub fn check_log(&self, recovered: &Recovered) -> Result<(), IdentityError> {
         match &self.membership {
             _ if self.forgetful || recovered.forgetful => Ok(()),
-            Some(own) if !own.joining && !recovered.groups.iter().any(|group| group.key.group == GroupId::META.0) => {
+            Some(own)
+                if !own.joining && !recovered.groups.iter().any(|group| group.key.group == RaftGroupId::META.0) =>
+            {
                 Err(IdentityError::LogGone { member: own.member, cluster_id: own.cluster_id.clone() })
             }
             _ => Ok(()),
@@ -160,7 +162,7 @@ impl Identity {
         };
         let mut diverged = Vec::new();
         while !r.0.is_empty() {
-            let key = group_key(GroupId(r.u64()?), Incarnation { counter: r.u32()?, nonce: r.u64()? });
+            let key = group_key(RaftGroupId(r.u64()?), Incarnation { counter: r.u32()?, nonce: r.u64()? });
             diverged.push(DivergedReplica { key, generation: r.u32()?, name: r.string()? });
         }
         Ok(Self { uuid, membership, admin_token, forgetful, last_boot, diverged })

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-pub use holdfast_admin_types::MissingGroup;
+pub use holdfast_admin_types::MissingRaftGroup;
 use holdfast_journal::HeldFile;
-use holdfast_queue::ids::{GroupId, Incarnation};
+use holdfast_queue::ids::{Incarnation, RaftGroupId};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub use crate::group_cut::GroupCut;
+pub use crate::backup_position::RaftGroupCut;
 
 /// Readers refuse any other format.
 pub const FORMAT: &str = "holdfast-backup/1";
@@ -31,7 +31,7 @@ pub struct Manifest {
     /// Ascending; group 0 first.
     pub groups: Vec<GroupEntry>,
     /// Groups that the backup does not include.
-    pub missing: Vec<MissingGroup>,
+    pub missing: Vec<MissingRaftGroup>,
     /// Sorted by name.
     pub members: Vec<MemberEntry>,
 }
@@ -165,14 +165,14 @@ pub struct Cut<'a> {
     pub cluster_epoch: u64,
     pub taken_at_ms: u64,
     pub pause_ms: u64,
-    pub places: &'a [GroupCut],
-    pub missing: Vec<MissingGroup>,
+    pub places: &'a [RaftGroupCut],
+    pub missing: Vec<MissingRaftGroup>,
     /// For each group, the number of members that must hold it completely.
-    pub copies: &'a BTreeMap<GroupId, usize>,
+    pub copies: &'a BTreeMap<RaftGroupId, usize>,
 }
 
-impl From<&GroupCut> for PlaceEntry {
-    fn from(place: &GroupCut) -> Self {
+impl From<&RaftGroupCut> for PlaceEntry {
+    fn from(place: &RaftGroupCut) -> Self {
         let Incarnation { counter, nonce } = place.incarnation;
         Self { group: place.group.0, incarnation: counter, nonce: format!("{nonce:016x}"), index: place.index }
     }
@@ -194,11 +194,11 @@ pub struct InvalidNonce {
 }
 
 impl PlaceEntry {
-    pub fn place(&self) -> Result<GroupCut, InvalidNonce> {
+    pub fn place(&self) -> Result<RaftGroupCut, InvalidNonce> {
         let nonce = u64::from_str_radix(&self.nonce, 16).map_err(|_| InvalidNonce { nonce: self.nonce.clone() })?;
         let incarnation = Incarnation { counter: self.incarnation, nonce };
-        let group = GroupId(self.group);
-        Ok(GroupCut { group, incarnation, term: 0, index: self.index })
+        let group = RaftGroupId(self.group);
+        Ok(RaftGroupCut { group, incarnation, term: 0, index: self.index })
     }
 }
 
@@ -221,7 +221,7 @@ impl Manifest {
     ///
     /// # Errors
     /// Names the group and the reason if members disagree about a group, or if too few members hold it.
-    pub fn of(cut: &Cut<'_>, mut parts: Vec<MemberPart>) -> Result<Self, (GroupId, String)> {
+    pub fn of(cut: &Cut<'_>, mut parts: Vec<MemberPart>) -> Result<Self, (RaftGroupId, String)> {
         parts.sort_by(|a, b| a.entry.name.cmp(&b.entry.name));
         let mut manifest = Self {
             format: FORMAT.into(),
@@ -298,7 +298,7 @@ impl Manifest {
     }
 }
 
-fn too_few(parts: &[MemberPart], group: GroupId, held: usize, copies: usize) -> String {
+fn too_few(parts: &[MemberPart], group: RaftGroupId, held: usize, copies: usize) -> String {
     let reason = |part: &MemberPart| {
         let MemberEntry { name, files, incomplete, .. } = &part.entry;
         match incomplete.iter().find(|one| one.group == group.0) {

@@ -1,8 +1,8 @@
 use super::*;
 
-fn place(group: u64) -> GroupCut {
-    GroupCut {
-        group: GroupId(group),
+fn place(group: u64) -> RaftGroupCut {
+    RaftGroupCut {
+        group: RaftGroupId(group),
         incarnation: Incarnation { counter: 1, nonce: u64::MAX },
         term: 3,
         index: 10 + group,
@@ -19,9 +19,9 @@ fn part(name: &str, groups: &[u64], sum: &str) -> MemberPart {
     MemberPart { entry, whole: groups.iter().map(|group| (PlaceEntry::from(&place(*group)), state.clone())).collect() }
 }
 
-fn made(copies: usize, parts: Vec<MemberPart>) -> Result<Manifest, (GroupId, String)> {
+fn made(copies: usize, parts: Vec<MemberPart>) -> Result<Manifest, (RaftGroupId, String)> {
     let places = [place(1), place(2)];
-    let copies = [(GroupId(1), copies), (GroupId(2), copies)].into();
+    let copies = [(RaftGroupId(1), copies), (RaftGroupId(2), copies)].into();
     let cut = Cut {
         id: "b",
         cluster_id: "c",
@@ -50,7 +50,7 @@ fn a_backup_manifest_lists_holders_and_counts_messages_once() {
 #[test]
 fn a_backup_fails_if_too_few_members_have_a_group() {
     let (group, why) = made(2, vec![part("m0", &[1, 2], "s"), part("m1", &[1], "s")]).expect_err("one has group 2");
-    assert_eq!(group, GroupId(2));
+    assert_eq!(group, RaftGroupId(2));
     assert!(why.contains("1 members hold all of it, and 2 should") && why.contains("m1: its log ends early"), "{why}");
     let (_, why) = made(2, vec![part("m0", &[2], "s"), part("m1", &[2], "s")]).expect_err("nobody has group 1");
     assert!(why.contains("m0: nothing of it is in its 1 files; m1: nothing of it"), "{why}");
@@ -61,7 +61,7 @@ fn a_backup_fails_if_too_few_members_have_a_group() {
 #[test]
 fn a_backup_fails_if_members_differ_in_a_queues_content() {
     let (group, why) = made(2, vec![part("m0", &[1, 2], "s"), part("m1", &[1, 2], "t")]).expect_err("they differ");
-    assert!(group == GroupId(1) && why.contains("m0 and m1 differ"), "{why}");
+    assert!(group == RaftGroupId(1) && why.contains("m0 and m1 differ"), "{why}");
 }
 
 #[test]

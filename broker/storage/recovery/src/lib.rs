@@ -4,9 +4,9 @@
 //! | module | holds |
 //! |---|---|
 //! | [`holds`] | the files of a backup: what they contain, and how a copy is verified |
-//! | [`recovery`] | forced recovery of a cluster from the disks that are left |
+//! | [`forced_recovery`] | forced recovery of a cluster from the disks that are left |
 //! | [`restore`] | restores from a backup or an archive, and the state of a standby |
 
+pub mod forced_recovery;
 pub mod holds;
-pub mod recovery;
 pub mod restore;

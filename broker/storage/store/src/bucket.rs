@@ -13,7 +13,7 @@ use object_store::{GetOptions, PutMode};
 use tokio::runtime::Runtime;
 
 use crate::client::{Client, not_set_up};
-use crate::failure::Failure;
+use crate::request_error::Failure;
 use crate::settings::{BucketUrl, Service};
 use crate::transport::{FAILURE, Transport};
 use crate::{Settings, SettingsError, azure, google, s3};
@@ -28,14 +28,14 @@ const DELETIONS_AT_ONCE: usize = 64;
 
 /// For a reader that cannot try again itself: how long each read is repeated while the bucket is unavailable or throttles.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct ReadRetry {
     pub limit: Duration,
     /// Called once for each read that is repeated.
     pub report: fn(&StoreError),
 }
 
 pub(crate) struct Bucket {
-    patience: Option<Patience>,
+    read_retry: Option<ReadRetry>,
     /// An address that has never accepted a connection is probably wrong, and gets no patience.
     was_reached: AtomicBool,
     client: Box<dyn Client>,
@@ -56,7 +56,7 @@ struct Failed {
 }
 
 impl Bucket {
-    pub fn new(settings: &Settings, url: BucketUrl<'_>, patience: Option<Patience>) -> Result<Bucket, SettingsError> {
+    pub fn new(settings: &Settings, url: BucketUrl<'_>, timeout: Option<ReadRetry>) -> Result<Bucket, SettingsError> {
         let (BucketUrl { service, account, bucket, prefix }, transport) = (url, Transport::new(settings)?);
         let (client, url): (Box<dyn Client>, String) = match service {
             Service::S3 => (Box::new(s3::client(settings, bucket, transport)?), format!("s3://{bucket}")),
@@ -67,7 +67,7 @@ impl Bucket {
         };
         let runtime = Some(tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(not_set_up)?);
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
-        Ok(Bucket { patience, was_reached: AtomicBool::new(false), client, service, url, prefix, runtime })
+        Ok(Bucket { read_retry: timeout, was_reached: AtomicBool::new(false), client, service, url, prefix, runtime })
     }
 
     fn path(&self, name: &str) -> object_store::Result<Path> {
@@ -94,8 +94,8 @@ impl Bucket {
         observe(request, &what, Some(&credentials)).await
     }
 
-    /// Repeats a request that only reads, for as long as the caller's [`Patience`] allows.
-    async fn patiently<T, F: Future<Output = object_store::Result<T>>>(
+    /// Repeats a request that only reads, for as long as the caller's [`ReadRetry`] allows.
+    async fn with_retries<T, F: Future<Output = object_store::Result<T>>>(
         &self,
         verb: &str,
         name: &str,
@@ -107,14 +107,14 @@ impl Bucket {
             if !matches!(outcome, Err(Failed { failure: Some(Failure::Connecting(_)), .. })) {
                 self.was_reached.store(true, Ordering::Relaxed);
             }
-            let patience =
-                self.patience.filter(|it| self.was_reached.load(Ordering::Relaxed) && began.elapsed() < it.limit);
-            let (Err(Failed { error: error @ StoreError::Unreachable(_), .. }), Some(patience)) = (&outcome, patience)
+            let timeout =
+                self.read_retry.filter(|it| self.was_reached.load(Ordering::Relaxed) && began.elapsed() < it.limit);
+            let (Err(Failed { error: error @ StoreError::Unreachable(_), .. }), Some(timeout)) = (&outcome, timeout)
             else {
                 return outcome;
             };
             if pause == FIRST_PAUSE {
-                (patience.report)(error);
+                (timeout.report)(error);
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
@@ -123,7 +123,7 @@ impl Bucket {
 
     async fn read(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
         let request = || async { self.client.get_opts(&self.path(name)?, GetOptions::default()).await?.bytes().await };
-        match self.patiently("reading", name, request).await {
+        match self.with_retries("reading", name, request).await {
             Ok(bytes) => Ok(Some(bytes)),
             Err(Failed { failure: Some(failure), .. }) if failure.is_missing_object() => Ok(None),
             Err(failed) => Err(failed.error),
@@ -180,7 +180,7 @@ impl Store for Bucket {
         };
         match (failure, error) {
             (Some(failure), _) if failure.is_existing_object() => Ok(Creation::Exists),
-            (Some(Failure::Answer { .. } | Failure::NoAnswer(_)), StoreError::Unreachable(why)) => {
+            (Some(Failure::Response { .. } | Failure::NoResponse(_)), StoreError::Unreachable(why)) => {
                 Ok(Creation::Unknown(why))
             }
             (_, error) => Err(error),
@@ -202,7 +202,7 @@ impl Store for Bucket {
                 ..Default::default()
             };
             let request = || self.client.list_paginated(Some(&prefix), options.clone());
-            let page = self.wait(self.patiently("listing", folder, request));
+            let page = self.wait(self.with_retries("listing", folder, request));
             let page = page.map_err(|failed| failed.error)?;
             let found = page.result.objects.iter().filter_map(|it| it.location.as_ref().strip_prefix(&self.prefix));
             for name in found.filter(|name| name.starts_with(folder)) {

@@ -8,15 +8,15 @@ mod ca_verifier;
 mod client;
 mod credentials;
 mod directory;
-mod failure;
 mod google;
+mod request_error;
 mod s3;
 mod secret;
 mod settings;
 pub mod text_file;
 mod transport;
 
-pub use bucket::Patience;
+pub use bucket::ReadRetry;
 pub use ca_verifier::CaVerifier;
 pub use secret::read_keys;
 pub use settings::{AddressingStyle, Credentials, Encryption, Settings, SettingsError};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use holdfast_archive::{Keys, Store};
 use serde::{Deserialize, Serialize};
 
-use crate::bucket::{Bucket, Patience};
+use crate::bucket::{Bucket, ReadRetry};
 use crate::directory::Directory;
 
 const BUCKET_URLS: &str = "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://ACCOUNT/CONTAINER/PREFIX";
@@ -145,10 +145,10 @@ impl Settings {
     }
 
     /// As [`Settings::open`], perhaps for a patient reader.
-    pub fn open_with(&self, patience: Option<Patience>) -> Result<Arc<dyn Store>, SettingsError> {
+    pub fn open_with(&self, timeout: Option<ReadRetry>) -> Result<Arc<dyn Store>, SettingsError> {
         Ok(match self.location()? {
             Location::Directory(path) => Arc::new(Directory::new(path)),
-            Location::Bucket(url) => Arc::new(Bucket::new(self, url, patience)?),
+            Location::Bucket(url) => Arc::new(Bucket::new(self, url, timeout)?),
         })
     }
 

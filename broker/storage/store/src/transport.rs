@@ -19,13 +19,13 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use tokio::time::{Instant, timeout_at};
 
-use crate::failure::Failure;
+use crate::request_error::Failure;
 use crate::{CaVerifier, Credentials, Settings, SettingsError, secret};
 
 /// A request gets its time limit once more for this many bytes.
 const BYTES_IN_LIMIT: usize = 2 << 20;
 /// More than the largest object of an archive.
-const MAX_ANSWER_BYTES: usize = 260 << 20;
+const MAX_RESPONSE_BYTES: usize = 260 << 20;
 const IDLE_CONNECTION: Duration = Duration::from_secs(15);
 
 tokio::task_local! {
@@ -67,7 +67,7 @@ impl Transport {
     async fn exchange(&self, request: HttpRequest) -> Result<http::Response<Vec<u8>>, Failure> {
         let (began, sent) = (Instant::now(), request.body().content_length());
         let deadline = |received: usize| began + self.limit * (1 + (sent + received) / BYTES_IN_LIMIT) as u32;
-        let late = |_| Failure::NoAnswer(format!("no whole answer in {} s", began.elapsed().as_secs()));
+        let late = |_| Failure::NoResponse(format!("no whole answer in {} s", began.elapsed().as_secs()));
         let (response, way) = match self.proxied.as_ref().filter(|_| request.uri().scheme() == Some(&Scheme::HTTPS)) {
             Some(proxied) => (proxied.request(request), "through the proxy: "),
             None => (self.client.request(request), ""),
@@ -75,16 +75,16 @@ impl Transport {
         let response = timeout_at(deadline(0), response).await.map_err(late)?;
         let response = response.map_err(|error| match error.is_connect() {
             true => Failure::Connecting(format!("{way}{}", cause(&error))),
-            false => Failure::NoAnswer(cause(&error)),
+            false => Failure::NoResponse(cause(&error)),
         });
         let (head, mut body) = response?.into_parts();
         let mut bytes = Vec::new();
         while let Some(frame) = timeout_at(deadline(bytes.len()), body.frame()).await.map_err(late)? {
-            if let Some(data) = frame.map_err(|error| Failure::NoAnswer(cause(&error)))?.data_ref() {
+            if let Some(data) = frame.map_err(|error| Failure::NoResponse(cause(&error)))?.data_ref() {
                 bytes.extend_from_slice(data);
             }
-            if bytes.len() > MAX_ANSWER_BYTES {
-                return Err(Failure::NoAnswer("the answer is larger than any object of an archive".into()));
+            if bytes.len() > MAX_RESPONSE_BYTES {
+                return Err(Failure::NoResponse("the answer is larger than any object of an archive".into()));
             }
         }
         Ok(http::Response::from_parts(head, bytes))

@@ -2,7 +2,7 @@
 
 use kube::ResourceExt;
 
-use super::{super::request::Request, *};
+use super::{super::restart_replace::Request, *};
 
 fn replace(member: &str) -> Request {
     Request::replace(&arguments!(Replace, "replace orders --member {member}"), now())

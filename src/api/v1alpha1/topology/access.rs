@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{NameReference, QueueType, rules, yes};
+use super::{NameReference, QueueType, cel_rules, yes};
 use crate::api::v1alpha1::schema;
 
 const QUANTITY: &str = "^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$";
@@ -15,7 +15,7 @@ kind! {
     "A virtual host of a MessageQueueCluster.",
     pub struct VhostSpec {
         /// Its name in the cluster. It cannot change.
-        #[schemars(transform = rules::name)]
+        #[schemars(transform = cel_rules::name)]
         pub name: String,
         /// Copy its messages to the exchange `amq.rabbitmq.trace`. Not for teams.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -73,7 +73,7 @@ pub struct PublishRates {
 kind! {
     "User", "users", "mquser", ("User", ".status.username"),
     "A user of a MessageQueueCluster, with a connection Secret for applications.",
-    #[schemars(transform = rules::one_login)]
+    #[schemars(transform = cel_rules::one_login)]
     pub struct UserSpec {
         /// What the user may do in the management API and the console. Clients need no tag. Teams have only `management`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -100,11 +100,11 @@ kind! {
 pub struct SecretTemplate {
     /// The operator's own take precedence. Keys that begin with `holdfast.dev/` are rejected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::labels", transform = rules::no_reserved_keys)]
+    #[schemars(schema_with = "schema::labels", transform = cel_rules::no_reserved_keys)]
     pub labels: BTreeMap<String, String>,
     /// The same rules apply as for `labels`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::annotations", transform = rules::no_reserved_keys)]
+    #[schemars(schema_with = "schema::annotations", transform = cel_rules::no_reserved_keys)]
     pub annotations: BTreeMap<String, String>,
 }
 
@@ -137,20 +137,20 @@ pub struct UserLimits {
 pub struct Grantee {
     /// The name of a user in the cluster. A change moves the permission to the new user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = rules::reference)]
+    #[schemars(transform = cel_rules::reference)]
     pub user: Option<String>,
     /// A User in this namespace, instead of `user`. It may change too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_reference: Option<NameReference>,
     /// The virtual host. It cannot change once `status.clusterUid` is set.
-    #[schemars(transform = rules::reference)]
+    #[schemars(transform = cel_rules::reference)]
     pub vhost: String,
 }
 
 kind! {
     "Permission", "permissions", "mqperm", ("Vhost", ".spec.vhost"),
     "What a user of a MessageQueueCluster may do in one virtual host.",
-    #[schemars(transform = rules::one_user)]
+    #[schemars(transform = cel_rules::one_user)]
     pub struct PermissionSpec {
         #[serde(flatten)]
         pub grantee: Grantee,
@@ -178,7 +178,7 @@ pub struct VhostPermissions {
 kind! {
     "TopicPermission", "topicpermissions", "mqtperm", ("Vhost", ".spec.vhost"),
     "The routing keys that a user of a MessageQueueCluster may use with one topic exchange.",
-    #[schemars(transform = rules::one_user)]
+    #[schemars(transform = cel_rules::one_user)]
     pub struct TopicPermissionSpec {
         #[serde(flatten)]
         pub grantee: Grantee,
@@ -190,7 +190,7 @@ kind! {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicPermissions {
     /// The name of the topic exchange. It cannot change.
-    #[schemars(transform = rules::name)]
+    #[schemars(transform = cel_rules::name)]
     pub exchange: String,
     /// The keys with which the user may publish.
     #[serde(default)]

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Table, default_vhost, rules};
+use super::{Table, cel_rules, default_vhost};
 use crate::api::v1alpha1::schema;
 
 kind! {
@@ -34,11 +34,11 @@ kind! {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 pub struct PolicyRule {
     /// Its name in the cluster. It cannot change.
-    #[schemars(transform = rules::name)]
+    #[schemars(transform = cel_rules::name)]
     pub name: String,
     /// Its virtual host. It cannot change once `status.clusterUid` is set.
     #[serde(default = "default_vhost")]
-    #[schemars(transform = rules::reference)]
+    #[schemars(transform = cel_rules::reference)]
     pub vhost: String,
     /// A regular expression for names.
     #[schemars(length(max = 8192))]

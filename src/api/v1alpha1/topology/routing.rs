@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Table, default_vhost, rules, yes};
+use super::{Table, cel_rules, default_vhost, yes};
 use crate::api::v1alpha1::schema;
 
 kind! {
@@ -11,11 +11,11 @@ kind! {
     "A queue or stream of a MessageQueueCluster.",
     pub struct QueueSpec {
         /// Its name in the cluster. It cannot change.
-        #[schemars(transform = rules::name)]
+        #[schemars(transform = cel_rules::name)]
         pub name: String,
         /// Its virtual host. It cannot change once `status.clusterUid` is set.
         #[serde(default = "default_vhost")]
-        #[schemars(transform = rules::reference)]
+        #[schemars(transform = cel_rules::reference)]
         pub vhost: String,
         /// Default: that of the virtual host for a new queue, and any for one that exists.
         #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
@@ -52,11 +52,11 @@ kind! {
     "An exchange of a MessageQueueCluster.",
     pub struct ExchangeSpec {
         /// Its name in the cluster. It cannot change.
-        #[schemars(transform = rules::name)]
+        #[schemars(transform = cel_rules::name)]
         pub name: String,
         /// Its virtual host. It cannot change once `status.clusterUid` is set.
         #[serde(default = "default_vhost")]
-        #[schemars(transform = rules::reference)]
+        #[schemars(transform = cel_rules::reference)]
         pub vhost: String,
         /// `direct`, `fanout`, `topic`, `headers`, or another type that the cluster has.
         #[serde(default = "direct", rename = "type")]
@@ -88,23 +88,23 @@ kind! {
     pub struct BindingSpec {
         /// Its virtual host.
         #[serde(default = "default_vhost")]
-        #[schemars(transform = rules::reference)]
+        #[schemars(transform = cel_rules::reference)]
         pub vhost: String,
         /// The name of the exchange from which messages come.
-        #[schemars(transform = rules::reference)]
+        #[schemars(transform = cel_rules::reference)]
         pub source: String,
         /// The name of the queue or exchange to which they go.
-        #[schemars(transform = rules::reference)]
+        #[schemars(transform = cel_rules::reference)]
         pub destination: String,
         /// Which of the two that is.
         pub destination_type: DestinationType,
         /// The key or pattern that selects messages.
         #[serde(default)]
-        #[schemars(length(max = 255), transform = rules::fixed)]
+        #[schemars(length(max = 255), transform = cel_rules::immutable)]
         pub routing_key: String,
         /// Such as the headers that select messages of a headers exchange.
         #[serde(default)]
-        #[schemars(schema_with = "schema::free_object", transform = rules::fixed)]
+        #[schemars(schema_with = "schema::free_object", transform = cel_rules::immutable)]
         pub arguments: Table,
     }
 }
@@ -119,15 +119,15 @@ pub enum DestinationType {
 kind! {
     "SuperStream", "superstreams", "mqss", ("Vhost", ".spec.vhost"),
     "A super stream of a MessageQueueCluster: an exchange, and a stream for each partition.",
-    #[schemars(transform = rules::only_growing)]
+    #[schemars(transform = cel_rules::only_growing)]
     pub struct SuperStreamSpec {
         /// The name of its exchange. The streams are named `NAME-KEY`, or `NAME#NUMBER` if a Kafka client has created
         /// the topic. It cannot change.
-        #[schemars(transform = rules::name)]
+        #[schemars(transform = cel_rules::name)]
         pub name: String,
         /// Its virtual host. It cannot change once `status.clusterUid` is set.
         #[serde(default = "default_vhost")]
-        #[schemars(transform = rules::reference)]
+        #[schemars(transform = cel_rules::reference)]
         pub vhost: String,
         /// The number of streams. It can only grow.
         #[serde(default = "three")]
@@ -136,7 +136,7 @@ kind! {
         /// One key for each partition; keys can only be added at the end. Default: `0`, `1` and so on, with a second
         /// exchange `NAME.by-key` that chooses a partition by the hash of the routing key.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        #[schemars(length(min = 1, max = 1000), inner(length(min = 1, max = 253), regex(pattern = rules::ONE_LINE)))]
+        #[schemars(length(min = 1, max = 1000), inner(length(min = 1, max = 253), regex(pattern = cel_rules::ONE_LINE)))]
         pub routing_keys: Vec<String>,
         /// Its settings as a Kafka topic, such as `cleanup.policy: compact` or `retention.ms: 86400000`. They replace
         /// those that Kafka clients have set. Without this field, the settings are left alone.

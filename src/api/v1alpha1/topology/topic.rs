@@ -1,6 +1,6 @@
 //! `Topic`.
 
-use super::{Table, default_vhost, rules, yes};
+use super::{Table, cel_rules, default_vhost, yes};
 use crate::api::v1alpha1::schema;
 
 kind! {
@@ -8,11 +8,11 @@ kind! {
     "A Kafka topic of a MessageQueueCluster, as CreateTopics makes it.",
     pub struct TopicSpec {
         /// Its name for clients and in permissions. It cannot change.
-        #[schemars(length(min = 1, max = 248), transform = rules::topic_name)]
+        #[schemars(length(min = 1, max = 248), transform = cel_rules::topic_name)]
         pub name: String,
         /// Its virtual host. It cannot change once `status.clusterUid` is set.
         #[serde(default = "default_vhost")]
-        #[schemars(transform = rules::reference)]
+        #[schemars(transform = cel_rules::reference)]
         pub vhost: String,
         /// Partitions can be added, but not removed. Default: the cluster's for a new topic, and else any number.
         // No rule keeps it from being lowered: a growth that the cluster has rejected must be revertible.

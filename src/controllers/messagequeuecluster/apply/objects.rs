@@ -20,10 +20,10 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{MANAGER, MessageQueueCluster, Reason},
-    api_error::in_words,
+    api_error::describe_error,
     formats::digest::hex_digest,
-    reconciler::{Context, Doing, Error, applied::key},
-    resources::{object::Object, ownership},
+    reconciler::{Context, Error, ErrorContext, applied_cache::key},
+    resources::{ownership, rendered_object::Object},
 };
 
 #[derive(Default)]
@@ -50,7 +50,7 @@ pub async fn write(
     let write = |object, known| apply_object(ctx, &children.namespace, &owner, object, known);
     let mut written = Written::default();
     for claim in &children.volumes {
-        if let Err(error) = write(claim, Known::Skipped).await {
+        if let Err(error) = write(claim, IfUnchanged::Skipped).await {
             outcome.fail(unless_conflict(error)?);
             written.failed_claims.insert(claim.name.clone());
         }
@@ -59,12 +59,12 @@ pub async fn write(
         let kind = object.resource.kind.as_str();
         // Nobody must trust a CA that is not stored.
         let is_ca_unstored =
-            written.failed_secrets.contains(&names.authority_secret()) && observed.secrets.usable_authority().is_none();
+            written.failed_secrets.contains(&names.ca_secret()) && observed.secrets.usable_ca().is_none();
         if kind == "Secret" && is_ca_unstored {
             written.failed_secrets.insert(object.name.clone());
             continue;
         }
-        match (write(object, Known::Skipped).await, kind) {
+        match (write(object, IfUnchanged::Skipped).await, kind) {
             (Ok(Some(version)), "Secret") => drop(written.secret_versions.insert(object.name.clone(), version)),
             (Ok(_), _) => {}
             (Err(error @ Error::Taken { .. }), _) => return Err(error),
@@ -91,8 +91,8 @@ pub async fn write(
             if observed.members.get(number).is_some_and(|member| member.has_config && member.stateful_set.is_some()) {
                 dry_run(ctx, &children.namespace, set).await?;
             }
-            write(config, Known::Written).await?;
-            write(set, Known::Written).await
+            write(config, IfUnchanged::Written).await?;
+            write(set, IfUnchanged::Written).await
         };
         match both.await {
             Ok(_) => drop(outcome.written_members.insert(*number)),
@@ -100,7 +100,7 @@ pub async fn write(
         }
     }
     for job in &children.loaders {
-        if let Err(error) = write(job, Known::Written).await {
+        if let Err(error) = write(job, IfUnchanged::Written).await {
             outcome.fail(unless_conflict(error)?);
         }
     }
@@ -135,7 +135,7 @@ fn service_refusal(mqc: &MessageQueueCluster, object: &Object, error: &Error) ->
         true => "listeners.service".to_owned(),
         false => format!("Service {} of listeners.additionalServices", object.name),
     };
-    let words = in_words(source);
+    let words = describe_error(source);
     let advice = match words.contains("may not change once set") {
         true => format!(
             "Put the former value back, or run `kubectl delete service -n {} {}`: the operator then creates it again, with new addresses",
@@ -148,7 +148,7 @@ fn service_refusal(mqc: &MessageQueueCluster, object: &Object, error: &Error) ->
 
 /// What happens to an object that has not changed since its last write, according to the cache.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Known {
+pub(super) enum IfUnchanged {
     Skipped,
     /// The plan has found the object outdated, so it is written all the same.
     Written,
@@ -160,11 +160,11 @@ pub(super) async fn apply_object(
     namespace: &str,
     owner: &OwnerReference,
     object: &Object,
-    known: Known,
+    known: IfUnchanged,
 ) -> Result<Option<String>, Error> {
     let key = key(&object.resource.kind, namespace, &object.name);
     let hash = hex_digest(&object.body.to_string());
-    if known == Known::Skipped && ctx.applied.holds(&key, &hash) {
+    if known == IfUnchanged::Skipped && ctx.applied.holds(&key, &hash) {
         return Ok(None);
     }
     // Two clusters may need objects with the same name: `a` and `a-nodes` both need a Service `a-nodes`.

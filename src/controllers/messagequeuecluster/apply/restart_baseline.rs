@@ -12,7 +12,7 @@ use serde_json::json;
 use super::super::observe::ObservedCluster;
 use crate::{
     api::v1alpha1::{Names, RESTART_BASELINE_ANNOTATION},
-    reconciler::{Context, Doing, Error},
+    reconciler::{Context, Error, ErrorContext},
 };
 
 /// A patch of its own, since a StatefulSet is applied only when it may get the present template.

@@ -9,10 +9,10 @@ use k8s_openapi::{
     apimachinery::pkg::{apis::meta::v1::LabelSelector, util::intstr::IntOrString},
 };
 
-use super::member::CONFIG_FILE;
+use super::stateful_set::CONFIG_FILE;
 use crate::{
     api::v1alpha1::{BROKER_CONTAINER, WhenUnsatisfiable},
-    cluster_view::{placement::Placement, validate::ValidatedCluster},
+    cluster_view::{validate::ValidatedCluster, zone_placement::Placement},
     pods::{
         parts::{PodParts, secret_source, volume_mount},
         pod_template::{DATA_PATH, TLS_PATH, broker_container, security_context},

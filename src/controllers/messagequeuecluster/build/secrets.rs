@@ -16,7 +16,7 @@ use super::{
         validate::ValidatedCluster,
     },
     Object,
-    client_cas::{ClientCas, OVERLAP_ANNOTATION},
+    client_ca_bundle::{ClientCas, OVERLAP_ANNOTATION},
     shared,
 };
 use crate::{
@@ -24,7 +24,7 @@ use crate::{
     broker_admin::Credentials,
     certificates::{self, KeyedCertificate},
     reconciler::Error,
-    secrets::{protocol_logins, text},
+    secrets::{kafka_mqtt_credentials, text},
 };
 
 const PASSWORD_LENGTH: usize = 24;
@@ -33,7 +33,7 @@ const PASSWORD_LENGTH: usize = 24;
 #[derive(Clone, Debug)]
 pub struct Secrets {
     /// None if the authority is lost but running brokers still trust it.
-    pub authority: Option<KeyedCertificate>,
+    pub ca: Option<KeyedCertificate>,
     /// None while the Secret of `spec.defaultUser` has never given one.
     pub user: Option<Credentials>,
     /// A new certificate for the brokers; None if they keep theirs.
@@ -42,30 +42,30 @@ pub struct Secrets {
 }
 
 /// Keeps existing certificates and credentials, and generates missing ones.
-pub fn settle(
+pub fn keep_or_generate(
     cluster: &ValidatedCluster,
     observed: &ObservedCluster,
     plan: &ClusterPlan,
     now: Timestamp,
 ) -> Result<Secrets, Error> {
-    let is_taken = observed.is_taken("Secret", &cluster.names.authority_secret());
-    let authority = match observed.secrets.usable_authority() {
+    let is_taken = observed.is_taken("Secret", &cluster.names.ca_secret());
+    let authority = match observed.secrets.usable_ca() {
         // There is no new authority while running brokers trust the lost one, or while its Secret cannot be stored.
-        _ if observed.authority_lost().is_some() || is_taken => None,
+        _ if observed.ca_lost().is_some() || is_taken => None,
         Some(authority) => Some(authority),
-        None => Some(certificates::new_authority(&cluster.authority_name, now)?),
+        None => Some(certificates::new_ca(&cluster.ca_name, now)?),
     };
     let fresh_leaf = match (&plan.leaf, &authority) {
         (LeafPlan::Issue { .. }, Some(authority)) => {
             let sans = cluster.certificate_names();
-            Some(certificates::new_leaf(authority, &cluster.authority_name, &cluster.names.cluster, &sans, now)?)
+            Some(certificates::new_leaf(authority, &cluster.ca_name, &cluster.names.cluster, &sans, now)?)
         }
         _ => None,
     };
     let there = &observed.secrets;
     let generated = || Credentials { name: there.user_name(), password: fresh_password() };
     let user = there.default_user().or_else(|| there.given_user.is_none().then(generated));
-    Ok(Secrets { authority, user, fresh_leaf, client_cas: ClientCas::of(cluster, observed, plan, now) })
+    Ok(Secrets { ca: authority, user, fresh_leaf, client_cas: ClientCas::of(cluster, observed, plan, now) })
 }
 
 fn fresh_password() -> String {
@@ -76,14 +76,14 @@ impl Secrets {
     /// The Secrets to apply. They are written only if nobody has changed them since they were read.
     pub fn objects(&self, cluster: &ValidatedCluster, observed: &ObservedCluster, plan: &ClusterPlan) -> Vec<Object> {
         let read = |object: Object, secret: &Option<Secret>| {
-            object.read_as(secret.as_ref().map(|secret| (&secret.metadata).into()))
+            object.with_expected_version(secret.as_ref().map(|secret| (&secret.metadata).into()))
         };
         let there = &observed.secrets;
         let mut objects = Vec::new();
-        if let Some(authority) = &self.authority {
+        if let Some(authority) = &self.ca {
             let data = [("tls.crt", authority.certificate.clone()), ("tls.key", authority.key.clone())];
-            let object = secret(cluster, cluster.names.authority_secret(), "kubernetes.io/tls", data);
-            objects.push(read(object, &there.authority));
+            let object = secret(cluster, cluster.names.ca_secret(), "kubernetes.io/tls", data);
+            objects.push(read(object, &there.ca));
             let connection = self.user.as_ref().map(|user| connection(cluster, &self.client_cas, user, authority));
             objects.extend(connection.map(|connection| read(connection, &there.user)));
             let leaf = self.fresh_leaf.as_ref().map(|leaf| self.leaf(cluster, plan, authority, leaf));
@@ -153,7 +153,7 @@ fn connection(
     if let Some(with_tls) = fields.get(BOOTSTRAP_SERVERS_TLS).cloned() {
         fields.entry(BOOTSTRAP_SERVERS).or_insert(with_tls);
     }
-    protocol_logins::add_to(&mut fields);
+    kafka_mqtt_credentials::add_to(&mut fields);
     let mut object = secret(cluster, cluster.connection_secret.clone(), "servicebinding.io/amqp", fields);
     if object.name == cluster.names.displaced_user_secret() {
         object = object.annotated(json!({ OPTIONAL_ANNOTATION: cluster.connection_secret }));

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{AdditionalService, NodePorts, OPTIONAL_ANNOTATION, SERVING_LABEL, ServiceSpec},
-    cluster_view::exposure,
+    cluster_view::service_exposure,
 };
 
 /// The account has no token, because brokers never call the Kubernetes API.
@@ -92,7 +92,7 @@ pub fn additional(cluster: &ValidatedCluster, service: &AdditionalService) -> Op
     };
     let spec = (!ports.is_empty()).then(|| serving(cluster, &settings, ports))?;
     let mut object = optional(cluster, cluster.names.additional_service(&service.name), spec);
-    exposure::metadata(service, &mut Vec::new()).add_to(&mut object.body);
+    service_exposure::metadata(service, &mut Vec::new()).add_to(&mut object.body);
     Some(object)
 }
 
@@ -132,7 +132,7 @@ pub fn disruption_budget(cluster: &ValidatedCluster, observed: &ObservedCluster,
     // Of a standby, only the pod that reads is Ready, and no client needs it.
     let least = match plan.archives.standby {
         Some(_) => 0,
-        None => members + usize::from(has_left) - usize::from(plan.spares_one),
+        None => members + usize::from(has_left) - usize::from(plan.allows_eviction),
     };
     let fields = json!({ "spec": {
         "minAvailable": least,

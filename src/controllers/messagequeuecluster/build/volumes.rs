@@ -12,8 +12,8 @@ use super::{
     Object,
 };
 use crate::api::v1alpha1::{
-    CLUSTER_ID_ANNOTATION, DeletionPolicy, EARLIER_ARCHIVES_ANNOTATION, FOUNDER_ANNOTATION, MADE_FOR_ANNOTATION,
-    MEMBER_UUID_ANNOTATION, STANDBY_ANNOTATION, ZONE_ANNOTATION, keepsake_annotations,
+    BOOTSTRAP_MEMBER_ANNOTATION, CLUSTER_ID_ANNOTATION, DeletionPolicy, EARLIER_ARCHIVES_ANNOTATION,
+    MADE_FOR_ANNOTATION, MEMBER_UUID_ANNOTATION, STANDBY_ANNOTATION, ZONE_ANNOTATION, no_prune_annotations,
 };
 
 /// One object for each volume whose annotations or owner may have to change. With `deletionPolicy: Delete`, the cluster
@@ -48,9 +48,11 @@ fn object(
     plan: &ClusterPlan,
 ) -> Object {
     let id = plan.guard.cluster_id();
-    let founder = match &plan.guard {
-        BootstrapGuard::Record { founder: Some(founder), .. } => Some(format!("{}/{}", founder.member, founder.uuid)),
-        _ => volume.founder.clone(),
+    let bootstrap_member = match &plan.guard {
+        BootstrapGuard::Record { bootstrap_member: Some(bootstrap_member), .. } => {
+            Some(format!("{}/{}", bootstrap_member.member, bootstrap_member.uuid))
+        }
+        _ => volume.bootstrap_member.clone(),
     };
     let joined = member.health().filter(|health| id.is_some() && health.cluster_id.as_deref() == id);
     let member_uuid = joined.map(|h| h.member_uuid.clone()).or_else(|| volume.member_uuid.clone());
@@ -61,15 +63,15 @@ fn object(
     // Server-side apply removes fields that are left out, so known values are repeated.
     let known = [
         (CLUSTER_ID_ANNOTATION, id.map(str::to_owned).or_else(|| volume.cluster_id.clone())),
-        (FOUNDER_ANNOTATION, founder),
+        (BOOTSTRAP_MEMBER_ANNOTATION, bootstrap_member),
         (ZONE_ANNOTATION, zone.map(str::to_owned)),
-        (MADE_FOR_ANNOTATION, joined.map(|_| cluster.authority_name.clone()).or_else(|| volume.made_for.clone())),
+        (MADE_FOR_ANNOTATION, joined.map(|_| cluster.ca_name.clone()).or_else(|| volume.made_for.clone())),
         (MEMBER_UUID_ANNOTATION, member_uuid),
         (STANDBY_ANNOTATION, of_standby.then(|| "true".to_owned())),
         (EARLIER_ARCHIVES_ANNOTATION, (!earlier.is_empty()).then(|| json!(earlier).to_string())),
     ];
     let known = known.into_iter().filter_map(|(key, value)| Some((key.to_owned(), json!(value?))));
-    let kept = keepsake_annotations().into_iter().map(|(key, value)| (key, json!(value)));
+    let kept = no_prune_annotations().into_iter().map(|(key, value)| (key, json!(value)));
     let annotations: Map<_, _> = kept.chain(known).collect();
 
     let owner = cluster.owner.clone().filter(|_| goes(cluster, number, volume, plan));
@@ -80,7 +82,7 @@ fn object(
     // If the operator was paused after its last read, it must not overwrite what its successor has recorded.
     let may_be_outdated = id.is_none() || matches!(plan.guard, BootstrapGuard::Record { .. });
     match may_be_outdated {
-        true => object.read_as(Some(volume.version.clone())),
+        true => object.with_expected_version(Some(volume.version.clone())),
         false => object,
     }
 }

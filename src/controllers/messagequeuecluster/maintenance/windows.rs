@@ -4,14 +4,14 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     api::v1alpha1::MaintenanceSpec,
-    formats::calendar::{Calendar, CalendarError},
+    formats::cron_schedule::{CronSchedule, CronScheduleError},
     reconciler::conditions::whole_seconds,
 };
 
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidWindow {
     #[error(transparent)]
-    Calendar(#[from] CalendarError),
+    Calendar(#[from] CronScheduleError),
     #[error("schedule: '{0}' names a day that never comes")]
     Never(String),
     #[error("duration: '{0}' is not understood: write hours and minutes, such as 4h or 1h30m")]
@@ -26,7 +26,7 @@ pub fn opening(spec: &MaintenanceSpec, now: Timestamp) -> Result<Timestamp, Inva
     for window in &spec.windows {
         let since = window.duration.parse::<SignedDuration>().and_then(|length| whole_seconds(now).checked_sub(length));
         let since = since.map_err(|_| InvalidWindow::Duration(window.duration.clone()))?;
-        let next = Calendar::new(&window.schedule, &spec.time_zone)?.next(since);
+        let next = CronSchedule::new(&window.schedule, &spec.time_zone)?.next(since);
         openings.push(next.ok_or_else(|| InvalidWindow::Never(window.schedule.clone()))?);
     }
     openings.into_iter().min().ok_or(InvalidWindow::Missing)

@@ -2,12 +2,12 @@
 
 use super::{
     super::{observe::ObservedCluster, validate::ValidatedCluster},
-    source::{Reader, SourceStep},
+    archive_source::{Reader, SourceStep},
 };
 use crate::{
     api::v1alpha1::{MessageQueueClusterStatus, Reason},
     broker_admin::{SourceStage, Until},
-    pods::archive_store::place,
+    pods::archive_mounts::location,
     reconciler::blocker::Blocker,
 };
 
@@ -37,12 +37,12 @@ pub fn restore(
     let (Some(reader), Some(source)) = (reader, &cluster.archives.source) else {
         return restoring(None, "waiting for the first member to start with the archive".into());
     };
-    let wanted = place(&source.mounted.store);
+    let wanted = location(&source.mounted.store);
     let is_noted = status.restore.as_ref().is_some_and(|restore| restore.archive.as_ref() == Some(&wanted));
     let read = Some(SourceStep::Read { until: until.clone(), allow_partial });
-    let founding = || format!("bootstrapping the cluster from {wanted}");
+    let bootstrap = || format!("bootstrapping the cluster from {wanted}");
     let mut restore = match (&reader.progress.order, reader.progress.stage) {
-        (_, SourceStage::Done) => return restoring(None, founding()),
+        (_, SourceStage::Done) => return restoring(None, bootstrap()),
         (None, _) => {
             let begins = Some(wanted.clone()).filter(|_| !is_noted);
             return ArchiveRestore { begins, ..restoring(read.filter(|_| is_noted), format!("opening {wanted}")) };
@@ -51,11 +51,13 @@ pub fn restore(
             return restoring(Some(SourceStep::Discard), DISCARDING.into());
         }
         (Some(order), _) if order.allow_partial != allow_partial => return restoring(read, reader.reading()),
-        (_, SourceStage::Complete) => restoring(Some(SourceStep::Apply { promotion: None, allow_partial }), founding()),
-        (_, SourceStage::Founding) => restoring(None, founding()),
+        (_, SourceStage::Complete) => {
+            restoring(Some(SourceStep::Apply { promotion: None, allow_partial }), bootstrap())
+        }
+        (_, SourceStage::Founding) => restoring(None, bootstrap()),
         _ => restoring(None, reader.reading()),
     };
-    restore.state = reader.trouble().unwrap_or(restore.state);
+    restore.state = reader.blocker().unwrap_or(restore.state);
     restore
 }
 

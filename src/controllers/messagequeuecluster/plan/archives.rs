@@ -2,16 +2,16 @@
 
 use super::{
     super::{
-        archives::{Beginning, knows_archives},
+        archives::{BootstrapMode, knows_archives},
         observe::ObservedCluster,
         validate::ValidatedCluster,
     },
     BootstrapGuard,
     archive_restore::{self, ArchiveRestore},
+    archive_source::SourceStep,
     bootstrap_guard,
     demotion::{self, Demotion},
     hand_over::{self, HandOver},
-    source::SourceStep,
     standby::{self, Standby},
 };
 use crate::api::v1alpha1::{MessageQueueCluster, Reason};
@@ -24,9 +24,9 @@ pub struct ArchivePlan {
     pub hand_over: HandOver,
     pub demotion: Demotion,
     /// Why no running member is restarted now.
-    pub holds_roll: Option<&'static str>,
+    pub blocks_restart: Option<&'static str>,
     /// The founder is not asked to found the cluster empty or with snapshots.
-    pub holds_founding: bool,
+    pub blocks_bootstrap: bool,
 }
 
 impl ArchivePlan {
@@ -55,24 +55,24 @@ pub fn plan(
     let mut plan = ArchivePlan {
         hand_over: hand_over::hand_over(mqc, cluster, observed),
         demotion: demotion::demotion(mqc, cluster, observed, &guard),
-        holds_roll: hand_over::holds_roll(cluster, observed),
+        blocks_restart: hand_over::blocks_restart(cluster, observed),
         ..ArchivePlan::default()
     };
     let is_blank = match guard {
-        BootstrapGuard::Record { .. } | BootstrapGuard::Found { .. } => !observed.is_founded(&status),
+        BootstrapGuard::Record { .. } | BootstrapGuard::Bootstrap { .. } => !observed.is_bootstrapped(&status),
         BootstrapGuard::Wait(_) => cluster.archives.was_standby,
         _ => false,
     };
     match &cluster.archives.beginning {
         _ if !is_blank || bootstrap_guard::leftovers(&status, observed).is_some() => {}
-        Beginning::Other => plan.restore = archive_restore::given_up(observed),
+        BootstrapMode::Other => plan.restore = archive_restore::given_up(observed),
         // What the founder has of snapshots is discarded first.
         _ if has_snapshots => {}
-        Beginning::Restore { until, allow_partial } => {
+        BootstrapMode::Restore { until, allow_partial } => {
             plan.restore = Some(archive_restore::restore(cluster, &status, observed, until, *allow_partial));
         }
-        Beginning::Abandoned if !cluster.archives.was_standby => {}
-        Beginning::Standby { .. } | Beginning::Abandoned => {
+        BootstrapMode::Abandoned if !cluster.archives.was_standby => {}
+        BootstrapMode::Standby { .. } | BootstrapMode::Abandoned => {
             let standby = standby::standby(mqc, cluster, observed);
             guard = match (&standby.step, &cluster.archives.source) {
                 // The others were blank when the standby began, so a failover need not wait for their answers.
@@ -84,7 +84,7 @@ pub fn plan(
             };
             plan.standby = Some(standby);
             // A promotion that is refused may need the roll, for example to get another archive of its own.
-            plan.holds_roll = (plan.is_promoting() && status.stalled_apart_from_pods().is_none())
+            plan.blocks_restart = (plan.is_promoting() && status.stalled_apart_from_pods().is_none())
                 .then_some("the standby is being promoted");
         }
     }
@@ -93,10 +93,15 @@ pub fn plan(
 
 /// May the founder found the cluster, empty or with snapshots? It must first run with the spec's archive, since it is
 /// the one that refuses a URL with pages.
-pub fn may_found(cluster: &ValidatedCluster, observed: &ObservedCluster, founder: u32, is_outdated: bool) -> bool {
-    let health = observed.members.get(&founder).and_then(|member| member.health());
+pub fn may_bootstrap(
+    cluster: &ValidatedCluster,
+    observed: &ObservedCluster,
+    bootstrap_member: u32,
+    is_outdated: bool,
+) -> bool {
+    let health = observed.members.get(&bootstrap_member).and_then(|member| member.health());
     let is_known =
         health.zip(cluster.template.archive.as_ref()).is_some_and(|(it, own)| knows_archives(it, &own.mounted));
     let has_archive = is_known && !is_outdated && !cluster.frozen;
-    cluster.archives.beginning == Beginning::Other && (cluster.template.archive.is_none() || has_archive)
+    cluster.archives.beginning == BootstrapMode::Other && (cluster.template.archive.is_none() || has_archive)
 }

@@ -22,7 +22,7 @@ use super::super::{
     validate::ValidatedCluster,
 };
 use crate::{
-    api::v1alpha1::{Founder, MessageQueueClusterStatus},
+    api::v1alpha1::{BootstrapMember, MessageQueueClusterStatus},
     broker_admin::{Health, MemberState},
     secrets::text,
 };
@@ -32,13 +32,13 @@ pub enum BootstrapGuard {
     /// Wait. The text says for what.
     Wait(String),
     /// Record the identity in all places, before any broker is told.
-    Record { cluster_id: String, founder: Option<Founder>, adopted: bool },
+    Record { cluster_id: String, bootstrap_member: Option<BootstrapMember>, adopted: bool },
     /// Ask this member to found the cluster.
-    Found { cluster_id: String, member: u32 },
+    Bootstrap { cluster_id: String, member: u32 },
     /// A standby is not founded until it is promoted.
     Standby,
     /// The cluster is founded.
-    Founded { cluster_id: String },
+    Bootstrapped { cluster_id: String },
     /// The cluster is known, but most of its disks are blank.
     DataLost(String),
     /// The disks belong to different clusters.
@@ -49,9 +49,9 @@ impl BootstrapGuard {
     /// The cluster's id, if it is known.
     pub fn cluster_id(&self) -> Option<&str> {
         match self {
-            Self::Record { cluster_id, .. } | Self::Found { cluster_id, .. } | Self::Founded { cluster_id } => {
-                Some(cluster_id)
-            }
+            Self::Record { cluster_id, .. }
+            | Self::Bootstrap { cluster_id, .. }
+            | Self::Bootstrapped { cluster_id } => Some(cluster_id),
             Self::Wait(_) | Self::Standby | Self::DataLost(_) | Self::Foreign(_) => None,
         }
     }
@@ -130,7 +130,10 @@ fn first_member(cluster: &ValidatedCluster, observed: &ObservedCluster, fresh_id
     match first {
         Some((number, health)) => BootstrapGuard::Record {
             cluster_id: fresh_id.to_owned(),
-            founder: Some(Founder { member: cluster.names.pod(*number), uuid: health.member_uuid.clone() }),
+            bootstrap_member: Some(BootstrapMember {
+                member: cluster.names.pod(*number),
+                uuid: health.member_uuid.clone(),
+            }),
             adopted: false,
         },
         None => BootstrapGuard::Wait("waiting for the first member".into()),
@@ -148,10 +151,10 @@ fn claimed_by_a_disk(
         return BootstrapGuard::DataLost(lost);
     }
     match is_recorded(status, observed, claimed) {
-        true => BootstrapGuard::Founded { cluster_id: claimed.to_owned() },
+        true => BootstrapGuard::Bootstrapped { cluster_id: claimed.to_owned() },
         false => BootstrapGuard::Record {
             cluster_id: claimed.to_owned(),
-            founder: founder(status, observed),
+            bootstrap_member: recorded_bootstrap_member(status, observed),
             adopted: status.cluster_id.is_none(),
         },
     }
@@ -164,17 +167,17 @@ fn all_blank_so_far(
     observed: &ObservedCluster,
     known: &str,
 ) -> BootstrapGuard {
-    let founder = founder(status, observed);
-    let founder_unchanged = founder.as_ref().and_then(|founder| {
-        let number = cluster.members.iter().find(|n| cluster.names.pod(**n) == founder.member)?;
+    let bootstrap_member = recorded_bootstrap_member(status, observed);
+    let bootstrap_member_unchanged = bootstrap_member.as_ref().and_then(|bootstrap_member| {
+        let number = cluster.members.iter().find(|n| cluster.names.pod(**n) == bootstrap_member.member)?;
         let health = observed.members.get(number)?.health()?;
-        (health.state == MemberState::Blank && health.member_uuid == founder.uuid).then_some(*number)
+        (health.state == MemberState::Blank && health.member_uuid == bootstrap_member.uuid).then_some(*number)
     });
-    match (missing(cluster, observed), founder_unchanged) {
+    match (missing(cluster, observed), bootstrap_member_unchanged) {
         (None, Some(member)) if is_recorded(status, observed, known) => {
-            BootstrapGuard::Found { cluster_id: known.to_owned(), member }
+            BootstrapGuard::Bootstrap { cluster_id: known.to_owned(), member }
         }
-        (None, Some(_)) => BootstrapGuard::Record { cluster_id: known.to_owned(), founder, adopted: false },
+        (None, Some(_)) => BootstrapGuard::Record { cluster_id: known.to_owned(), bootstrap_member, adopted: false },
         (Some(missing), Some(_)) => BootstrapGuard::Wait(missing),
         (missing, None) => match majority_lost(cluster, status, observed, known) {
             Some(lost) => BootstrapGuard::DataLost(lost),
@@ -199,8 +202,8 @@ fn joined(cluster: &ValidatedCluster, status: &MessageQueueClusterStatus, observ
     let name = |n: &u32| cluster.names.pod(*n);
     let numbers = || cluster.members.iter().copied();
     let joined: BTreeSet<u32> = numbers().filter(|n| recorded(n, &name(n)) || known(&name(n))).collect();
-    match (joined.is_empty(), founder(status, observed)) {
-        (true, Some(founder)) => numbers().filter(|n| name(n) == founder.member).collect(),
+    match (joined.is_empty(), recorded_bootstrap_member(status, observed)) {
+        (true, Some(bootstrap_member)) => numbers().filter(|n| name(n) == bootstrap_member.member).collect(),
         _ => joined,
     }
 }
@@ -247,10 +250,13 @@ fn is_recorded(status: &MessageQueueClusterStatus, observed: &ObservedCluster, i
 }
 
 /// The founder in the status or on a volume. The volumes may outlive the status.
-fn founder(status: &MessageQueueClusterStatus, observed: &ObservedCluster) -> Option<Founder> {
+fn recorded_bootstrap_member(
+    status: &MessageQueueClusterStatus,
+    observed: &ObservedCluster,
+) -> Option<BootstrapMember> {
     status.founder.clone().or_else(|| {
-        let text = observed.members.values().find_map(|m| m.volume.as_ref()?.founder.as_deref())?;
+        let text = observed.members.values().find_map(|m| m.volume.as_ref()?.bootstrap_member.as_deref())?;
         let (member, uuid) = text.split_once('/')?;
-        Some(Founder { member: member.into(), uuid: uuid.into() })
+        Some(BootstrapMember { member: member.into(), uuid: uuid.into() })
     })
 }

@@ -33,7 +33,7 @@ pub fn demotion(
 ) -> Demotion {
     let status = mqc.status_or_default();
     let (Some(cluster_id), Some(own), true) =
-        (status.cluster_id.clone(), mqc.own_archive(), observed.is_founded(&status))
+        (status.cluster_id.clone(), mqc.own_archive(), observed.is_bootstrapped(&status))
     else {
         return Demotion::default();
     };
@@ -45,7 +45,7 @@ pub fn demotion(
             "it acts only when it is changed on an existing cluster: remove it, wait until this message is gone, and set it again if you mean it".into(),
         ),
         BootstrapGuard::Foreign(why) => Some(why.clone()),
-        _ => objection_of_brokers(demote, observed).or_else(|| obstacle(mqc, demote, cluster, observed).map(Into::into)),
+        _ => objection_of_brokers(demote, observed).or_else(|| find_blocker(mqc, demote, cluster, observed).map(Into::into)),
     };
     let url = own.store.url.trim_end_matches('/').to_owned();
     let ending = EarlierArchive { url, cluster_id, fencing_record: demote.fencing_record.clone() };
@@ -68,7 +68,7 @@ fn objection_of_brokers(demote: &DemoteSpec, observed: &ObservedCluster) -> Opti
     }
 }
 
-fn obstacle(
+fn find_blocker(
     mqc: &MessageQueueCluster,
     demote: &DemoteSpec,
     cluster: &ValidatedCluster,

@@ -44,7 +44,7 @@ pub fn hand_over(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed
         let next = || Some(format!("{}-{}", key?, mqc.metadata.generation.unwrap_or_default()));
         return HandOver {
             step: matches!(stage, Some(Closing | HandedOver)).then_some(HandOverStep::TakeBack),
-            armed: armed.filter(|_| !was_made).or_else(next).filter(|_| observed.is_founded(&status)),
+            armed: armed.filter(|_| !was_made).or_else(next).filter(|_| observed.is_bootstrapped(&status)),
             state: observed.has_stepped_down().then(taking_back).flatten(),
         };
     }
@@ -65,7 +65,7 @@ pub fn hand_over(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed
         }
         (_, Some(id)) => (archive.map(|_| HandOverStep::Begin { id: id.clone() }), closing()),
         // Until the brokers answer, the cluster may turn out to be handed over.
-        (_, None) if archive.is_none() && observed.is_founded(&status) && observed.quorum_member().is_none() => {
+        (_, None) if archive.is_none() && observed.is_bootstrapped(&status) && observed.quorum_member().is_none() => {
             (None, None)
         }
         (_, None) => {
@@ -79,7 +79,7 @@ pub fn hand_over(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed
 }
 
 /// Why no member may restart now. A hand-over and a superseded cluster's tail need the archive that the members have.
-pub fn holds_roll(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<&'static str> {
+pub fn blocks_restart(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<&'static str> {
     let archive = observed.archive().filter(|_| observed.has_stepped_down())?;
     let stays = cluster.template.archive.as_ref().is_some_and(|wanted| wanted.mounted.url() == archive.url);
     match (&archive.superseded, archive.hand_over.as_ref().map(|last| last.stage)) {

@@ -5,7 +5,7 @@
 
 use jiff::Timestamp;
 
-use super::super::maintenance::early::{has_template, why_down};
+use super::super::maintenance::early_update::{has_template, why_down};
 use crate::{
     api::v1alpha1::Reason,
     cluster_view::{
@@ -39,7 +39,7 @@ pub enum ResizeStep {
 
 impl PodResize {
     pub(super) fn progress(&self, cluster: &ValidatedCluster, observed: &ObservedCluster) -> Blocker {
-        let obstacle = observed.members.get(&self.member).and_then(|it| it.pod.as_ref()?.resize.obstacle.as_ref());
+        let obstacle = observed.members.get(&self.member).and_then(|it| it.pod.as_ref()?.resize.blocker.as_ref());
         let obstacle = obstacle.map(|why| format!(" ({why})")).unwrap_or_default();
         let message = format!("resizing {} in place{obstacle}", cluster.names.pod(self.member));
         Blocker { reason: Reason::ResizingPods, message }
@@ -113,7 +113,7 @@ fn step(member: &MemberFacts, to: &Resources, now: Timestamp) -> ResizeStep {
     let timeout = if is_requested && facts.is_infeasible { INFEASIBLE_AFTER_SECONDS } else { TIMEOUT_SECONDS };
     match (now.as_second().saturating_sub(*since) >= timeout, is_requested) {
         (true, _) => {
-            failed(facts.obstacle.clone().unwrap_or(format!("it was not resized and ready within {timeout} s")))
+            failed(facts.blocker.clone().unwrap_or(format!("it was not resized and ready within {timeout} s")))
         }
         (false, true) => ResizeStep::Wait,
         (false, false) => ResizeStep::Request,

@@ -8,15 +8,15 @@ use super::{
         observe::{MemberFacts, ObservedCluster},
         validate::ValidatedCluster,
     },
-    leaving::without_lags_of,
-    roll::{PodRemoval, Roll, others_unfit},
-    rollout::RolloutPlan,
+    canary_rollout::RolloutPlan,
+    member_removal::without_lags_of,
+    rolling_restart::{PodRemoval, RollingRestart, others_unfit},
 };
 use crate::api::v1alpha1::Reason;
 
 /// An update goes first, since its restarts also fulfil the request. `hold` says why no running member may restart now.
 pub fn add_to(
-    roll: &mut Roll,
+    roll: &mut RollingRestart,
     rollout: &RolloutPlan,
     cluster: &ValidatedCluster,
     observed: &ObservedCluster,
@@ -31,8 +31,8 @@ pub fn add_to(
     if requested.is_empty() || roll.removal.is_some() || is_checking || observed.requests.has_new {
         return;
     }
-    let Some(removal) = next(&requested, &observed.forgiving(), now) else { return };
-    match obstacle(&removal, cluster, observed, hold) {
+    let Some(removal) = next(&requested, &observed.with_recent_health(), now) else { return };
+    match find_blocker(&removal, cluster, observed, hold) {
         Some(why) => drop(roll.held.get_or_insert(format!("{} waits for its turn: {why}", removal.pod))),
         None => roll.removal = Some(removal),
     }
@@ -62,7 +62,7 @@ fn is_failing(member: &MemberFacts) -> bool {
     member.health().is_none_or(|health| !health.ready && health.cluster_id.is_some())
 }
 
-fn obstacle(
+fn find_blocker(
     removal: &PodRemoval,
     cluster: &ValidatedCluster,
     observed: &ObservedCluster,

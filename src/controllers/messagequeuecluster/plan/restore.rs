@@ -8,11 +8,11 @@ use super::super::{
 use crate::{
     api::v1alpha1::{Reason, RestoreStatus},
     broker_admin::{AdminError, RestoreProgress, RestoreState},
-    formats::{counted::counted, digest::hex_digest},
+    formats::{digest::hex_digest, pluralize::counted},
     reconciler::blocker::Blocker,
     resources::{
         jobs::observe::LoaderFacts,
-        snapshots::{Source, SourceSnapshot},
+        volume_snapshots::{Source, SourceSnapshot},
     },
 };
 
@@ -78,7 +78,7 @@ pub fn restore(
     let waits = |f: &LoaderFacts| !f.began && !f.succeeded && !f.failed;
     // A Job cannot change, so one that is stuck with another storage class is created again.
     let class = source.class(cluster.storage_class.as_deref());
-    let is_corrected = |f: &LoaderFacts| !f.succeeded && f.trouble.is_some() && f.storage_class.as_deref() != class;
+    let is_corrected = |f: &LoaderFacts| !f.succeeded && f.problem.is_some() && f.storage_class.as_deref() != class;
     let is_idle = |name: &String, found: &LoaderFacts| match loaders.iter().any(|loader| loader.name == *name) {
         true => (apply && is_enough && waits(found)) || is_corrected(found),
         // The Job's snapshot was deleted, or is of another backup. A deleted snapshot may have data that the others
@@ -157,7 +157,7 @@ fn unread<'a>(facts: &RestoreFacts, loaders: &'a [Loader], proves_backup: bool) 
     let has_read = |f: &LoaderFacts| f.succeeded || f.damage.is_some();
     let is_waited_for = |loader: &&Loader| match facts.loaders.get(&loader.name) {
         found if proves_backup => !found.is_some_and(has_read),
-        found => found.is_some_and(|f| !has_read(f) && !f.failed && f.trouble.is_none()),
+        found => found.is_some_and(|f| !has_read(f) && !f.failed && f.problem.is_none()),
     };
     loaders.iter().filter(is_waited_for).collect()
 }
@@ -220,16 +220,16 @@ fn state(
     if let (true, Some(damaged)) = (receives, no_copy_left(facts, loaders, damage)) {
         return Blocker { reason: Reason::BackupDamaged, message: damaged };
     }
-    let trouble = |loader: &Loader| {
+    let problem = |loader: &Loader| {
         let facts = facts.loaders.get(&loader.name).filter(|f| !f.succeeded)?;
         let (name, snapshot) = (&loader.name, &loader.snapshot.name);
         let advice = facts.no_volume.as_ref().map_or("", |_| WITHOUT_VOLUME);
-        Some(format!("Job {name}, which reads VolumeSnapshot {snapshot}: {}{advice}", facts.trouble.as_ref()?))
+        Some(format!("Job {name}, which reads VolumeSnapshot {snapshot}: {}{advice}", facts.problem.as_ref()?))
     };
     let unread = if receives || progress.state == RestoreState::Complete { unread } else { &[] };
     let others = loaders.iter().filter(|_| receives);
-    if let Some(trouble) = unread.iter().copied().chain(others).find_map(trouble) {
-        return blocked(trouble);
+    if let Some(problem) = unread.iter().copied().chain(others).find_map(problem) {
+        return blocked(problem);
     }
     let message = match progress.state {
         RestoreState::None => {

@@ -6,15 +6,15 @@
 
 use super::{
     super::{
-        archives::{Beginning, key},
+        archives::{BootstrapMode, key},
         observe::ObservedCluster,
         validate::ValidatedCluster,
     },
-    source::{Reader, SourceStep},
+    archive_source::{Reader, SourceStep},
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Promote, Reason},
-    broker_admin::{Promotion, SourceStage, SourceTrouble, Until},
+    broker_admin::{Promotion, SourceProblem, SourceStage, Until},
     reconciler::blocker::Blocker,
 };
 
@@ -30,7 +30,7 @@ pub struct Standby {
 pub fn standby(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed: &ObservedCluster) -> Standby {
     let stage = observed.source().map(|source| source.stage);
     let withdraw = (stage == Some(SourceStage::Founding)).then_some(SourceStep::Withdraw);
-    let (&Beginning::Standby { promote, allow_partial }, Some(source)) =
+    let (&BootstrapMode::Standby { promote, allow_partial }, Some(source)) =
         (&cluster.archives.beginning, &cluster.archives.source)
     else {
         return Standby { step: withdraw, ..Standby::default() };
@@ -68,11 +68,11 @@ pub fn standby(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed: 
         }
         (_, Some(until)) if *until != Until::Promoted => (Some(SourceStep::Discard), refusal),
         (None, _) => (withdraw, refusal),
-        _ if progress.trouble == Some(SourceTrouble::ClaimedByAnother) => (None, reader.trouble()),
-        _ if !has_point => (None, reader.trouble().or(said(Reason::Promoting, reader.reading()))),
+        _ if progress.trouble == Some(SourceProblem::ClaimedByAnother) => (None, reader.blocker()),
+        _ if !has_point => (None, reader.blocker().or(said(Reason::Promoting, reader.reading()))),
         (Some(Promotion::Switchover), _) if !progress.handed_over => {
             let message = match progress.trouble {
-                Some(SourceTrouble::SourceSilent) => {
+                Some(SourceProblem::SourceSilent) => {
                     "the primary has not handed over, and has archived nothing for a minute; if it is lost, set standby.promote to Failover"
                 }
                 _ => "waiting for the primary's hand-over (its archive.handOver) to reach the archive",
@@ -87,18 +87,18 @@ pub fn standby(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed: 
                 Reason::StoreUnreachable | Reason::StoreRefuses => promote != Promote::ForcedFailover,
                 _ => true,
             };
-            let trouble = reader.trouble().filter(|it| progress.promotion == asked && hinders(it));
-            let trouble = trouble.map(|it| match (it.reason, promote) {
+            let problem = reader.blocker().filter(|it| progress.promotion == asked && hinders(it));
+            let problem = problem.map(|it| match (it.reason, promote) {
                 (Reason::StoreUnreachable | Reason::StoreRefuses, Promote::Failover) => {
                     Blocker { message: format!("{}; ForcedFailover goes on without object storage", it.message), ..it }
                 }
                 _ => it,
             });
-            let state = trouble.or(said(Reason::Promoting, format!("{name} bootstraps the cluster ({promote:?})")));
+            let state = problem.or(said(Reason::Promoting, format!("{name} bootstraps the cluster ({promote:?})")));
             // A request interrupts the member's work, so it is repeated only if it may differ.
             let is_accepted = progress.promotion == asked
                 && status.observed_generation == mqc.metadata.generation
-                && !(allow_partial && progress.trouble == Some(SourceTrouble::NeedsAllowPartial));
+                && !(allow_partial && progress.trouble == Some(SourceProblem::NeedsAllowPartial));
             ((!is_accepted).then_some(SourceStep::Apply { promotion, allow_partial }), state)
         }
     };

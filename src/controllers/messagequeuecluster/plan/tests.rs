@@ -10,19 +10,19 @@ use super::{
     *,
 };
 use crate::{
-    api::v1alpha1::Founder,
-    broker_admin::{AdminError, GroupCounts, Health, KnownMember, MemberState},
+    api::v1alpha1::BootstrapMember,
+    broker_admin::{AdminError, Health, KnownMember, MemberState, RaftGroupCounts},
     certificates::{self, KeyedCertificate},
     reconciler::Settings,
 };
 
 mod bootstrap_guard;
-mod class_change;
 mod hand_over;
-mod leaving;
-mod replacement;
-mod roll;
+mod member_removal;
+mod member_replacement;
+mod rolling_restart;
 mod standby;
+mod storage_class_change;
 
 const ID: &str = "cluster-1";
 const FRESH: &str = "fresh";
@@ -40,7 +40,7 @@ fn mqc(spec: Value, status: Value) -> MessageQueueCluster {
     .expect("a cluster")
 }
 
-fn founded() -> MessageQueueCluster {
+fn bootstrapped() -> MessageQueueCluster {
     mqc(json!({"image": "b:1"}), json!({ "clusterID": ID, "founder": { "member": "demo-0-0", "uuid": "disk-0" } }))
 }
 
@@ -66,7 +66,7 @@ fn started(member: u32) -> Health {
         zone: ZONES[member as usize].into(),
         zone_fault_tolerant: true,
         members: (0..3).map(known).collect(),
-        groups: GroupCounts { total: 4, leading: if member == 0 { 2 } else { 1 }, ..GroupCounts::default() },
+        groups: RaftGroupCounts { total: 4, leading: if member == 0 { 2 } else { 1 }, ..RaftGroupCounts::default() },
         ..blank(member)
     }
 }
@@ -113,7 +113,7 @@ fn seen(mqc: &MessageQueueCluster, health: impl Fn(u32) -> Health) -> ObservedCl
                     growth: None,
                     zone: None,
                     cluster_id: Some(ID.into()),
-                    founder: Some("demo-0-0/disk-0".into()),
+                    bootstrap_member: Some("demo-0-0/disk-0".into()),
                     member_uuid: Some(format!("disk-{number}")),
                     made_for: None,
                     has_node: false,
@@ -141,10 +141,10 @@ fn secrets(mqc: &MessageQueueCluster) -> SecretFacts {
         .expect("a Secret")
     };
     static AUTHORITY: OnceLock<KeyedCertificate> = OnceLock::new();
-    let pair = AUTHORITY.get_or_init(|| certificates::new_authority("ns/demo", now()).expect("an authority"));
+    let pair = AUTHORITY.get_or_init(|| certificates::new_ca("ns/demo", now()).expect("an authority"));
     let text = |text: &str| json!(ByteString(text.as_bytes().to_vec()));
     let authority = json!({ "tls.crt": text(&pair.certificate), "tls.key": text(&pair.key) });
-    let mut facts = SecretFacts { authority: Some(secret(authority, json!({}))), ..SecretFacts::default() };
+    let mut facts = SecretFacts { ca: Some(secret(authority, json!({}))), ..SecretFacts::default() };
     let authority = ObservedCluster { secrets: facts.clone(), ..ObservedCluster::default() };
     facts.tls = Some(secret(
         json!({ "ca.crt": text(&pair.certificate) }),
@@ -186,7 +186,7 @@ fn unrecorded(mut observed: ObservedCluster) -> ObservedCluster {
     observed.secrets.identity = None;
     for member in observed.members.values_mut() {
         if let Some(volume) = &mut member.volume {
-            (volume.cluster_id, volume.founder, volume.member_uuid) = (None, None, None);
+            (volume.cluster_id, volume.bootstrap_member, volume.member_uuid) = (None, None, None);
         }
     }
     observed
@@ -194,16 +194,16 @@ fn unrecorded(mut observed: ObservedCluster) -> ObservedCluster {
 
 #[test]
 fn a_healthy_cluster_is_left_alone() {
-    let mqc = founded();
+    let mqc = bootstrapped();
     let plan = decide(&mqc, &seen(&mqc, started));
-    assert_eq!(plan.guard, BootstrapGuard::Founded { cluster_id: ID.into() });
+    assert_eq!(plan.guard, BootstrapGuard::Bootstrapped { cluster_id: ID.into() });
     assert!(plan.write.is_empty() && plan.removal.is_none() && plan.drain.is_empty() && plan.serving.is_empty());
     assert_eq!((plan.membership, plan.resize.len(), plan.leaf), (None, 0, LeafPlan::Keep { id: "leaf-1".into() }));
 }
 
 #[test]
 fn the_user_is_set_again_after_an_adoption_or_a_password_change() {
-    let mut mqc = founded();
+    let mut mqc = bootstrapped();
     assert!(decide(&mqc, &seen(&mqc, started)).set_user);
     for (version, due) in [("7", false), ("6", true)] {
         mqc.status =
@@ -215,15 +215,15 @@ fn the_user_is_set_again_after_an_adoption_or_a_password_change() {
 
 /// The cluster runs `b:1`, and the spec now says `b:2`.
 fn changed() -> (MessageQueueCluster, ObservedCluster) {
-    let observed = seen(&founded(), started);
-    let mut mqc = founded();
+    let observed = seen(&bootstrapped(), started);
+    let mut mqc = bootstrapped();
     mqc.spec.image = Some("b:2".into());
     (mqc, observed)
 }
 
 #[test]
 fn leaders_leave_a_terminating_member_if_another_can_take_them() {
-    let mqc = founded();
+    let mqc = bootstrapped();
     let mut observed = seen(&mqc, started);
     pod(&mut observed, 0).node_going = true;
     assert_eq!(decide(&mqc, &observed).drain, vec![0]);
@@ -238,7 +238,7 @@ fn leaders_leave_a_terminating_member_if_another_can_take_them() {
 
 #[test]
 fn an_unsuccessful_move_of_leaders_is_retried_after_a_minute() {
-    let mqc = founded();
+    let mqc = bootstrapped();
     let mut observed = seen(&mqc, started);
     pod(&mut observed, 0).node_going = true;
     for (seconds, kept, asked) in [(59, 2, false), (60, 2, true), (1, 1, true)] {
@@ -252,7 +252,7 @@ fn an_unsuccessful_move_of_leaders_is_retried_after_a_minute() {
 
 #[test]
 fn a_silent_broker_gets_no_new_connections_until_it_answers() {
-    let mqc = founded();
+    let mqc = bootstrapped();
     for (silent_seconds, off) in [(14, false), (15, true)] {
         let mut observed = seen(&mqc, started);
         member(&mut observed, 1).answer = Some(Err(silence(1)));
@@ -272,18 +272,18 @@ fn a_silent_broker_gets_no_new_connections_until_it_answers() {
 
 #[test]
 fn a_lost_authority_is_replaced_only_when_no_pods_are_left() {
-    let mqc = founded();
-    let other = || certificates::new_authority("ns/demo", now()).expect("an authority");
+    let mqc = bootstrapped();
+    let other = || certificates::new_ca("ns/demo", now()).expect("an authority");
     type Loss = Box<dyn Fn(&mut ObservedCluster)>;
     let table: [(&str, Loss); 3] = [
-        ("deleted", Box::new(|o| o.secrets.authority = None)),
-        ("unusable", Box::new(|o| data(&mut o.secrets.authority, "tls.key", "nonsense"))),
+        ("deleted", Box::new(|o| o.secrets.ca = None)),
+        ("unusable", Box::new(|o| data(&mut o.secrets.ca, "tls.key", "nonsense"))),
         (
             "another",
             Box::new(move |o| {
                 let other = other();
-                data(&mut o.secrets.authority, "tls.crt", &other.certificate);
-                data(&mut o.secrets.authority, "tls.key", &other.key);
+                data(&mut o.secrets.ca, "tls.crt", &other.certificate);
+                data(&mut o.secrets.ca, "tls.key", &other.key);
             }),
         ),
     ];
@@ -319,7 +319,7 @@ fn an_invalid_pod_template_blocks_only_the_rollout() {
 
 #[test]
 fn a_member_on_an_unreachable_node_is_reported_lost_but_kept() {
-    let mqc = founded();
+    let mqc = bootstrapped();
     let mut observed = seen(&mqc, started);
     for (seconds, lost) in [(299, false), (300, true)] {
         pod(&mut observed, 1).node_unreachable_since = Some(now() - jiff::SignedDuration::from_secs(seconds));
@@ -334,7 +334,7 @@ fn a_member_on_an_unreachable_node_is_reported_lost_but_kept() {
 
 #[test]
 fn brokers_are_sent_a_changed_min_in_sync_replicas() {
-    let mut mqc = founded();
+    let mut mqc = bootstrapped();
     let observed = seen(&mqc, started);
     let told = |mqc: &MessageQueueCluster| decide(mqc, &observed).set_min_in_sync;
     assert_eq!(told(&mqc), Some(0), "an adopted cluster may have another figure");
@@ -349,7 +349,7 @@ fn brokers_are_sent_a_changed_min_in_sync_replicas() {
 
 #[test]
 fn unfinished_volume_growth_is_reported() {
-    let mut mqc = founded();
+    let mut mqc = bootstrapped();
     let mut observed = seen(&mqc, started);
     mqc.spec.storage.size = "20Gi".into();
     let held =
@@ -359,13 +359,14 @@ fn unfinished_volume_growth_is_reported() {
         member(&mut observed, n).volume.as_mut().expect("a volume").requested = Some("20Gi".into());
     }
     member(&mut observed, 1).volume.as_mut().expect("a volume").capacity = Some("20Gi".into());
-    member(&mut observed, 2).volume.as_mut().expect("a volume").growth = Some(sizes::Growth::Failed("full".into()));
+    member(&mut observed, 2).volume.as_mut().expect("a volume").growth =
+        Some(volume_sizes::Growth::Failed("full".into()));
     assert_eq!(held(&observed), [Reason::Scaling, Reason::StorageGrowthRefused]);
 }
 
 #[test]
 fn brokers_are_sent_a_changed_replication_factor() {
-    let mut mqc = founded();
+    let mut mqc = bootstrapped();
     let observed = seen(&mqc, started);
     for (recorded, given, told) in [(1, None, Some(3)), (3, None, None), (1, Some(1), None), (3, Some(1), Some(1))] {
         mqc.status.as_mut().expect("a status").replication = serde_json::from_value(json!({ "factor": recorded })).ok();
@@ -376,7 +377,7 @@ fn brokers_are_sent_a_changed_replication_factor() {
 
 #[test]
 fn if_no_broker_answers_all_stay_in_the_client_service() {
-    let mqc = founded();
+    let mqc = bootstrapped();
     let mut observed = seen(&mqc, started);
     for n in 0..3 {
         member(&mut observed, n).answer = Some(Err(silence(n)));
@@ -387,7 +388,7 @@ fn if_no_broker_answers_all_stay_in_the_client_service() {
 
 #[test]
 fn brokers_are_sent_changed_zones_but_not_unknown_ones() {
-    let mqc = founded();
+    let mqc = bootstrapped();
     let mut observed = seen(&mqc, started);
     pod(&mut observed, 2).zone = Some("zone-9".into());
     let told = decide(&mqc, &observed).membership.expect("told");
@@ -396,7 +397,7 @@ fn brokers_are_sent_changed_zones_but_not_unknown_ones() {
     pod(&mut observed, 2).zone = None;
     assert_eq!(decide(&mqc, &observed).membership, None);
     // A new member is listed once its pod has a node.
-    let mut larger = founded();
+    let mut larger = bootstrapped();
     larger.spec.members = 4;
     assert_eq!(decide(&larger, &observed).membership, None);
 }
@@ -404,17 +405,17 @@ fn brokers_are_sent_changed_zones_but_not_unknown_ones() {
 /// If the hash changed, an upgrade of the operator would renew every certificate.
 #[test]
 fn the_hash_of_the_certificate_names_is_stable() {
-    let mut mqc = founded();
+    let mut mqc = bootstrapped();
     mqc.spec.listeners.extra_sans = vec!["mq.example.org".into(), "10.0.0.1".into()];
     assert_eq!(certified(&cluster(&mqc, &ObservedCluster::default()), "authority"), "8343269aa80680a3");
 }
 
 #[test]
 fn a_new_leaf_certificate_restarts_no_member() {
-    let mqc = founded();
+    let mqc = bootstrapped();
     let mut observed = seen(&mqc, started);
     let issued = LeafPlan::Issue { id: "leaf-1".into() };
-    let mut renamed = founded();
+    let mut renamed = bootstrapped();
     renamed.spec.listeners.extra_sans = vec!["mq.example.org".into()];
     let plan = decide(&renamed, &observed);
     assert_eq!((&plan.leaf, plan.outdated.len()), (&issued, 0));

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use kube::runtime::events::{Event, EventType};
 
 use super::super::{
-    archives::Beginning,
+    archives::BootstrapMode,
     observe::ObservedCluster,
     plan::{BootstrapGuard, ClusterPlan},
     validate::ValidatedCluster,
@@ -15,8 +15,8 @@ use crate::{
         Reason, RestoreStatus, StandbyStatus,
     },
     broker_admin::{ArchiveBackup, ArchivePoint, ArchiveState, Promotion, SourceProgress},
-    formats::counted::counted,
-    pods::archive_store::place,
+    formats::pluralize::counted,
+    pods::archive_mounts::location,
     reconciler::status::event,
 };
 
@@ -63,7 +63,7 @@ pub fn archive(
                 matches!(said.state, ArchiveState::Healthy | ArchiveState::Lagging | ArchiveState::QueuesBehind);
             let has_begun = runs_spec && said.coordinator && works;
             status = ClusterArchiveStatus {
-                store: has_begun.then(|| place(&wanted.store)).or(status.store),
+                store: has_begun.then(|| location(&wanted.store)).or(status.store),
                 first_point: time_of(said.first_point),
                 last_point: time_of(said.last_point),
                 last_exact_point: time_of(said.last_exact_point),
@@ -99,12 +99,12 @@ pub fn standby(
         let known = before.filter(|_| reader.is_none_or(|reader| reader.health().is_none()));
         return Some(StandbyStatus { armed: standby.armed.clone(), ..said.or(known).unwrap_or_default() });
     }
-    if !cluster.archives.was_standby || !matches!(plan.guard, BootstrapGuard::Founded { .. }) {
+    if !cluster.archives.was_standby || !matches!(plan.guard, BootstrapGuard::Bootstrapped { .. }) {
         return before;
     }
     let before = before.unwrap_or_default();
-    let founded_at = observed.source().and_then(|source| source.founded_at_ms).map(time);
-    let promoted_at = founded_at.or(before.promoted_at.clone()).or_else(|| Some(now.to_string()));
+    let bootstrapped_at = observed.source().and_then(|source| source.founded_at_ms).map(time);
+    let promoted_at = bootstrapped_at.or(before.promoted_at.clone()).or_else(|| Some(now.to_string()));
     Some(match observed.source() {
         Some(source) => {
             let promotion = source.promotion.map(|promotion| match promotion {
@@ -135,8 +135,8 @@ pub fn restore(
         return Some(RestoreStatus { archive: Some(archive), started_at: Some(now.to_string()), ..Default::default() });
     }
     let before = before?;
-    let is_blank = matches!(plan.guard, BootstrapGuard::Found { .. } | BootstrapGuard::Standby);
-    let is_wanted = matches!(cluster.archives.beginning, Beginning::Restore { .. });
+    let is_blank = matches!(plan.guard, BootstrapGuard::Bootstrap { .. } | BootstrapGuard::Standby);
+    let is_wanted = matches!(cluster.archives.beginning, BootstrapMode::Restore { .. });
     let read = observed.source().filter(|_| before.archive.is_some() && !cluster.archives.was_standby);
     match read {
         None if before.archive.is_some() && is_blank && !is_wanted => None,

@@ -3,19 +3,19 @@
 use jiff::Timestamp;
 
 use super::super::{
-    canary, diverged,
+    canary, diverged_replicas,
     observe::{MemberFacts, ObservedCluster},
     plan::{BootstrapGuard, ClusterPlan},
     validate::ValidatedCluster,
 };
 use crate::{
-    api::v1alpha1::{ConditionType, DeletionPolicy, MOST_REPLICAS, Reason},
+    api::v1alpha1::{ConditionType, DeletionPolicy, MAX_REPLICAS, Reason},
     broker_admin::{AdminError, MemberState},
-    cluster_view::exposure,
-    formats::counted::{counted, there_are},
+    cluster_view::service_exposure,
+    formats::pluralize::{counted, there_are},
     reconciler::{
         blocker::Blocker,
-        conditions::{Truth, Verdict},
+        conditions::{ConditionState, ConditionStatus},
     },
 };
 
@@ -24,21 +24,21 @@ mod archives;
 mod authentication;
 mod backups;
 mod progressing;
-mod silent_nodes;
 mod slow_members;
-mod zone_faults;
+mod unreachable_nodes;
+mod zone_fault_tolerance;
 
-use super::planned::Planned;
+use super::planned_downtime::PlannedDowntime;
 use alarms::{publishers_wait, transient_queues_full};
 pub use archives::ArchiveFindings;
 pub use progressing::progressing;
-use silent_nodes::members_not_ready;
-use zone_faults::would_stop;
+use unreachable_nodes::members_not_ready;
+use zone_fault_tolerance::would_stop;
 
 /// The greatest `spec.members`.
-const MOST_MEMBERS: usize = 9;
+const MAX_MEMBERS: usize = 9;
 
-pub struct Picture<'a> {
+pub struct ConditionInputs<'a> {
     pub cluster: Option<&'a ValidatedCluster>,
     pub blockers: &'a [Blocker],
     pub observed: &'a ObservedCluster,
@@ -51,7 +51,7 @@ pub struct Picture<'a> {
     pub user_is_set: bool,
     /// Why the file of `spec.definitions` is not in effect.
     pub definitions: Option<(Reason, String)>,
-    pub was_founded: bool,
+    pub was_bootstrapped: bool,
     /// Does the spec differ from the last one that was completely in effect? `paused` does not count.
     pub changed: bool,
     /// Why a member cannot run with a new pod template.
@@ -59,7 +59,7 @@ pub struct Picture<'a> {
     /// Since when a change has been stuck.
     pub stuck_since: Option<Timestamp>,
     /// Members that are not ready because the operator adds, restarts or removes them.
-    pub planned: Planned,
+    pub planned: PlannedDowntime,
     pub archives: ArchiveFindings,
     /// Do the brokers start again after a hibernation?
     pub waking: bool,
@@ -68,7 +68,7 @@ pub struct Picture<'a> {
 }
 
 /// All present conditions, in reading order.
-pub fn all(picture: &Picture<'_>) -> Vec<(ConditionType, Verdict)> {
+pub fn all(picture: &ConditionInputs<'_>) -> Vec<(ConditionType, ConditionState)> {
     let always = [
         (ConditionType::Ready, ready(picture)),
         (ConditionType::Available, available(picture)),
@@ -86,22 +86,22 @@ pub fn all(picture: &Picture<'_>) -> Vec<(ConditionType, Verdict)> {
         (ConditionType::MemberSlow, slow_members::any(picture)),
         (ConditionType::BackupHealthy, backups::healthy(&picture.observed.schedules)),
         (ConditionType::BackupVerified, backups::verified(&picture.observed.schedules)),
-        (ConditionType::ExposureWarning, picture.cluster.and_then(|it| exposure::warning(&it.listeners))),
+        (ConditionType::ExposureWarning, picture.cluster.and_then(|it| service_exposure::warning(&it.listeners))),
     ];
     let sometimes = sometimes.into_iter().filter_map(|(type_, v)| Some((type_, v?)));
     always.into_iter().chain(sometimes).chain(picture.archives.conditions.iter().cloned()).collect()
 }
 
 /// Is the whole spec in effect? Unless the cluster is hibernated, a standby or handed over, it then also serves clients.
-pub fn ready(p: &Picture<'_>) -> Verdict {
+pub fn ready(p: &ConditionInputs<'_>) -> ConditionState {
     match not_ready(p).or_else(|| publishers_wait(p.observed)).or_else(|| deferred(p)) {
-        Some((reason, message)) => Verdict::new(Truth::False, reason, message),
+        Some((reason, message)) => ConditionState::new(ConditionStatus::False, reason, message),
         None if p.cluster.is_some_and(|c| c.hibernate) => {
-            Verdict::new(Truth::True, Reason::Hibernated, "no broker runs; the volumes are kept")
+            ConditionState::new(ConditionStatus::True, Reason::Hibernated, "no broker runs; the volumes are kept")
         }
         None => {
             if let Some((reason, message)) = &p.archives.closed {
-                return Verdict::new(Truth::True, *reason, message);
+                return ConditionState::new(ConditionStatus::True, *reason, message);
             }
             let count = p.cluster.map_or(0, |c| c.members.len());
             let fewer = p.cluster.and_then(|c| Some((c.wanted_factor, c.unreached_factor?)));
@@ -110,21 +110,21 @@ pub fn ready(p: &Picture<'_>) -> Verdict {
             let unknown = unknown.map_or_else(String::new, |zone| format!("; {zone}"));
             let past = if p.archives.is_past_standby { "; it was promoted, so standby changes nothing" } else { "" };
             let message = format!("{count} of {} ready{fewer}{unknown}{past}", there_are(count, "member"));
-            Verdict::new(Truth::True, Reason::AllMembersReady, message)
+            ConditionState::new(ConditionStatus::True, Reason::AllMembersReady, message)
         }
     }
 }
 
 /// A change that waits for a maintenance window. It is as intended, so it is neither `Reconciling` nor ever stuck.
-fn deferred(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn deferred(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     p.cluster?.deferred.of_spec().map(|waiting| (waiting.reason, waiting.message.clone()))
 }
 
 /// Says that queues get fewer replicas than `replication.factor` asks for.
 fn fewer_replicas(factor: i32, asked: i32) -> String {
-    let until = match asked > MOST_REPLICAS {
+    let until = match asked > MAX_REPLICAS {
         true => format!(
-            ": a queue has at most {MOST_REPLICAS}, however many members there are, so set it to {MOST_REPLICAS} or less"
+            ": a queue has at most {MAX_REPLICAS}, however many members there are, so set it to {MAX_REPLICAS} or less"
         ),
         false => format!(" until there are {asked} members"),
     };
@@ -132,17 +132,17 @@ fn fewer_replicas(factor: i32, asked: i32) -> String {
 }
 
 /// The first reason why the cluster is not Ready. The reasons are in the order of a cluster's start.
-fn not_ready(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn not_ready(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     members_differ(p).or_else(|| p.definitions.clone()).or_else(|| p.archives.unmet.first().cloned())
 }
 
 /// Definitions that are missing or refused. They hold up no other change.
-fn definitions_refused(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn definitions_refused(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     p.definitions.clone().filter(|(reason, _)| *reason == Reason::DefinitionsRefused)
 }
 
 /// As [`not_ready`], without the definitions.
-fn members_differ(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn members_differ(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     let Some(cluster) = p.cluster else { return p.blockers.first().map(|b| (b.reason, b.message.clone())) };
     if let BootstrapGuard::DataLost(why) = &p.plan.guard {
         return Some((Reason::DataLost, why.clone()));
@@ -168,16 +168,16 @@ fn members_differ(p: &Picture<'_>) -> Option<(Reason, String)> {
 }
 
 /// A change that is refused until a person acts. The cluster continues without it.
-fn refused(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
+fn refused(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
     let is_refusal = |blocker: &&Blocker| match blocker.reason {
-        Reason::StorageClassMissing if p.was_founded && !cluster.of_other_classes.is_empty() => true,
+        Reason::StorageClassMissing if p.was_bootstrapped && !cluster.of_other_classes.is_empty() => true,
         // These problems may end without a change of the spec, because somebody may still add a storage class or a
         // node.
         Reason::StorageClassMissing | Reason::Unschedulable => false,
         // Brokers continue with the authority that they know, so only a change of the spec is refused.
-        Reason::CertificatesInvalid => cluster.frozen && p.changed && p.was_founded,
+        Reason::CertificatesInvalid => cluster.frozen && p.changed && p.was_bootstrapped,
         // Members that run do not need it until they restart.
-        Reason::SecretMissing => p.changed || !p.was_founded,
+        Reason::SecretMissing => p.changed || !p.was_bootstrapped,
         _ => true,
     };
     let held = p.held.iter().chain(&p.plan.held);
@@ -203,7 +203,7 @@ fn is_held_for_good(held: &Blocker) -> bool {
 }
 
 /// Changes that wait because the cluster is paused.
-fn unapplied(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
+fn unapplied(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
     (cluster.paused && p.changed).then(|| {
         let message = "changes of the spec are not in effect, since spec.paused is true: set it to false to apply them, or undo them";
         (Reason::Paused, message.into())
@@ -212,7 +212,7 @@ fn unapplied(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, Str
 
 /// Is a change being put into effect? Receiving a backup or copying all queues does not count, since it may take very
 /// long.
-pub fn is_being_changed(p: &Picture<'_>) -> bool {
+pub fn is_being_changed(p: &ConditionInputs<'_>) -> bool {
     let Some(cluster) = p.cluster.filter(|c| !c.paused) else { return false };
     // The canary has its own deadline.
     let is_checked = cluster.rollout.can_roll_back()
@@ -232,43 +232,43 @@ pub fn is_being_changed(p: &Picture<'_>) -> bool {
 }
 
 /// Is the whole spec in effect?
-pub fn is_in_effect(p: &Picture<'_>) -> bool {
+pub fn is_in_effect(p: &ConditionInputs<'_>) -> bool {
     p.cluster.is_some_and(|c| !c.paused && !c.frozen)
         && p.failure.is_none()
         && not_ready(p).or_else(|| deferred(p)).is_none()
 }
 
-fn still_running(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn still_running(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     let running: Vec<&str> =
         p.observed.members.values().filter_map(|m| m.pod.as_ref()).map(|pod| pod.name.as_str()).collect();
     (!running.is_empty()).then(|| (Reason::Hibernated, format!("stopping {}", running.join(", "))))
 }
 
-fn incomplete(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
-    let trouble = trouble(p, cluster).into_iter().next();
+fn incomplete(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
+    let problem = lasting_problems(p, cluster).into_iter().next();
     let unready = unready(p, cluster);
     if p.waking && !unready.is_empty() {
         let message = format!("the brokers start again; not ready: {}", unready.join(", "));
-        return trouble.or(Some((Reason::Hibernated, message)));
+        return problem.or(Some((Reason::Hibernated, message)));
     }
     match &p.plan.guard {
-        BootstrapGuard::Wait(what) => return trouble.or_else(|| Some((Reason::WaitingForMembers, what.clone()))),
-        BootstrapGuard::Record { .. } | BootstrapGuard::Found { .. } => return Some(beginning(p)),
-        BootstrapGuard::Standby => return trouble.or_else(|| standing_by(p, cluster)),
-        BootstrapGuard::Founded { .. } | BootstrapGuard::DataLost(_) | BootstrapGuard::Foreign(_) => {}
+        BootstrapGuard::Wait(what) => return problem.or_else(|| Some((Reason::WaitingForMembers, what.clone()))),
+        BootstrapGuard::Record { .. } | BootstrapGuard::Bootstrap { .. } => return Some(beginning(p)),
+        BootstrapGuard::Standby => return problem.or_else(|| standing_by(p, cluster)),
+        BootstrapGuard::Bootstrapped { .. } | BootstrapGuard::DataLost(_) | BootstrapGuard::Foreign(_) => {}
     }
-    if let Some(found) = diverged::found(cluster, p.observed) {
+    if let Some(found) = diverged_replicas::found(cluster, p.observed) {
         return Some((found.reason, found.message));
     }
     if p.observed.quorum_member().is_none() {
         let who = unready.join(", ");
-        if !p.was_founded {
-            return trouble.or_else(|| Some((Reason::Bootstrapping, format!("the members are starting: {who}"))));
+        if !p.was_bootstrapped {
+            return problem.or_else(|| Some((Reason::Bootstrapping, format!("the members are starting: {who}"))));
         }
-        return trouble.or_else(|| Some((Reason::QuorumLost, format!("no member has a quorum; not ready: {who}"))));
+        return problem.or_else(|| Some((Reason::QuorumLost, format!("no member has a quorum; not ready: {who}"))));
     }
     if let Some((reason, lacking)) = p.archives.about(Reason::QueuesLackCopies) {
-        let why = trouble
+        let why = problem
             .map(|(_, why)| why)
             .or_else(|| unready.first().map(|_| format!("not ready: {}", unready.join(", "))));
         return Some((reason, why.map_or(lacking.clone(), |why| format!("{lacking}; {why}"))));
@@ -276,7 +276,7 @@ fn incomplete(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, St
     if !unready.is_empty() {
         let as_planned = || awaited(p, cluster).filter(|_| unplanned(p, cluster).is_empty());
         let otherwise = || (Reason::MembersNotReady, members_not_ready(p, cluster, &unready));
-        return trouble.or_else(as_planned).or_else(|| Some(otherwise()));
+        return problem.or_else(as_planned).or_else(|| Some(otherwise()));
     }
     if !p.user_is_set {
         return Some((Reason::SettingUser, "giving the brokers the user of the connection Secret".into()));
@@ -285,19 +285,19 @@ fn incomplete(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, St
 }
 
 /// A rolling update. With a canary, it lasts until the last member has passed.
-fn updating(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
+fn updating(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
     let gated = p.plan.rollout.waits.as_ref().map(|waits| (waits.reason, waits.message.clone()));
     gated
         .or_else(|| (!p.plan.outdated.is_empty()).then(|| (Reason::RollingOut, rolling(p, cluster))))
         .or_else(|| live_change(p))
 }
 
-fn live_change(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn live_change(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     p.plan.live.in_progress().map(|it| (it.reason, it.message.clone()))
 }
 
 /// Volumes that are growing, and members that are to leave.
-fn resizing(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn resizing(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     let held = p.plan.held.iter().chain(p.held).find(|b| b.reason == Reason::Scaling);
     let grows = p.plan.resize.values().find(|resize| resize.instead_of.is_none() && !resize.is_automatic);
     let message = held.map(|b| b.message.clone()).or_else(|| Some(format!("volumes are to grow to {}", grows?.size)));
@@ -305,11 +305,11 @@ fn resizing(p: &Picture<'_>) -> Option<(Reason, String)> {
 }
 
 /// What a new cluster is waiting for.
-fn beginning(p: &Picture<'_>) -> (Reason, String) {
+fn beginning(p: &ConditionInputs<'_>) -> (Reason, String) {
     match (p.archives.unmet.first(), &p.plan.restore) {
         (Some(unmet), _) => unmet.clone(),
         (None, Some(restore)) => (restore.state.reason, restore.state.message.clone()),
-        (None, None) if p.was_founded && matches!(p.plan.guard, BootstrapGuard::Record { .. }) => {
+        (None, None) if p.was_bootstrapped && matches!(p.plan.guard, BootstrapGuard::Record { .. }) => {
             (Reason::JoiningMembers, "marking new volumes with the cluster's id".into())
         }
         (None, None) => (Reason::Bootstrapping, "bootstrapping the cluster".into()),
@@ -317,7 +317,7 @@ fn beginning(p: &Picture<'_>) -> (Reason, String) {
 }
 
 /// What a standby is waiting for. Its members need not be ready.
-fn standing_by(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
+fn standing_by(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
     let is_silent = |number: &u32| p.observed.members.get(number).and_then(MemberFacts::health).is_none();
     let silent = cluster.members.iter().filter(|number| is_silent(number)).map(|number| cluster.names.pod(*number));
     let silent = silent.collect::<Vec<_>>().join(", ");
@@ -329,7 +329,7 @@ fn standing_by(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, S
     promotion().or_else(rolls).or_else(waits).or_else(|| live_change(p)).or_else(|| resizing(p)).or_else(reads)
 }
 
-fn rolling(p: &Picture<'_>, cluster: &ValidatedCluster) -> String {
+fn rolling(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> String {
     let left: Vec<String> = p.plan.outdated.iter().map(|n| cluster.names.pod(*n)).collect();
     let mut held = p.held.iter().chain(&p.plan.held);
     let held = held.find(|b| matches!(b.reason, Reason::RemovalHeld | Reason::SmallQueueWait));
@@ -339,23 +339,23 @@ fn rolling(p: &Picture<'_>, cluster: &ValidatedCluster) -> String {
     format!("members {state}: {}{held}", left.join(", "))
 }
 
-fn unready(p: &Picture<'_>, cluster: &ValidatedCluster) -> Vec<String> {
+fn unready(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Vec<String> {
     unready_among(p, cluster, |_| true)
 }
 
 /// Members that are not ready although the operator has not added or restarted them.
-fn unplanned(p: &Picture<'_>, cluster: &ValidatedCluster) -> Vec<String> {
+fn unplanned(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Vec<String> {
     unready_among(p, cluster, |number| !p.planned.contains_key(number))
 }
 
 /// What the operator waits for after it has added, restarted or removed members.
-fn awaited(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
+fn awaited(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
     let reason = *p.planned.values().max()?;
     let members = unready_among(p, cluster, |number| p.planned.contains_key(number));
     resizing(p).or_else(|| Some((reason, format!("waiting for {}", members.join(", ")))))
 }
 
-fn unready_among(p: &Picture<'_>, cluster: &ValidatedCluster, counts: impl Fn(&u32) -> bool) -> Vec<String> {
+fn unready_among(p: &ConditionInputs<'_>, cluster: &ValidatedCluster, counts: impl Fn(&u32) -> bool) -> Vec<String> {
     let absent = MemberFacts::default();
     let facts = |number: &u32| p.observed.members.get(number).unwrap_or(&absent);
     let members = cluster.members.iter().filter(|number| counts(number) && !facts(number).is_ready());
@@ -363,7 +363,7 @@ fn unready_among(p: &Picture<'_>, cluster: &ValidatedCluster, counts: impl Fn(&u
 }
 
 /// Problems that keep members from running and do not end by themselves.
-fn trouble(p: &Picture<'_>, cluster: &ValidatedCluster) -> Vec<(Reason, String)> {
+fn lasting_problems(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Vec<(Reason, String)> {
     let blocked = p
         .blockers
         .iter()
@@ -373,12 +373,12 @@ fn trouble(p: &Picture<'_>, cluster: &ValidatedCluster) -> Vec<(Reason, String)>
     let pod = |number: &u32| p.observed.members.get(number)?.pod.as_ref();
     let restarts = |number: &u32| p.plan.archives.is_promoting() && pod(number).is_some_and(|pod| pod.awaits_restart);
     let members = cluster.members.iter().filter(|number| !is_replaced(number) && !restarts(number));
-    let members = members.filter_map(|number| pod_trouble(p.observed.members.get(number)?, &cluster.names.namespace));
+    let members = members.filter_map(|number| pod_problem(p.observed.members.get(number)?, &cluster.names.namespace));
     blocked.map(|b| (b.reason, b.message.clone())).chain(members).collect()
 }
 
-fn pod_trouble(member: &MemberFacts, namespace: &str) -> Option<(Reason, String)> {
-    if let Some(obstacle) = &member.obstacle {
+fn pod_problem(member: &MemberFacts, namespace: &str) -> Option<(Reason, String)> {
+    if let Some(obstacle) = &member.start_blocker {
         return Some((Reason::MemberCannotStart, obstacle.clone()));
     }
     let pod = member.pod.as_ref()?;
@@ -434,49 +434,55 @@ pub fn state(member: &MemberFacts) -> String {
 }
 
 /// Can clients publish and consume?
-pub fn available(p: &Picture<'_>) -> Verdict {
+pub fn available(p: &ConditionInputs<'_>) -> ConditionState {
     let verdict = match (serving(p), &p.archives.closed) {
         // A hand-over needs the quorum.
         (lost, Some((Reason::HandingOver | Reason::HandedOver, _))) if lost.reason == Reason::QuorumLost => lost,
-        (_, Some((reason, message))) => Verdict::new(Truth::False, *reason, message),
+        (_, Some((reason, message))) => ConditionState::new(ConditionStatus::False, *reason, message),
         (verdict, None) => verdict,
     };
     match p.cluster {
         // A hibernated cluster serves until its brokers have stopped.
-        Some(cluster) if cluster.hibernate && verdict.status != Truth::True => {
-            Verdict::new(Truth::False, Reason::Hibernated, "hibernated: no broker runs")
+        Some(cluster) if cluster.hibernate && verdict.status != ConditionStatus::True => {
+            ConditionState::new(ConditionStatus::False, Reason::Hibernated, "hibernated: no broker runs")
         }
-        _ if p.waking && verdict.status != Truth::True => {
-            Verdict::new(Truth::False, Reason::Hibernated, "the brokers start again after the hibernation")
-        }
+        _ if p.waking && verdict.status != ConditionStatus::True => ConditionState::new(
+            ConditionStatus::False,
+            Reason::Hibernated,
+            "the brokers start again after the hibernation",
+        ),
         _ => verdict,
     }
 }
 
-fn serving(p: &Picture<'_>) -> Verdict {
+fn serving(p: &ConditionInputs<'_>) -> ConditionState {
     let serving = p.observed.members.values().filter(|m| m.pod.as_ref().is_some_and(|pod| pod.ready && pod.serving));
     let serving = serving.count();
     let pods = p.observed.members.values().filter(|m| m.pod.is_some()).count();
     match (p.observed.quorum_member(), p.observed.health().count()) {
         (Some(_), _) if serving > 0 => match publishers_wait(p.observed) {
-            Some((reason, message)) => Verdict::new(Truth::False, reason, message),
-            None => Verdict::new(
-                Truth::True,
+            Some((reason, message)) => ConditionState::new(ConditionStatus::False, reason, message),
+            None => ConditionState::new(
+                ConditionStatus::True,
                 Reason::Quorum,
                 format!("the cluster has a quorum; {} ready for connections", there_are(serving, "member")),
             ),
         },
-        (Some(_), _) => Verdict::new(Truth::False, Reason::WaitingForMembers, "no pod is ready to accept connections"),
-        (None, 0) if serving > 0 => Verdict::new(
-            Truth::Unknown,
+        (Some(_), _) => ConditionState::new(
+            ConditionStatus::False,
+            Reason::WaitingForMembers,
+            "no pod is ready to accept connections",
+        ),
+        (None, 0) if serving > 0 => ConditionState::new(
+            ConditionStatus::Unknown,
             Reason::NoAnswer,
             "no broker responds to the operator, though pods are Ready; is port 5690 open to it?",
         ),
-        (None, _) if !p.was_founded => {
-            Verdict::new(Truth::False, Reason::Bootstrapping, "the cluster is not bootstrapped yet")
+        (None, _) if !p.was_bootstrapped => {
+            ConditionState::new(ConditionStatus::False, Reason::Bootstrapping, "the cluster is not bootstrapped yet")
         }
-        (None, answers) => Verdict::new(
-            Truth::False,
+        (None, answers) => ConditionState::new(
+            ConditionStatus::False,
             Reason::QuorumLost,
             format!("no quorum: responses came from {answers} of {}", counted(pods, "broker")),
         ),
@@ -484,14 +490,14 @@ fn serving(p: &Picture<'_>) -> Verdict {
 }
 
 /// Does something need attention, even if the cluster serves?
-pub fn degraded(p: &Picture<'_>) -> Verdict {
+pub fn degraded(p: &ConditionInputs<'_>) -> ConditionState {
     match attention(p).or_else(|| definitions_refused(p)) {
-        Some((reason, message)) => Verdict::new(Truth::True, reason, message),
-        None => Verdict::new(Truth::False, Reason::Healthy, "nothing needs attention"),
+        Some((reason, message)) => ConditionState::new(ConditionStatus::True, reason, message),
+        None => ConditionState::new(ConditionStatus::False, Reason::Healthy, "nothing needs attention"),
     }
 }
 
-fn attention(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn attention(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     match &p.plan.guard {
         BootstrapGuard::DataLost(why) => return Some((Reason::DataLost, why.clone())),
         BootstrapGuard::Foreign(why) => return Some((Reason::ForeignDisk, why.clone())),
@@ -501,7 +507,7 @@ fn attention(p: &Picture<'_>) -> Option<(Reason, String)> {
     let Some(cluster) = p.cluster else { return blocker };
     // A loss, and any problem that may cause the next loss, is more important than a refused change.
     if let Some(lost) = lost(p, cluster) {
-        return trouble(p, cluster).into_iter().next().or(Some(lost));
+        return lasting_problems(p, cluster).into_iter().next().or(Some(lost));
     }
     if let Some(waiting) = publishers_wait(p.observed) {
         return Some(waiting);
@@ -509,8 +515,8 @@ fn attention(p: &Picture<'_>) -> Option<(Reason, String)> {
     if let Some(first) = not_retained_yet(p, cluster).or(blocker) {
         return Some(first);
     }
-    if let Some(trouble) = trouble(p, cluster).into_iter().next() {
-        return Some(trouble);
+    if let Some(problem) = lasting_problems(p, cluster).into_iter().next() {
+        return Some(problem);
     }
     if let Some(failure) = p.failure.as_ref().filter(|_| p.failure_lasts) {
         return Some((Reason::ApplyFailed, failure.clone()));
@@ -525,20 +531,20 @@ fn attention(p: &Picture<'_>) -> Option<(Reason, String)> {
     if let Some(blocked) = p.plan.held.iter().find(needs_somebody).or(cluster.auto_growth.problem.as_ref()) {
         return Some((blocked.reason, blocked.message.clone()));
     }
-    if let Some(trouble) = p.archives.attention() {
-        return Some(trouble);
+    if let Some(problem) = p.archives.attention() {
+        return Some(problem);
     }
-    if cluster.hibernate || !p.was_founded {
+    if cluster.hibernate || !p.was_bootstrapped {
         return None;
     }
-    if let Some(stuck) = diverged::stuck(p.observed) {
+    if let Some(stuck) = diverged_replicas::stuck(p.observed) {
         return Some(stuck);
     }
     let unplanned = unplanned(p, cluster);
     if !unplanned.is_empty() && !p.waking {
         return Some((Reason::MembersNotReady, members_not_ready(p, cluster, &unplanned)));
     }
-    if let Some(failing) = canary::healthy(cluster, p.observed).filter(|it| it.status == Truth::False) {
+    if let Some(failing) = canary::healthy(cluster, p.observed).filter(|it| it.status == ConditionStatus::False) {
         return Some((failing.reason, failing.message));
     }
     if let Some(full) = transient_queues_full(p.observed) {
@@ -548,20 +554,20 @@ fn attention(p: &Picture<'_>) -> Option<(Reason, String)> {
 }
 
 /// Replicas that are being copied or have to catch up, which needs nobody unless it makes no progress.
-fn catching_up(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn catching_up(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     let behind: u64 = p.observed.health().map(|(_, h)| h.groups.under_replicated + h.groups.lagging).sum();
     let message = || format!("replicas are behind or missing in {}", counted(behind, "group"));
     (behind > 0).then(|| (Reason::ReplicasCatchingUp, message()))
 }
 
 /// What a founded cluster has lost: its quorum, replicas or members.
-fn lost(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
+fn lost(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
     // Without the authority, the operator cannot ask the brokers, and so does not know what is lost.
     let cannot_ask = p.blockers.iter().any(|b| b.reason == Reason::CertificatesInvalid);
-    if cluster.hibernate || !p.was_founded || cannot_ask {
+    if cluster.hibernate || !p.was_bootstrapped || cannot_ask {
         return None;
     }
-    if let Some(found) = diverged::found(cluster, p.observed) {
+    if let Some(found) = diverged_replicas::found(cluster, p.observed) {
         return Some((found.reason, found.message));
     }
     if p.observed.quorum_member().is_none() && !p.observed.members.is_empty() && !p.waking {
@@ -589,7 +595,7 @@ fn lost(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)>
 
 /// Warns that a change to `Retain` is not in effect while the cluster is paused. A person may rely on `Retain` and
 /// delete the cluster.
-fn not_retained_yet(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
+fn not_retained_yet(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
     let mut volumes = p.observed.members.values().filter_map(|m| m.volume.as_ref());
     let goes = volumes.any(|volume| volume.owned && volume.waits_since.is_none());
     (cluster.paused && cluster.deletion_policy == DeletionPolicy::Retain && goes).then(|| {
@@ -599,17 +605,17 @@ fn not_retained_yet(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reas
 }
 
 /// Present only while the spec is not in effect (kstatus).
-pub fn reconciling(p: &Picture<'_>) -> Option<Verdict> {
+pub fn reconciling(p: &ConditionInputs<'_>) -> Option<ConditionState> {
     if stalled(p).is_some() || p.cluster.is_some_and(|c| c.paused) {
         return None;
     }
     let (reason, message) = not_ready(p)?;
-    Some(Verdict::new(Truth::True, reason, message))
+    Some(ConditionState::new(ConditionStatus::True, reason, message))
 }
 
 /// Present only while nothing continues until a person acts (kstatus).
-pub fn stalled(p: &Picture<'_>) -> Option<Verdict> {
-    let verdict = |reason, message: &str| Some(Verdict::new(Truth::True, reason, message));
+pub fn stalled(p: &ConditionInputs<'_>) -> Option<ConditionState> {
+    let verdict = |reason, message: &str| Some(ConditionState::new(ConditionStatus::True, reason, message));
     match (&p.plan.guard, p.cluster) {
         (BootstrapGuard::DataLost(why), _) => verdict(Reason::DataLost, why),
         (BootstrapGuard::Foreign(why), _) => verdict(Reason::ForeignDisk, why),
@@ -622,7 +628,7 @@ pub fn stalled(p: &Picture<'_>) -> Option<Verdict> {
 }
 
 /// A change that fails, or has made no progress for too long. It continues as soon as the cause is gone.
-fn stuck(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn stuck(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     if let Some(failure) = p.template_failure.as_ref().filter(|_| not_ready(p).is_some()) {
         return Some(failure.clone());
     }
@@ -636,19 +642,23 @@ fn stuck(p: &Picture<'_>) -> Option<(Reason, String)> {
 }
 
 /// Present only while `spec.paused` is set.
-pub fn paused(p: &Picture<'_>) -> Option<Verdict> {
+pub fn paused(p: &ConditionInputs<'_>) -> Option<ConditionState> {
     p.cluster.filter(|c| c.paused)?;
-    Some(Verdict::new(Truth::True, Reason::Paused, "spec.paused is true: the operator reports and changes nothing"))
+    Some(ConditionState::new(
+        ConditionStatus::True,
+        Reason::Paused,
+        "spec.paused is true: the operator reports and changes nothing",
+    ))
 }
 
 /// Can any single zone fail without harm? This depends on the zones of the nodes, and on what brokers report about
 /// replicas.
-pub fn zone_fault_tolerant(p: &Picture<'_>) -> Verdict {
-    let no = |reason, message: String| Verdict::new(Truth::False, reason, message);
+pub fn zone_fault_tolerant(p: &ConditionInputs<'_>) -> ConditionState {
+    let no = |reason, message: String| ConditionState::new(ConditionStatus::False, reason, message);
     let Some(cluster) = p.cluster else {
         return match p.blockers.iter().any(|b| b.reason == Reason::MadeElsewhere) {
-            true => Verdict::new(Truth::Unknown, Reason::MadeElsewhere, "no broker may run"),
-            false => Verdict::new(Truth::Unknown, Reason::InvalidSpec, "the spec is invalid"),
+            true => ConditionState::new(ConditionStatus::Unknown, Reason::MadeElsewhere, "no broker may run"),
+            false => ConditionState::new(ConditionStatus::Unknown, Reason::InvalidSpec, "the spec is invalid"),
         };
     };
     if cluster.hibernate {
@@ -662,14 +672,18 @@ pub fn zone_fault_tolerant(p: &Picture<'_>) -> Verdict {
         return no(outgrown.reason, outgrown.message.clone());
     }
     if p.plan.guard == BootstrapGuard::Standby {
-        return Verdict::new(Truth::Unknown, Reason::Standby, "a standby has one replica of its queues");
+        return ConditionState::new(
+            ConditionStatus::Unknown,
+            Reason::Standby,
+            "a standby has one replica of its queues",
+        );
     }
-    if let Some(found) = diverged::found(cluster, p.observed) {
+    if let Some(found) = diverged_replicas::found(cluster, p.observed) {
         return no(found.reason, found.message);
     }
     let answers: Vec<_> = p.observed.health().collect();
-    if answers.is_empty() || !p.was_founded {
-        return Verdict::new(Truth::Unknown, Reason::NoAnswer, "no broker can say yet");
+    if answers.is_empty() || !p.was_bootstrapped {
+        return ConditionState::new(ConditionStatus::Unknown, Reason::NoAnswer, "no broker can say yet");
     }
     let zones: Vec<Option<&str>> =
         cluster.members.iter().map(|n| p.observed.members.get(n)?.pod.as_ref()?.zone.as_deref()).collect();
@@ -686,7 +700,7 @@ pub fn zone_fault_tolerant(p: &Picture<'_>) -> Verdict {
         return no(Reason::ReplicasNotSpread, why);
     }
     match answers.len() == cluster.members.len() {
-        true => Verdict::new(Truth::True, Reason::EveryQueueSpansZones, "any one zone may be lost"),
+        true => ConditionState::new(ConditionStatus::True, Reason::EveryQueueSpansZones, "any one zone may be lost"),
         false => no(
             Reason::NoAnswer,
             format!("responses came from only {} of {}", answers.len(), counted(cluster.members.len(), "broker")),
@@ -695,8 +709,8 @@ pub fn zone_fault_tolerant(p: &Picture<'_>) -> Verdict {
 }
 
 /// Advises to add a member and remove one, or the reverse in a cluster that has as many members as the spec allows.
-fn too_few_zones(p: &Picture<'_>, zones: usize, members: usize) -> String {
-    let for_now = if members < MOST_MEMBERS { members + 1 } else { members - 1 };
+fn too_few_zones(p: &ConditionInputs<'_>, zones: usize, members: usize) -> String {
+    let for_now = if members < MAX_MEMBERS { members + 1 } else { members - 1 };
     let advice = match p.observed.rebalance.is_intended {
         true => "the operator moves a member once another zone has been in service for placement.rebalanceAfterSeconds; status.leaving shows a move, and status.rebalanceFailures the next attempt after a failed one".to_owned(),
         false => format!(
@@ -710,7 +724,7 @@ fn too_few_zones(p: &Picture<'_>, zones: usize, members: usize) -> String {
 }
 
 /// Why the member's zone is unknown.
-fn unknown_zone(p: &Picture<'_>, cluster: &ValidatedCluster, member: u32) -> String {
+fn unknown_zone(p: &ConditionInputs<'_>, cluster: &ValidatedCluster, member: u32) -> String {
     let (name, key) = (cluster.names.pod(member), &cluster.template.topology_key);
     let pod = p.observed.members.get(&member).and_then(|m| m.pod.as_ref());
     match pod.and_then(|pod| Some((pod.node.as_ref()?, pod.node_known))) {

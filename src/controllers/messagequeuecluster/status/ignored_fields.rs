@@ -9,18 +9,18 @@ use crate::{
     pods::pod_template::merge::without_removals,
     reconciler::{
         blocker::Blocker,
-        conditions::{Truth, Verdict},
+        conditions::{ConditionState, ConditionStatus},
     },
 };
 
 /// A message names at most this many fields.
-const MOST_NAMED: usize = 10;
+const MAX_NAMED: usize = 10;
 
-pub fn condition(spec: &MessageQueueClusterSpec) -> Option<(ConditionType, Verdict)> {
+pub fn condition(spec: &MessageQueueClusterSpec) -> Option<(ConditionType, ConditionState)> {
     let found = [disabled_listeners(&spec.listeners), spec.pod.as_ref().and_then(unknown_in_pod)];
     let messages = Vec::from_iter(found.iter().flatten().map(|it| it.message.as_str()));
     let reason = found.iter().flatten().next()?.reason;
-    Some((ConditionType::FieldsIgnored, Verdict::new(Truth::True, reason, messages.join(". Also, "))))
+    Some((ConditionType::FieldsIgnored, ConditionState::new(ConditionStatus::True, reason, messages.join(". Also, "))))
 }
 
 /// The API server fills in `enabled: false`, so a listener that lacks the field looks like one that was switched off.
@@ -36,7 +36,7 @@ fn disabled_listeners(listeners: &ListenersSpec) -> Option<Blocker> {
 fn unknown_in_pod(given: &Value) -> Option<Blocker> {
     let (given, mut paths) = (without_removals(given), Vec::new());
     add_dropped(&given, &json!(PodTemplateSpec::deserialize(&given).ok()?), "pod", &mut paths);
-    paths.truncate(MOST_NAMED);
+    paths.truncate(MAX_NAMED);
     let message = format!(
         "unknown in a pod template: {}; check spelling and indentation, unless Kubernetes added the field after 1.33",
         paths.join(", ")

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// A change is stuck after this time without progress. Deployments have the same default.
-pub const PATIENCE: Duration = Duration::from_secs(600);
+pub const TIMEOUT: Duration = Duration::from_secs(600);
 /// Allowed between the clocks of the operator and the API server.
 pub const SKEW: Duration = Duration::from_secs(30);
 
@@ -47,7 +47,7 @@ fn without(given: Value, default: &Value) -> Value {
 /// then counts as in effect if the cluster was Ready or founded.
 pub fn in_effect(mqc: &MessageQueueCluster, before: &MessageQueueClusterStatus) -> Option<String> {
     let known = before.applied_spec.clone();
-    known.or_else(|| (before.is(ConditionType::Ready) || before.was_founded()).then(|| digest(&mqc.spec)))
+    known.or_else(|| (before.is(ConditionType::Ready) || before.was_bootstrapped()).then(|| digest(&mqc.spec)))
 }
 
 /// The remaining work, at its lowest since the last change of the spec. `since` is when it reached that point.
@@ -89,10 +89,10 @@ pub fn next(
 
 /// Since when a change has been stuck; None if it is not.
 pub fn stuck_since(progress: &ProgressStatus, now: Timestamp) -> Option<Timestamp> {
-    progress.since.parse().ok().filter(|since| elapsed(*since, now) >= PATIENCE)
+    progress.since.parse().ok().filter(|since| elapsed(*since, now) >= TIMEOUT)
 }
 
-/// Why a member cannot run with a new pod template. It is reported long before [`PATIENCE`] ends, because GitOps tools
+/// Why a member cannot run with a new pod template. It is reported long before [`TIMEOUT`] ends, because GitOps tools
 /// apply no revert while they wait. `changed`: the spec differs from the last one that was in effect.
 pub fn template_failure(
     cluster: &ValidatedCluster,

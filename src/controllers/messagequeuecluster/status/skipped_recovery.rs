@@ -3,12 +3,15 @@
 
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Reason},
-    reconciler::conditions::{Truth, Verdict},
+    reconciler::conditions::{ConditionState, ConditionStatus},
 };
 
-pub fn condition(mqc: &MessageQueueCluster, status: &MessageQueueClusterStatus) -> Option<(ConditionType, Verdict)> {
+pub fn condition(
+    mqc: &MessageQueueCluster,
+    status: &MessageQueueClusterStatus,
+) -> Option<(ConditionType, ConditionState)> {
     let recovery = mqc.spec.bootstrap.as_ref()?.recovery.as_ref()?;
-    if !status.was_founded() || status.restore.is_some() || status.standby.is_some() {
+    if !status.was_bootstrapped() || status.restore.is_some() || status.standby.is_some() {
         return None;
     }
     let source = match (&recovery.backup, &recovery.archive) {
@@ -19,5 +22,5 @@ pub fn condition(mqc: &MessageQueueCluster, status: &MessageQueueClusterStatus) 
     let message = format!(
         "bootstrap.recovery has no effect, since the volumes had data already, so messages of {source} may be missing. To get them, restore into a cluster of another name. If the volumes have the right data, remove the field"
     );
-    Some((ConditionType::RecoverySkipped, Verdict::new(Truth::True, Reason::VolumesHaveData, message)))
+    Some((ConditionType::RecoverySkipped, ConditionState::new(ConditionStatus::True, Reason::VolumesHaveData, message)))
 }

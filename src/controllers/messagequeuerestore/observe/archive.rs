@@ -6,9 +6,9 @@ use kube::{Api, ResourceExt};
 
 use crate::{
     api::v1alpha1::{ArchiveReading, ArchiveToRestore, MessageQueueCluster, MessageQueueRestore, Reason},
-    pods::archive_store::{Access, MountedArchive, is_same},
-    reconciler::{Context, Doing, Error, blocker::Blocker},
-    resources::snapshots::archived,
+    pods::archive_mounts::{Access, MountedArchive, is_same},
+    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    resources::volume_snapshots::archived,
 };
 
 /// The archive, or why it cannot be read. None if the restore names snapshots, or a backup that is not known to be

@@ -14,10 +14,10 @@ use crate::{
 };
 
 /// How long the clean-up waits for a pod to end. The pod's node may be unreachable.
-const POD_PATIENCE: Duration = Duration::from_secs(60);
+const POD_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the clean-up is retried after the restore was deleted, if the cluster does not answer. While the restore
 /// exists, there is no limit.
-const DELETION_PATIENCE: Duration = Duration::from_secs(120);
+const DELETION_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) fn step(
     restore: &MessageQueueRestore,
@@ -27,7 +27,7 @@ pub(super) fn step(
 ) -> RestoreStep {
     let failure = status.failure.as_ref();
     let failed_at = failure.and_then(|failure| failure.at.parse().ok()).unwrap_or(now);
-    let after = |at: Timestamp, patience: Duration| elapsed(at, now) >= patience;
+    let after = |at: Timestamp, timeout: Duration| elapsed(at, now) >= timeout;
     let abandoner = job_name(restore, "abandon");
     let loaders: Vec<String> = observed.loaders.jobs.keys().filter(|name| **name != abandoner).cloned().collect();
     if !loaders.is_empty() {
@@ -44,7 +44,7 @@ pub(super) fn step(
             abandon_command(restore)
         )));
     }
-    if observed.loaders.running.iter().any(|pod| !pod.starts_with(&abandoner)) && !after(failed_at, POD_PATIENCE) {
+    if observed.loaders.running.iter().any(|pod| !pod.starts_with(&abandoner)) && !after(failed_at, POD_TIMEOUT) {
         return RestoreStep::Await;
     }
     let job = observed.loaders.jobs.get(&abandoner);
@@ -58,7 +58,7 @@ pub(super) fn step(
         return RestoreStep::End((!is_known).then(|| why.clone()));
     }
     let held_since = restore.metadata.deletion_timestamp.as_ref().map(|deleted| deleted.0.max(failed_at));
-    if held_since.is_some_and(|at| after(at, DELETION_PATIENCE)) {
+    if held_since.is_some_and(|at| after(at, DELETION_TIMEOUT)) {
         return RestoreStep::End(Some(format!(
             "the partial data could not be removed, since the cluster does not respond; once it does, this command removes it: {}",
             abandon_command(restore)

@@ -6,8 +6,8 @@ use serde::Deserialize;
 use super::{super::observe::ObservedRestore, RestoreStep, ended, job_name, too_late};
 use crate::{
     api::v1alpha1::{ArchiveReading, LostMessagesStatus, MessageQueueRestore, Reason},
-    backup_recovery::archive_advice::Mistake,
-    formats::counted::counted,
+    backup_recovery::archive_error_hints::Misconfiguration,
+    formats::pluralize::counted,
     reconciler::blocker::Blocker,
     resources::jobs::observe::LoaderFacts,
 };
@@ -57,8 +57,8 @@ pub(super) fn step(
     if let Some(why) = job.and_then(|job| mistaken(restore, job)).or_else(|| ended(restore, observed)).or(unusable) {
         return RestoreStep::GiveUp(why);
     }
-    let state = match job.and_then(trouble) {
-        Some(trouble) => Blocker { reason: Reason::RestoreBlocked, message: format!("Job {name}: {trouble}") },
+    let state = match job.and_then(job_problem) {
+        Some(problem) => Blocker { reason: Reason::RestoreBlocked, message: format!("Job {name}: {problem}") },
         None => Blocker { reason: Reason::Restoring, message: progress(restore, reading, &name) },
     };
     let earlier: Vec<String> = observed.loaders.jobs.keys().filter(|other| **other != name).cloned().collect();
@@ -100,22 +100,22 @@ fn progress(restore: &MessageQueueRestore, reading: &ArchiveReading, job: &str) 
 
 /// Ends the restore at the Job's first failure if the store or the keys are wrong.
 fn mistaken(restore: &MessageQueueRestore, job: &LoaderFacts) -> Option<Blocker> {
-    let mistake = Mistake::of_advice(job.advice.as_ref()?)?;
+    let mistake = Misconfiguration::of_advice(job.advice.as_ref()?)?;
     let section = match &restore.spec.from.archive {
         None => "the backup's status.archive",
-        Some(asked) if asked.store.is_some() || (asked.encryption.is_some() && mistake != Mistake::Store) => {
+        Some(asked) if asked.store.is_some() || (asked.encryption.is_some() && mistake != Misconfiguration::Store) => {
             "from.archive"
         }
         Some(asked) if asked.after_failover => "the cluster's spec.standby",
         Some(_) => "the cluster's spec.archive",
     };
     let reason = if job.damage.is_some() { Reason::NotRestorable } else { Reason::RestoreRefused };
-    let message = format!("{}; then create another restore", mistake.explained(job.trouble.as_ref()?, section));
+    let message = format!("{}; then create another restore", mistake.explained(job.problem.as_ref()?, section));
     Some(Blocker { reason, message })
 }
 
-fn trouble(job: &LoaderFacts) -> Option<String> {
+fn job_problem(job: &LoaderFacts) -> Option<String> {
     let advice = "if the node's disk is too small, make a restore with from.scratchSize";
     let evicted = job.evicted.as_ref().map(|why| format!("its pod was evicted: {}; {advice}", why.trim_end()));
-    evicted.or_else(|| job.trouble.clone())
+    evicted.or_else(|| job.problem.clone())
 }

@@ -3,7 +3,9 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Thing, request::path};
+use super::{
+    BrokerObject, Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, management_request::path,
+};
 use crate::api::v1alpha1::topology::{BindingSpec, DestinationType, Ownership};
 
 impl BindingSpec {
@@ -24,7 +26,7 @@ impl BindingSpec {
     }
 }
 
-impl Thing for BindingSpec {
+impl BrokerObject for BindingSpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }

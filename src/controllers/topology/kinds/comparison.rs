@@ -20,7 +20,7 @@ pub enum Comparison {
 
 impl Comparison {
     /// For a thing that `request` declares and also changes. `wanted` has the fields that its `row` should have.
-    pub(super) fn of_changeable(row: Option<&Value>, wanted: &Value, request: Request) -> Self {
+    pub(super) fn of_mutable(row: Option<&Value>, wanted: &Value, request: Request) -> Self {
         let Some(row) = row else { return Self::Missing(vec![request]) };
         let differing = fields(wanted).filter(|(name, value)| row[name] != **value);
         Self::of_differences(differing.map(|(name, _)| name.as_str()).collect(), vec![request])
@@ -31,7 +31,7 @@ impl Comparison {
     }
 
     /// For a thing that exists and cannot change. Both values are objects with the names that the spec has.
-    pub(super) fn of_fixed(key: &Key, present: &Value, wanted: &Value) -> Self {
+    pub(super) fn of_immutable(key: &Key, present: &Value, wanted: &Value) -> Self {
         let Some(name) = differing(present, wanted).first().copied() else { return Self::Same };
         let shown = |value: &Value| match value {
             Value::Null => "not set".to_owned(),

@@ -3,16 +3,16 @@
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes, Thing,
-    queues::{counts_path, unless_messages},
-    request::path,
+    BrokerObject, Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes,
+    management_request::path,
+    queues::{counts_path, deletion_if_empty},
 };
 use crate::api::v1alpha1::topology::{ExchangeSpec, Ownership};
 
 /// The name of the queue with an exchange's delayed messages begins with this.
 pub(super) const DELAYED: &str = "amq.delayed.";
 
-impl Thing for ExchangeSpec {
+impl BrokerObject for ExchangeSpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }
@@ -40,12 +40,12 @@ impl Thing for ExchangeSpec {
             let body = json!({ "type": exchange_type, "durable": durable, "auto_delete": auto_delete, "arguments": arguments });
             return Ok(Comparison::Missing(vec![Request::put(path(&["exchanges", vhost, name]), body)]));
         };
-        let flags = Comparison::of_fixed(
+        let flags = Comparison::of_immutable(
             &key,
             &json!({ "type": row["type"], "durable": row["durable"], "autoDelete": row["auto_delete"] }),
             &json!({ "type": exchange_type, "durable": durable, "autoDelete": auto_delete }),
         );
-        Ok(flags.or_else(|| Comparison::of_fixed(&key, &row["arguments"], &json!(arguments))))
+        Ok(flags.or_else(|| Comparison::of_immutable(&key, &row["arguments"], &json!(arguments))))
     }
 
     /// Delayed messages wait in a queue that is deleted with their exchange. The type in the spec does not tell whether
@@ -61,6 +61,9 @@ impl Thing for ExchangeSpec {
         }
         let request = Request::delete(path(&["exchanges", &self.vhost, &self.name]));
         let delayed = format!("{DELAYED}{}", self.name);
-        unless_messages(found.as_array().into_iter().flatten().filter(|queue| queue["name"] == delayed), vec![request])
+        deletion_if_empty(
+            found.as_array().into_iter().flatten().filter(|queue| queue["name"] == delayed),
+            vec![request],
+        )
     }
 }

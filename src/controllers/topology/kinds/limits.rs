@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Key, Listed, Listing, Request, comparison::differing, request::path};
+use super::{Key, Listed, Listing, Request, comparison::differing, management_request::path};
 use crate::{
     api::v1alpha1::topology::{PublishRates, UserLimits, VhostLimits},
     formats::quantity::quantity_bytes,
@@ -12,13 +12,13 @@ use crate::{
 pub const WITH_QUOTAS: u32 = 11;
 
 /// A limit's name in the management API, and its value in a spec.
-type Named = (&'static str, Option<i64>);
+type NamedLimit = (&'static str, Option<i64>);
 
 fn bytes(quantity: Option<&str>) -> Option<i64> {
     quantity_bytes(quantity?).map(|bytes| bytes as i64)
 }
 
-fn named_rates(rates: &PublishRates) -> [Named; 2] {
+fn named_rates(rates: &PublishRates) -> [NamedLimit; 2] {
     [
         ("max-publish-bytes-per-second", bytes(rates.publish_bytes_per_second.as_deref())),
         ("max-publish-messages-per-second", rates.publish_messages_per_second.map(i64::from)),
@@ -26,7 +26,7 @@ fn named_rates(rates: &PublishRates) -> [Named; 2] {
 }
 
 /// A later value replaces an earlier one. A negative number means no limit.
-fn as_listed(named: impl Iterator<Item = Named>) -> Value {
+fn as_listed(named: impl Iterator<Item = NamedLimit>) -> Value {
     let set: std::collections::BTreeMap<_, _> = named.filter_map(|(name, limit)| Some((name, limit?))).collect();
     set.into_iter().filter(|(_, limit)| *limit >= 0).collect()
 }

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Restriction, Source, Thing, request::path,
+    BrokerObject, Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Restriction, Source,
+    management_request::path,
 };
 use crate::api::v1alpha1::topology::{Grantee, Ownership, PermissionSpec, TopicPermissionSpec, TopicPermissions};
 
@@ -17,7 +18,7 @@ fn source_of(grantee: &Grantee) -> Source<'_> {
     }
 }
 
-impl Thing for PermissionSpec {
+impl BrokerObject for PermissionSpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }
@@ -49,7 +50,7 @@ impl Thing for PermissionSpec {
     fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         let wanted = json!(self.permissions);
         let request = Request::put(path(&["permissions", &self.grantee.vhost, inputs.user]), wanted.clone());
-        Ok(Comparison::of_changeable(listed.row(&self.key(inputs.user)).as_ref(), &wanted, request))
+        Ok(Comparison::of_mutable(listed.row(&self.key(inputs.user)).as_ref(), &wanted, request))
     }
 
     fn deletion(&self, user: &str, _: &Value) -> Deletion {
@@ -57,7 +58,7 @@ impl Thing for PermissionSpec {
     }
 }
 
-impl Thing for TopicPermissionSpec {
+impl BrokerObject for TopicPermissionSpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }
@@ -82,7 +83,7 @@ impl Thing for TopicPermissionSpec {
         Some(Restriction::of_topics(self.key(inputs.user), json!(self.permissions)))
     }
 
-    fn fallback(&self) -> Option<Box<dyn Thing>> {
+    fn fallback(&self) -> Option<Box<dyn BrokerObject>> {
         let permissions =
             TopicPermissions { exchange: self.permissions.exchange.clone(), write: NO_KEY.into(), read: NO_KEY.into() };
         Some(Box::new(Self { permissions, ..self.clone() }))
@@ -91,7 +92,7 @@ impl Thing for TopicPermissionSpec {
     fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         let wanted = json!(self.permissions);
         let request = Request::put(path(&["topic-permissions", &self.grantee.vhost, inputs.user]), wanted.clone());
-        Ok(Comparison::of_changeable(listed.row(&self.key(inputs.user)).as_ref(), &wanted, request))
+        Ok(Comparison::of_mutable(listed.row(&self.key(inputs.user)).as_ref(), &wanted, request))
     }
 
     fn deletion(&self, user: &str, _: &Value) -> Deletion {

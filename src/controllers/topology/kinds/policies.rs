@@ -2,16 +2,19 @@
 
 use serde_json::{Value, json};
 
-use super::{Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Thing, request::path};
+use super::{
+    BrokerObject, Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request,
+    management_request::path,
+};
 use crate::api::v1alpha1::topology::{OperatorPolicySpec, Ownership, PolicyRule, PolicySpec};
 
 fn compare(rule: &PolicyRule, apply_to: Value, route: &str, row: Option<Value>) -> Comparison {
     let PolicyRule { name, vhost, pattern, priority, definition } = rule;
     let wanted = json!({ "pattern": pattern, "apply-to": apply_to, "priority": priority, "definition": definition });
-    Comparison::of_changeable(row.as_ref(), &wanted, Request::put(path(&[route, vhost, name]), wanted.clone()))
+    Comparison::of_mutable(row.as_ref(), &wanted, Request::put(path(&[route, vhost, name]), wanted.clone()))
 }
 
-impl Thing for PolicySpec {
+impl BrokerObject for PolicySpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }
@@ -37,7 +40,7 @@ impl Thing for PolicySpec {
     }
 }
 
-impl Thing for OperatorPolicySpec {
+impl BrokerObject for OperatorPolicySpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }
@@ -58,7 +61,7 @@ impl Thing for OperatorPolicySpec {
         Deletion::By(vec![Request::delete(path(&["operator-policies", &self.rule.vhost, &self.rule.name]))])
     }
 
-    fn beyond_teams(&self) -> Option<String> {
+    fn forbidden_for_teams(&self) -> Option<String> {
         Some("an OperatorPolicy counts only in the cluster's namespace: write a Policy".to_owned())
     }
 }

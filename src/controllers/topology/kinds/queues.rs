@@ -2,13 +2,16 @@
 
 use serde_json::{Value, json};
 
-use super::{Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Thing, request::path};
+use super::{
+    BrokerObject, Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request,
+    management_request::path,
+};
 use crate::api::v1alpha1::topology::{Ownership, QueueSpec};
 
 pub(super) const TYPE: &str = "x-queue-type";
 /// The argument with the replication factor that Kafka clients see. A reassignment changes it, also in a plain stream.
 pub(super) const KAFKA_REPLICAS: &str = "x-kafka-replicas";
-pub(super) const MOST_PARTITIONS: i32 = 1000;
+pub(super) const MAX_PARTITIONS: i32 = 1000;
 /// Brokers before this machine version accept the argument of message groups, and ignore it.
 const WITH_MESSAGE_GROUPS: u32 = 11;
 const GROUP_BY: &str = "x-message-group-by";
@@ -20,7 +23,7 @@ impl QueueSpec {
     }
 }
 
-impl Thing for QueueSpec {
+impl BrokerObject for QueueSpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }
@@ -33,7 +36,7 @@ impl Thing for QueueSpec {
         (self.named_type()? == "stream").then_some(Feature::Streams)
     }
 
-    fn field_beyond(&self, machine_version: u32) -> Option<&'static str> {
+    fn unsupported_field(&self, machine_version: u32) -> Option<&'static str> {
         (self.arguments.contains_key(GROUP_BY) && machine_version < WITH_MESSAGE_GROUPS).then_some(GROUP_BY)
     }
 
@@ -61,7 +64,7 @@ impl Thing for QueueSpec {
         // The cluster adds the default type of the virtual host to the arguments.
         let present_type = type_of(&row);
         let wanted_type = named.unwrap_or_else(|| present_type.clone());
-        let flags = Comparison::of_fixed(
+        let flags = Comparison::of_immutable(
             &key,
             &json!({
                 "type": present_type, "durable": row["durable"], "autoDelete": row["auto_delete"],
@@ -73,7 +76,7 @@ impl Thing for QueueSpec {
             arguments.as_object_mut().and_then(|arguments| arguments.remove(TYPE));
             arguments.as_object_mut().and_then(|arguments| arguments.remove(KAFKA_REPLICAS));
         }
-        Ok(flags.or_else(|| Comparison::of_fixed(&key, &row["arguments"], &arguments)))
+        Ok(flags.or_else(|| Comparison::of_immutable(&key, &row["arguments"], &arguments)))
     }
 
     fn before_deletion(&self) -> Option<String> {
@@ -90,7 +93,7 @@ impl Thing for QueueSpec {
         // The conditions cover the time since the counts were read, but streams ignore them.
         let (path, if_empty) = (path(&["queues", &self.vhost, &self.name]), self.delete_if_empty);
         let request = Request::delete(format!("{path}?if-empty={if_empty}&if-unused={}", self.delete_if_unused));
-        unless_messages(if_empty.then_some(found), vec![request])
+        deletion_if_empty(if_empty.then_some(found), vec![request])
     }
 }
 
@@ -108,7 +111,7 @@ pub(super) fn kafka_topic_of(row: &Value) -> Option<&str> {
 /// The same with the partition's number.
 pub(super) fn kafka_partition_of(row: &Value) -> Option<(&str, i32)> {
     let (topic, number) = row["name"].as_str()?.rsplit_once('#')?;
-    let number = number.parse().ok().filter(|number| (0..MOST_PARTITIONS).contains(number))?;
+    let number = number.parse().ok().filter(|number| (0..MAX_PARTITIONS).contains(number))?;
     (row["arguments"]["x-kafka-topic"] == topic).then_some((topic, number))
 }
 
@@ -118,7 +121,7 @@ pub(super) fn counts_path(segments: &[&str]) -> String {
 }
 
 /// The deletion by `requests`, if all these queues of an answer to [`counts_path`] are known to be empty.
-pub(super) fn unless_messages<'a>(queues: impl IntoIterator<Item = &'a Value>, requests: Vec<Request>) -> Deletion {
+pub(super) fn deletion_if_empty<'a>(queues: impl IntoIterator<Item = &'a Value>, requests: Vec<Request>) -> Deletion {
     let mut deletion = Deletion::By(requests);
     for queue in queues {
         let name = &queue["name"];

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes, Thing,
-    queues::{MOST_PARTITIONS, TYPE, counts_path, kafka_topic_of, type_of, unless_messages},
-    request::path,
+    BrokerObject, Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes,
+    management_request::path,
+    queues::{MAX_PARTITIONS, TYPE, counts_path, deletion_if_empty, kafka_topic_of, type_of},
 };
 use crate::api::v1alpha1::topology::{BindingSpec, DestinationType, Ownership, SuperStreamSpec, Table};
 
@@ -43,7 +43,7 @@ fn normal(config: &Value) -> BTreeSet<String> {
 /// The super stream and the partition's number, if a listed binding makes the stream `NAME-NUMBER` that partition.
 pub(super) fn numbered_partition_of(binding: &Value) -> Option<(&str, i32)> {
     let (name, number) = binding["destination"].as_str()?.rsplit_once('-')?;
-    let number = number.parse().ok().filter(|number| (0..MOST_PARTITIONS).contains(number))?;
+    let number = number.parse().ok().filter(|number| (0..MAX_PARTITIONS).contains(number))?;
     let is_own = matches!(binding["source"].as_str()?.strip_prefix(name), Some("" | ".by-key"));
     (is_own && binding["destination_type"] == "queue" && binding["arguments"][ORDER] == number)
         .then_some((name, number))
@@ -151,7 +151,7 @@ impl SuperStreamSpec {
         for (listing, route, name, body) in parts {
             let key = Key::new(listing, &self.vhost, &[name]);
             let typed = |it: &Value| json!({ "type": it.get("type").cloned().unwrap_or_else(|| type_of(it)) });
-            match listed.row(&key).map(|row| Comparison::of_fixed(&key, &typed(&row), &typed(body))) {
+            match listed.row(&key).map(|row| Comparison::of_immutable(&key, &typed(&row), &typed(body))) {
                 Some(Comparison::Same) => {}
                 Some(other) => return other,
                 None => {
@@ -184,11 +184,11 @@ impl SuperStreamSpec {
         let exchanges = self.exchanges(layout).into_iter().map(|(name, _)| ("exchanges", name));
         let parts = exchanges.chain(streams.clone().map(|row| ("queues", name_of(row))));
         let requests = parts.map(|(route, name)| Request::delete(path(&[route, &self.vhost, &name]))).collect();
-        unless_messages(streams.filter(|_| self.delete_if_empty), requests)
+        deletion_if_empty(streams.filter(|_| self.delete_if_empty), requests)
     }
 }
 
-impl Thing for SuperStreamSpec {
+impl BrokerObject for SuperStreamSpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }
@@ -201,7 +201,7 @@ impl Thing for SuperStreamSpec {
         Some(Feature::Streams)
     }
 
-    fn field_beyond(&self, machine_version: u32) -> Option<&'static str> {
+    fn unsupported_field(&self, machine_version: u32) -> Option<&'static str> {
         (self.config.is_some() && machine_version < 10).then_some("config")
     }
 

@@ -19,10 +19,10 @@ mod secrets;
 /// The example of RabbitMQ's manual: the salted SHA-256 of `test12`.
 const HASH: &str = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
 
-type Kind = fn(Value) -> Box<dyn Thing>;
+type Kind = fn(Value) -> Box<dyn BrokerObject>;
 
 /// A spec with these fields. Unless they say otherwise, it has the name `a/b` in the virtual host `/`.
-fn spec<S: Thing + DeserializeOwned + 'static>(fields: Value) -> Box<dyn Thing> {
+fn spec<S: BrokerObject + DeserializeOwned + 'static>(fields: Value) -> Box<dyn BrokerObject> {
     let base = json!({ "cluster": { "name": "mq" }, "name": "a/b", "vhost": "/", "uriSecret": { "name": "s" } });
     Box::new(serde_json::from_value::<S>(with(&base, fields)).expect("a spec"))
 }
@@ -47,7 +47,7 @@ fn listed(rows: &[(Listing, Value)]) -> Listed {
     listed
 }
 
-fn compare_as(mark: Option<&str>, thing: &dyn Thing, rows: &[(Listing, Value)]) -> Comparison {
+fn compare_as(mark: Option<&str>, thing: &dyn BrokerObject, rows: &[(Listing, Value)]) -> Comparison {
     let uris = secret(&[("srcUri", b"amqp://"), ("destUri", b"amqp://a,amqp://b"), ("uri", b"amqp://u:secret@c")]);
     let password = Password::Plain("test12".to_owned());
     let inputs = Inputs {
@@ -62,7 +62,7 @@ fn compare_as(mark: Option<&str>, thing: &dyn Thing, rows: &[(Listing, Value)]) 
     thing.compare(&inputs, &listed(rows)).expect("a usable spec")
 }
 
-fn compare(thing: &dyn Thing, rows: &[(Listing, Value)]) -> Comparison {
+fn compare(thing: &dyn BrokerObject, rows: &[(Listing, Value)]) -> Comparison {
     compare_as(None, thing, rows)
 }
 
@@ -84,7 +84,7 @@ fn in_short(comparison: Comparison) -> String {
 
 /// Checks the request for a thing that is missing, that `row` satisfies it, and what each change of `row` leads to.
 #[track_caller]
-fn check(thing: Box<dyn Thing>, request: &str, row: Value, changes: &[(Value, &str)]) -> Value {
+fn check(thing: Box<dyn BrokerObject>, request: &str, row: Value, changes: &[(Value, &str)]) -> Value {
     let Comparison::Missing(mut requests) = compare(&*thing, &[]) else { panic!("it is not missing") };
     assert_eq!(format!("{requests:?}"), format!("[{request}]"));
     let row = with(&json!({ "vhost": "/", "name": "a/b" }), row);
@@ -99,7 +99,7 @@ fn check(thing: Box<dyn Thing>, request: &str, row: Value, changes: &[(Value, &s
 fn message_groups_need_a_new_broker_and_a_pause_is_no_drift() {
     let arguments = json!({ "x-message-group-by": "header:order" });
     let queue = spec::<QueueSpec>(json!({ "durable": true, "arguments": arguments }));
-    assert_eq!([queue.field_beyond(10), queue.field_beyond(11)], [Some("x-message-group-by"), None]);
+    assert_eq!([queue.unsupported_field(10), queue.unsupported_field(11)], [Some("x-message-group-by"), None]);
     let row = json!({ "vhost": "/", "name": "a/b", "durable": true, "auto_delete": false, "arguments": arguments });
     assert_eq!(compare(&*queue, &[(Queues, with(&row, json!({ "paused": true })))]), Comparison::Same);
 }
@@ -268,7 +268,7 @@ fn a_super_stream_gets_the_parts_that_it_lacks() {
     let config = json!({ "retention.ms": 5, "cleanup.policy": "Compact, delete" });
     let configured = spec::<SuperStreamSpec>(json!({ "name": "s", "routingKeys": ["eu"], "config": config }));
     assert_eq!(format!("{:?}", requests(compare(&*configured, &rows))), "[PUT /api/holdfast/streams/%2F/s-eu/config]");
-    assert_eq!(configured.field_beyond(9), Some("config"));
+    assert_eq!(configured.unsupported_field(9), Some("config"));
     rows[0].1["topic_config"] = json!({ "retention.ms": "5", "cleanup.policy": "compact,delete" });
     assert_eq!(compare(&*configured, &rows), Comparison::Same);
     assert_eq!(compare(&*named(&["eu"]), &rows), Comparison::Same, "without the field, settings are left alone");
@@ -295,7 +295,7 @@ fn a_team_is_held_to_its_virtual_hosts_and_its_rank() {
         spec::<FederationSpec>,
         spec::<SuperStreamSpec>,
     ];
-    let refusal = |thing: Box<dyn Thing>| refusal_for_team(&*thing, &["own".to_owned()]);
+    let refusal = |thing: Box<dyn BrokerObject>| refusal_for_team(&*thing, &["own".to_owned()]);
     let within = |vhost: &str, more: Value| with(&with(&fields, json!({ "name": vhost, "vhost": vhost })), more);
     for kind in in_vhost {
         assert_eq!(refusal(kind(within("own", json!({})))), None);

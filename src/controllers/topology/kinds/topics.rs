@@ -4,9 +4,9 @@
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes, Thing,
+    BrokerObject, Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes,
+    management_request::path,
     queues::{KAFKA_REPLICAS, kafka_partition_of},
-    request::path,
     super_streams::{Layout, numbered_partition_of},
 };
 use crate::api::v1alpha1::topology::{Ownership, SuperStreamSpec, Table, TopicSpec};
@@ -66,7 +66,7 @@ impl TopicSpec {
     }
 
     /// Says what has the name of a topic without partitions, unless that is only its own exchange.
-    fn namesake(&self, present: &SuperStreamSpec, listed: &Listed) -> Option<String> {
+    fn name_conflict(&self, present: &SuperStreamSpec, listed: &Listed) -> Option<String> {
         let (name, exchange) = (&self.name, listed.row(&self.key(""))?);
         if !present.bound_streams(listed).is_empty() {
             return Some(format!(
@@ -79,7 +79,7 @@ impl TopicSpec {
     }
 }
 
-impl Thing for TopicSpec {
+impl BrokerObject for TopicSpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }
@@ -93,7 +93,7 @@ impl Thing for TopicSpec {
         format!("topic {:?} in virtual host {:?}", self.name, self.vhost)
     }
 
-    fn field_beyond(&self, machine_version: u32) -> Option<&'static str> {
+    fn unsupported_field(&self, machine_version: u32) -> Option<&'static str> {
         (machine_version < WITH_TOPICS).then_some("the kind Topic")
     }
 
@@ -115,7 +115,7 @@ impl Thing for TopicSpec {
     fn undescribed_parts(&self, listed: &Listed) -> Option<String> {
         let (present, _) = self.present(listed);
         match (present.partitions, self.partitions) {
-            (0, _) => self.namesake(&present, listed),
+            (0, _) => self.name_conflict(&present, listed),
             (count, Some(wanted)) if wanted < count => Some(format!(
                 "topic {:?} has {count} partitions, and the spec has {wanted}. Partitions cannot be removed, since \
                  their records would be lost: set partitions to {count}, or leave the field out",

@@ -3,17 +3,18 @@
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Password, Request, Restriction, Source, Thing,
+    BrokerObject, Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Password, Request, Restriction,
+    Source,
     comparison::{differing, has_same_items},
     limits,
-    request::path,
+    management_request::path,
 };
 use crate::api::v1alpha1::topology::{Ownership, SecretTemplate, UserSpec, UserTag};
 
 /// The machine version of the first release that accepts tokens.
 const WITH_TOKENS: u32 = 10;
 
-impl Thing for UserSpec {
+impl BrokerObject for UserSpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }
@@ -33,7 +34,7 @@ impl Thing for UserSpec {
         Key::of_user(user)
     }
 
-    fn field_beyond(&self, machine_version: u32) -> Option<&'static str> {
+    fn unsupported_field(&self, machine_version: u32) -> Option<&'static str> {
         let too_new = self.limits.as_ref().filter(|_| machine_version < limits::WITH_QUOTAS);
         (self.service_account_name.is_some() && machine_version < WITH_TOKENS)
             .then_some("serviceAccountName")
@@ -81,7 +82,7 @@ impl Thing for UserSpec {
         Deletion::By(vec![Request::delete(path(&["users", user]))])
     }
 
-    fn beyond_teams(&self) -> Option<String> {
+    fn forbidden_for_teams(&self) -> Option<String> {
         let tag = json!(self.tags.iter().find(|tag| **tag != UserTag::Management)?);
         Some(format!("only users in the cluster's namespace may have the tag {tag}: remove it"))
     }

@@ -4,15 +4,15 @@ use holdfast_admin::percent_encoded;
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Restriction, Thing,
+    BrokerObject, Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Restriction,
     comparison::has_same_items,
     limits,
-    queues::{counts_path, unless_messages},
-    request::path,
+    management_request::path,
+    queues::{counts_path, deletion_if_empty},
 };
 use crate::api::v1alpha1::topology::{Ownership, QueueType, VhostSpec};
 
-impl Thing for VhostSpec {
+impl BrokerObject for VhostSpec {
     fn ownership(&self) -> &Ownership {
         &self.ownership
     }
@@ -29,7 +29,7 @@ impl Thing for VhostSpec {
         (self.default_queue_type == Some(QueueType::Stream)).then_some(Feature::Streams)
     }
 
-    fn field_beyond(&self, machine_version: u32) -> Option<&'static str> {
+    fn unsupported_field(&self, machine_version: u32) -> Option<&'static str> {
         let too_new = self.limits.as_ref().filter(|_| machine_version < limits::WITH_QUOTAS)?;
         too_new.stored_bytes.as_ref().map(|_| "limits.storedBytes").or_else(|| limits::field_of(&too_new.rates))
     }
@@ -84,10 +84,10 @@ impl Thing for VhostSpec {
         let names = replicated.filter_map(|it| it["name"].as_str()).filter(|name| !name.starts_with("amq."));
         let vhost = percent_encoded(&self.name);
         let paths = names.map(|name| format!("/v1/queues/{vhost}/{}?if-empty=true", percent_encoded(name)));
-        unless_messages(queues, paths.chain([path(&["vhosts", &self.name])]).map(Request::delete).collect())
+        deletion_if_empty(queues, paths.chain([path(&["vhosts", &self.name])]).map(Request::delete).collect())
     }
 
-    fn beyond_teams(&self) -> Option<String> {
+    fn forbidden_for_teams(&self) -> Option<String> {
         let field = [("limits", self.limits.is_some()), ("tracing", self.tracing)].into_iter().find(|it| it.1)?.0;
         Some(format!("only objects in the cluster's namespace may set {field} of a virtual host: remove the field"))
     }

@@ -10,10 +10,10 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::interval_at;
 
-use crate::client::Client;
-use crate::member::Member;
+use crate::amqp_client::Client;
+use crate::broker_process::Member;
+use crate::lightweight_client::LightweightClient;
 use crate::run::Run;
-use crate::visitor::Visitor;
 use crate::workload::{LIVE, Producers};
 
 /// Connections and queues that are opened and closed each second, as the fault list demands.
@@ -85,7 +85,7 @@ async fn visit_someone(churn: Churn, members: &[SocketAddr], turn: usize, number
 }
 
 async fn visit(churn: Churn, member: SocketAddr, number: u32) -> Result<()> {
-    let mut visitor = Visitor::connect(member).await?;
+    let mut visitor = LightweightClient::connect(member).await?;
     if matches!(churn, Churn::Queues) {
         visitor.declare_and_delete(&format!("churn-{number}")).await?;
     }
@@ -113,7 +113,7 @@ pub async fn churn_through_a_failover(run: &mut Run) -> Result<()> {
             run.late(format!("{rate:.0} {what} came and went in a second, of {wanted}"));
         }
     }
-    run.whole_again().await
+    run.fully_recovered().await
 }
 
 pub async fn no_descriptors(run: &mut Run) -> Result<()> {
@@ -122,7 +122,7 @@ pub async fn no_descriptors(run: &mut Run) -> Result<()> {
     let limit = format!("--nofile={DESCRIPTORS}");
     run.cluster.members[struck].wrapper = vec!["prlimit".into(), limit, "--".into()];
     run.cluster.members[struck].start()?;
-    run.whole_again().await?;
+    run.fully_recovered().await?;
     tokio::time::sleep(Duration::from_secs(1)).await;
     let watch = run.workload.watch(&run.cluster, &[struck]);
     let mut held = Vec::new();
@@ -141,7 +141,7 @@ pub async fn no_descriptors(run: &mut Run) -> Result<()> {
     run.record_return(Instant::now(), Producers::All).await?;
     let member = &mut run.cluster.members[struck];
     if let Some(code) = member.ended_by_itself() {
-        let words = member.last_words();
+        let words = member.log_tail();
         run.broken(format!("it ended with {code:?}: {words}"));
     }
     let uri = run.cluster.members[struck].uri();

@@ -9,7 +9,7 @@ use http::Method;
 use rand::Rng as _;
 use serde_json::json;
 
-use crate::client::{Client, Settle};
+use crate::amqp_client::{Client, Settle};
 use crate::run::Run;
 
 const POISONED: &str = "poisoned";

@@ -6,8 +6,8 @@ use anyhow::{Context as _, Result, ensure};
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 
-use crate::client::Client;
-use crate::member::Injection;
+use crate::amqp_client::Client;
+use crate::broker_process::Injection;
 use crate::run::Run;
 use crate::volume::Volume;
 use crate::workload::{KEPT, LIVE, Producers};
@@ -22,21 +22,21 @@ const END: Duration = Duration::from_secs(15);
 const MEMORY_IS_COLD: Duration = Duration::from_secs(14);
 
 pub async fn power_loss_of_one(run: &mut Run) -> Result<()> {
-    for strike in 0..run.strikes(5) {
+    for strike in 0..run.fault_count(5) {
         let any = run.rng.random_range(0..run.cluster.members.len());
         let struck = if strike % 2 == 0 { run.cluster.leader_of(LIVE).await? } else { any };
         let watch = run.workload.watch(&run.cluster, &[struck]);
         run.power_off(struck).await?;
         run.record_gap(&watch, DARK).await;
         run.power_on(struck).await?;
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     Ok(())
 }
 
 pub async fn power_loss_of_all(run: &mut Run) -> Result<()> {
-    for _ in 0..run.strikes(4) {
+    for _ in 0..run.fault_count(4) {
         for member in &run.cluster.members {
             member.pause()?;
         }
@@ -49,7 +49,7 @@ pub async fn power_loss_of_all(run: &mut Run) -> Result<()> {
             run.power_on(*number).await?;
         }
         run.record_return(Instant::now(), Producers::Any).await?;
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         tokio::time::sleep(Duration::from_secs(run.rng.random_range(1..4))).await;
     }
     Ok(())
@@ -58,7 +58,7 @@ pub async fn power_loss_of_all(run: &mut Run) -> Result<()> {
 /// Pauses one member, so that the other two are the majority. Then one of these two loses power.
 pub async fn power_loss_while_others_pause(run: &mut Run) -> Result<()> {
     let members = run.cluster.members.len();
-    for strike in 0..run.strikes(4) as usize {
+    for strike in 0..run.fault_count(4) as usize {
         let victim = strike % members;
         let paused = (victim + 1 + run.rng.random_range(0..members - 1)) % members;
         run.cluster.members[paused].pause()?;
@@ -68,14 +68,14 @@ pub async fn power_loss_while_others_pause(run: &mut Run) -> Result<()> {
         let together = Instant::now();
         run.record_return(together, Producers::Any).await?;
         run.cluster.members[paused].resume()?;
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
     Ok(())
 }
 
 pub async fn blank_volume(run: &mut Run) -> Result<()> {
-    for _ in 0..run.strikes(2) {
+    for _ in 0..run.fault_count(2) {
         let struck = run.cluster.leader_of(KEPT).await?;
         let watch = run.workload.watch(&run.cluster, &[struck]);
         run.cluster.members[struck].kill().await?;
@@ -83,14 +83,14 @@ pub async fn blank_volume(run: &mut Run) -> Result<()> {
         run.cluster.members[struck].start()?;
         run.record_gap(&watch, Duration::from_secs(3)).await;
         let began = Instant::now();
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         run.all_in_sync().await?;
         run.note(format!("a blank volume holds every group again after {:.1} s", began.elapsed().as_secs_f64()));
         // Kill another member, so that the new replicas on the blank disk are needed for a majority.
         let other = (struck + 1) % run.cluster.members.len();
         run.cluster.members[other].kill().await?;
         tokio::time::sleep(Duration::from_secs(3)).await;
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         run.all_in_sync().await?;
     }
     Ok(())
@@ -104,13 +104,13 @@ pub async fn failing_disk(run: &mut Run) -> Result<()> {
         let injection = Injection::into(&run.cluster.members[struck], "fdatasync:error=EIO").await?;
         let code = run.cluster.members[struck].ended(END).await?;
         drop(injection);
-        let words = run.cluster.members[struck].last_words();
+        let words = run.cluster.members[struck].log_tail();
         if code != Some(IO_EXIT) {
             run.broken(format!("a failed fdatasync ended the process with {code:?}, not {IO_EXIT}: {words}"));
         }
         run.record_gap(&watch, Duration::from_secs(4)).await;
         run.note(format!("its last words: {words}"));
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
     tokio::time::sleep(MEMORY_IS_COLD).await;
@@ -178,11 +178,11 @@ pub async fn full_disk(run: &mut Run) -> Result<()> {
         for number in 0..run.cluster.members.len() {
             let member = &mut run.cluster.members[number];
             if let Some(code) = member.ended_by_itself() {
-                let words = format!("a full disk ended {} with {code:?}: {}", member.name, member.last_words());
+                let words = format!("a full disk ended {} with {code:?}: {}", member.name, member.log_tail());
                 run.broken(words);
             }
         }
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
     Ok(())

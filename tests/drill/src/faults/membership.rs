@@ -10,8 +10,8 @@ use http::Method;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 
-use crate::client::Client;
-use crate::member::Member;
+use crate::amqp_client::Client;
+use crate::broker_process::Member;
 use crate::network::Host;
 use crate::run::Run;
 use crate::workload::{BACKLOG, KEPT, LIVE, Producers};
@@ -66,7 +66,7 @@ pub async fn replace_while_another_dies(run: &mut Run) -> Result<()> {
     run.cluster.members[new].start()?;
     let leader = run.cluster.leader_of(LIVE).await?;
     away_for_a_while(run, leader).await?;
-    run.whole_again().await?;
+    run.fully_recovered().await?;
     run.all_in_sync().await?;
     let leaving = run.cluster.leader_of(KEPT).await?;
     let staying: Vec<usize> = (0..=new).filter(|number| *number != leaving).collect();
@@ -76,7 +76,7 @@ pub async fn replace_while_another_dies(run: &mut Run) -> Result<()> {
     gone(run, leaving, staying[0]).await?;
     run.cluster.members[leaving].kill().await?;
     run.cluster.members[leaving].retired = true;
-    run.whole_again().await?;
+    run.fully_recovered().await?;
     run.all_in_sync().await
 }
 
@@ -107,24 +107,24 @@ pub async fn again_under_the_same_name(run: &mut Run) -> Result<()> {
     if found != COUNT {
         run.broken(format!("{found} messages in a queue that was made anew with {COUNT}"));
     }
-    run.whole_again().await?;
+    run.fully_recovered().await?;
     run.all_in_sync().await?;
     // A fourth member replaces the one that was down, so that every queue keeps three replicas.
     let fourth = run.cluster.members.len();
     run.cluster.add_member(1024).await?;
     expect_members(run, others[0], &[others[0], others[1], fourth]).await?;
     run.cluster.members[fourth].start()?;
-    run.whole_again().await?;
+    run.fully_recovered().await?;
     eventually("the removal is taken", Duration::from_secs(30), || remove(run, away, others[0])).await?;
     gone(run, away, others[0]).await?;
     run.cluster.members[away].kill().await?;
     run.cluster.members[away].volume.replace_with_blank().await?;
     expect_members(run, others[0], &[others[0], others[1], fourth, away]).await?;
     run.cluster.members[away].start()?;
-    run.whole_again().await?;
+    run.fully_recovered().await?;
     run.all_in_sync().await?;
     away_for_a_while(run, others[1]).await?;
-    run.whole_again().await
+    run.fully_recovered().await
 }
 
 /// Replicas are copied to a blank member over a slow link that is cut three times. Then the member that they are copied
@@ -147,7 +147,7 @@ pub async fn cut_snapshot(run: &mut Run) -> Result<()> {
         run.network.heal().await?;
     }
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let group = run.cluster.group_of(BACKLOG).await?;
+    let group = run.cluster.raft_group_of(BACKLOG).await?;
     ensure!(
         group["inSyncReplicas"] != run.cluster.members.len(),
         "the copy was complete before anything could cut it: {group}"
@@ -155,12 +155,12 @@ pub async fn cut_snapshot(run: &mut Run) -> Result<()> {
     let leader = run.cluster.leader_of(BACKLOG).await?;
     away_for_a_while(run, leader).await?;
     run.network.lift_rates().await?;
-    run.whole_again().await?;
+    run.fully_recovered().await?;
     run.all_in_sync().await?;
     // Kill another member, so that the new replicas on the blank disk are needed for a majority.
     let other = others[0];
     away_for_a_while(run, other).await?;
-    run.whole_again().await
+    run.fully_recovered().await
 }
 
 /// Waits until the network of a stopped member works. As for a pod, the network exists before the process starts. A
@@ -179,7 +179,7 @@ async fn network_is_up(member: &Member) -> Result<()> {
 /// address. Whoever still uses that address reaches the wrong member, whose certificate is equally valid.
 pub async fn return_elsewhere(run: &mut Run) -> Result<()> {
     Client::connect(&run.cluster.endpoints(), 0).await?.declare(VISITED).await?;
-    for _ in 0..run.strikes(4) {
+    for _ in 0..run.fault_count(4) {
         let struck = run.cluster.leader_of(LIVE).await?;
         let watch = run.workload.watch(&run.cluster, &[struck]);
         run.network.plug(struck, false).await?;
@@ -207,7 +207,7 @@ pub async fn return_elsewhere(run: &mut Run) -> Result<()> {
         if took > CAUGHT_UP {
             run.late(format!("drill-{struck} took {took:.1?} to catch up at its new address"));
         }
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         // Wait for the struck member's own clients, which need some seconds to notice its end. Otherwise they would
         // count as undisturbed clients at the next strike.
         run.workload.confirmed_after(Instant::now(), Producers::All, SERVED).await?;

@@ -1,27 +1,27 @@
 //! The faults of the fault list, by number, and further drills by name.
 
-mod certificates;
+mod certificate_rotation;
 mod churn;
-mod clocks;
-mod copies;
+mod clock_skew;
+mod cloned_disks;
+mod corrupt_journals;
+mod cross_region;
 mod dead_letters;
 mod disks;
-mod journals;
 mod membership;
-mod partitions;
-mod policies;
-mod pressure;
+mod network_partitions;
+mod policy_changes;
 mod processes;
-mod regions;
+mod resource_pressure;
+mod rolling_upgrade;
 mod slow_leaders;
-mod versions;
 
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use futures::future::BoxFuture;
 
-use crate::cluster::{Shape, Site};
+use crate::cluster::{ClusterConfig, Site};
 use crate::run::Run;
 
 /// Limit for the longest time without a confirm after a process is killed (95th percentile).
@@ -65,7 +65,7 @@ pub struct Fault {
     pub gap_limit_ms: Option<u64>,
     /// Limit for the time from the end of the fault to the next confirms.
     pub back_limit_ms: u64,
-    pub shape: Shape,
+    pub shape: ClusterConfig,
     /// The build that the members run first.
     pub begins_with: Program,
     /// Whether the fault takes long. It then runs only if it is named.
@@ -85,7 +85,7 @@ const PLAIN: Fault = Fault {
     how: "",
     gap_limit_ms: None,
     back_limit_ms: BACK_MS,
-    shape: Shape { site: Site::Alone, members: 3, disk_mib: 1024, workers: None },
+    shape: ClusterConfig { site: Site::Alone, members: 3, disk_mib: 1024, workers: None },
     begins_with: Program::Present,
     only_by_name: false,
     limit: Duration::from_secs(600),
@@ -95,7 +95,7 @@ const PLAIN: Fault = Fault {
 };
 
 /// Two workers for each member, as on a machine with four cores.
-const TWO_WORKERS: Shape = Shape { workers: Some(2), ..PLAIN.shape };
+const TWO_WORKERS: ClusterConfig = ClusterConfig { workers: Some(2), ..PLAIN.shape };
 
 const SLOW_LEADER: &str = "for 25 s; after 10 s it leads nothing, and the p99 of the other members' clients is at most \
                            3 times what it was; it leads again after the fault";
@@ -176,7 +176,7 @@ pub const FAULTS: &[Fault] = &[
         title: "partition: the leader, and the rest",
         how: "all packets between the leader and the others dropped for 8 s; clients reach everyone; 4 strikes a run",
         gap_limit_ms: Some(CUT_MS),
-        run: |run| Box::pin(partitions::cut_leader_off(run)),
+        run: |run| Box::pin(network_partitions::cut_leader_off(run)),
         ..PLAIN
     },
     Fault {
@@ -184,7 +184,7 @@ pub const FAULTS: &[Fault] = &[
         title: "one-way cuts, both ways",
         how: "packets from the leader to the others dropped for 8 s, then those to it; twice",
         gap_limit_ms: Some(CUT_MS),
-        run: |run| Box::pin(partitions::cut_one_way(run)),
+        run: |run| Box::pin(network_partitions::cut_one_way(run)),
         ..PLAIN
     },
     Fault {
@@ -192,7 +192,7 @@ pub const FAULTS: &[Fault] = &[
         title: "non-transitive links",
         how: "each pair in turn cut off from one another for 8 s, both in touch with the third",
         gap_limit_ms: Some(CUT_MS),
-        run: |run| Box::pin(partitions::cut_pairs(run)),
+        run: |run| Box::pin(network_partitions::cut_pairs(run)),
         ..PLAIN
     },
     Fault {
@@ -200,14 +200,14 @@ pub const FAULTS: &[Fault] = &[
         title: "a link that flaps every second",
         how: "leader to one follower: a second away, a second there, 12 times; the term may climb by 2 at most",
         gap_limit_ms: Some(CUT_MS),
-        run: |run| Box::pin(partitions::flap(run)),
+        run: |run| Box::pin(network_partitions::flap(run)),
         ..PLAIN
     },
     Fault {
         name: "13",
         title: "the publisher is cut off between send and confirm",
         how: "packets from a member to its clients dropped for 8 s; every second time the member dies meanwhile; 4 strikes a run",
-        run: |run| Box::pin(partitions::cut_publishers_off(run)),
+        run: |run| Box::pin(network_partitions::cut_publishers_off(run)),
         ..PLAIN
     },
     Fault {
@@ -216,7 +216,7 @@ pub const FAULTS: &[Fault] = &[
         how: "a fifth of the packets between members dropped for 25 s",
         live_rate: 300,
         kept_rate: 150,
-        run: |run| Box::pin(partitions::lossy_links(run)),
+        run: |run| Box::pin(network_partitions::lossy_links(run)),
         ..PLAIN
     },
     Fault {
@@ -226,7 +226,7 @@ pub const FAULTS: &[Fault] = &[
         gap_limit_ms: Some(CUT_MS),
         live_rate: 300,
         kept_rate: 150,
-        run: |run| Box::pin(partitions::far_members(run)),
+        run: |run| Box::pin(network_partitions::far_members(run)),
         ..PLAIN
     },
     Fault {
@@ -236,28 +236,28 @@ pub const FAULTS: &[Fault] = &[
         gap_limit_ms: Some(CUT_MS),
         live_rate: 250,
         kept_rate: 120,
-        run: |run| Box::pin(partitions::thin_link(run)),
+        run: |run| Box::pin(network_partitions::thin_link(run)),
         ..PLAIN
     },
     Fault {
         name: "15",
         title: "torn tail at any byte of the last batch",
         how: "SIGKILL while a sync is under way, the unsynced batch cut at a drawn byte; 6 strikes a run",
-        run: |run| Box::pin(journals::torn_at_a_byte(run)),
+        run: |run| Box::pin(corrupt_journals::torn_at_a_byte(run)),
         ..PLAIN
     },
     Fault {
         name: "16",
         title: "torn with later sectors present and earlier ones missing",
         how: "the same, with sectors of the unsynced batch zeroed before others; 6 strikes a run",
-        run: |run| Box::pin(journals::torn_out_of_order(run)),
+        run: |run| Box::pin(corrupt_journals::torn_out_of_order(run)),
         ..PLAIN
     },
     Fault {
         name: "17",
         title: "a bit flip in the middle of one journal, which then tries to campaign",
         how: "a durable bit of a stopped follower's open segment; it starts as the leader dies for 6 s; 3 strikes a run",
-        run: |run| Box::pin(journals::flip_and_campaign(run)),
+        run: |run| Box::pin(corrupt_journals::flip_and_campaign(run)),
         ..PLAIN
     },
     Fault {
@@ -265,7 +265,7 @@ pub const FAULTS: &[Fault] = &[
         title: "a bit flip in a sealed segment, a checkpoint, the vote record, the metadata, the identity",
         how: "one member after the other; votes and metadata in the open and in a sealed segment; repaired by itself, or by an empty \
               volume where it asks for one",
-        run: |run| Box::pin(journals::flips(run)),
+        run: |run| Box::pin(corrupt_journals::flips(run)),
         live_rate: 600,
         kept_rate: 900,
         ..PLAIN
@@ -274,7 +274,7 @@ pub const FAULTS: &[Fault] = &[
         name: "19",
         title: "a truncated or missing segment; no segments under a known identity",
         how: "one member after the other; repaired by itself, or by an empty volume if it asks for one",
-        run: |run| Box::pin(journals::missing_files(run)),
+        run: |run| Box::pin(corrupt_journals::missing_files(run)),
         live_rate: 600,
         kept_rate: 900,
         ..PLAIN
@@ -283,7 +283,7 @@ pub const FAULTS: &[Fault] = &[
         name: "20",
         title: "a stale or misdirected block",
         how: "a block of one batch over that of another, in the open and in a sealed segment, and from one to the other",
-        run: |run| Box::pin(journals::misdirected_blocks(run)),
+        run: |run| Box::pin(corrupt_journals::misdirected_blocks(run)),
         live_rate: 600,
         kept_rate: 900,
         ..PLAIN
@@ -300,7 +300,7 @@ pub const FAULTS: &[Fault] = &[
         name: "22",
         title: "disk full under load",
         how: "all three disks filled to 40 MiB, 1 MiB and nothing, for 17 s each; meanwhile log in, ack, purge, delete",
-        shape: Shape { disk_mib: 512, ..PLAIN.shape },
+        shape: ClusterConfig { disk_mib: 512, ..PLAIN.shape },
         run: |run| Box::pin(disks::full_disk(run)),
         ..PLAIN
     },
@@ -311,7 +311,7 @@ pub const FAULTS: &[Fault] = &[
               leader dies and comes back with another time; 6 strikes a run",
         gap_limit_ms: Some(KILLED_MS),
         begins_with: Program::Dynamic,
-        run: |run| Box::pin(clocks::jumping_clocks(run)),
+        run: |run| Box::pin(clock_skew::jumping_clocks(run)),
         ..PLAIN
     },
     Fault {
@@ -333,7 +333,7 @@ pub const FAULTS: &[Fault] = &[
         title: "replication policies that change while their queues serve",
         how: "exactly 1, exactly 3 with manual sync, sync, two named members, all; then SIGKILL to a leader",
         gap_limit_ms: Some(KILLED_MS),
-        run: |run| Box::pin(policies::change_under_load(run)),
+        run: |run| Box::pin(policy_changes::change_under_load(run)),
         ..PLAIN
     },
     Fault {
@@ -348,7 +348,7 @@ pub const FAULTS: &[Fault] = &[
         title: "rolling restart",
         how: "SIGTERM to each in turn, started again when it has ended; twice round",
         gap_limit_ms: Some(KILLED_MS),
-        run: |run| Box::pin(processes::roll(run)),
+        run: |run| Box::pin(processes::rolling_restart(run)),
         ..PLAIN
     },
     Fault {
@@ -357,7 +357,7 @@ pub const FAULTS: &[Fault] = &[
         how: "two of three rolled, one back and there again, then the last; 10 s in each mixture; the old build comes once more",
         gap_limit_ms: Some(KILLED_MS),
         begins_with: Program::Previous,
-        run: |run| Box::pin(versions::roll_builds(run)),
+        run: |run| Box::pin(rolling_upgrade::upgrade_under_load(run)),
         ..PLAIN
     },
     Fault {
@@ -365,7 +365,7 @@ pub const FAULTS: &[Fault] = &[
         title: "a 10 s disk stall on the leader, and on a follower",
         how: "one fdatasync of a follower takes 10 s: the 99th percentile of all publishers at most 3 times as long; then one of the leader, twice",
         gap_limit_ms: Some(CUT_MS),
-        run: |run| Box::pin(pressure::stall_disks(run)),
+        run: |run| Box::pin(resource_pressure::stall_disks(run)),
         ..PLAIN
     },
     Fault {
@@ -415,7 +415,7 @@ pub const FAULTS: &[Fault] = &[
         title: "certificates replaced, and their authority with them",
         how: "trust both, new certificates, drop the old; then all links between members cut for 4 s",
         gap_limit_ms: Some(KILLED_MS),
-        run: |run| Box::pin(certificates::rotate_under_load(run)),
+        run: |run| Box::pin(certificate_rotation::rotate_under_load(run)),
         ..PLAIN
     },
     Fault {
@@ -437,7 +437,7 @@ pub const FAULTS: &[Fault] = &[
         name: "30",
         title: "memory pressure with a million queued; a consumer that never acks",
         how: "256 MiB for each member, a million messages of 100 bytes, a prefetch of 65535 unacked for 10 s",
-        run: |run| Box::pin(pressure::little_memory(run)),
+        run: |run| Box::pin(resource_pressure::little_memory(run)),
         live_rate: 300,
         kept_rate: 150,
         ..PLAIN
@@ -447,8 +447,8 @@ pub const FAULTS: &[Fault] = &[
         title: "a paused or slow follower, and its catching up: the publisher's 99th percentile",
         how: "1,500 messages a second; 15 s each paused, catching up, at 1 Mbit/s, catching up: at most 3 times what it is \
               undisturbed, before or after",
-        run: |run| Box::pin(pressure::slow_follower(run)),
-        shape: Shape { disk_mib: 2048, ..PLAIN.shape },
+        run: |run| Box::pin(resource_pressure::slow_follower(run)),
+        shape: ClusterConfig { disk_mib: 2048, ..PLAIN.shape },
         // All members and clients share two processor cores. At twice this rate, the cores are busy for 93 % of the
         // time (measured), and latencies would only show the wait for the CPU.
         live_rate: 1500,
@@ -481,8 +481,8 @@ pub const FAULTS: &[Fault] = &[
         title: "two million in one queue, and a copy of all of it",
         how: "a member that has lost its disk gets everything, while the others serve",
         gap_limit_ms: Some(KILLED_MS),
-        run: |run| Box::pin(pressure::long_queue(run)),
-        shape: Shape { disk_mib: 3072, ..PLAIN.shape },
+        run: |run| Box::pin(resource_pressure::long_queue(run)),
+        shape: ClusterConfig { disk_mib: 3072, ..PLAIN.shape },
         live_rate: 300,
         kept_rate: 150,
         ..PLAIN
@@ -493,8 +493,8 @@ pub const FAULTS: &[Fault] = &[
         how: "a shovel that pushes, one that pulls, and an exchange federated both ways; all packets between the clusters \
               dropped for a minute; then SIGKILL to the member of each link in turn. Gaps are those at the destination",
         gap_limit_ms: Some(CUT_MS),
-        run: |run| Box::pin(regions::apart_and_killed(run)),
-        shape: Shape { site: Site::East, ..PLAIN.shape },
+        run: |run| Box::pin(cross_region::apart_and_killed(run)),
+        shape: ClusterConfig { site: Site::East, ..PLAIN.shape },
         live_rate: 30,
         kept_rate: 30,
         ..PLAIN
@@ -504,7 +504,7 @@ pub const FAULTS: &[Fault] = &[
         title: "copies of all disks run beside their originals",
         how: "the disks are copied 2 s apart and run with other listeners; each original is killed for 2 s meanwhile",
         gap_limit_ms: Some(KILLED_MS),
-        run: |run| Box::pin(copies::run_beside(run)),
+        run: |run| Box::pin(cloned_disks::run_beside(run)),
         ..PLAIN
     },
     Fault {
@@ -512,7 +512,7 @@ pub const FAULTS: &[Fault] = &[
         title: "three members restarted at once under load, a million queued",
         how: "SIGKILL to all three, started again at once; the next confirms within 5 s; twice",
         back_limit_ms: 5000,
-        run: |run| Box::pin(pressure::restart_with_backlog(run, MILLION)),
+        run: |run| Box::pin(resource_pressure::restart_with_backlog(run, MILLION)),
         live_rate: 300,
         kept_rate: 150,
         ..PLAIN
@@ -522,8 +522,8 @@ pub const FAULTS: &[Fault] = &[
         title: "the same with ten million queued",
         how: "as `restart`, within 10 s; takes about an hour, and 5 GB for the ledger",
         back_limit_ms: 10_000,
-        run: |run| Box::pin(pressure::restart_with_backlog(run, 10 * MILLION)),
-        shape: Shape { disk_mib: 8192, ..PLAIN.shape },
+        run: |run| Box::pin(resource_pressure::restart_with_backlog(run, 10 * MILLION)),
+        shape: ClusterConfig { disk_mib: 8192, ..PLAIN.shape },
         live_rate: 300,
         kept_rate: 150,
         only_by_name: true,

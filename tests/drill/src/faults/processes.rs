@@ -7,7 +7,7 @@ use http::Method;
 use rand::Rng as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 
-use crate::client::refusal;
+use crate::amqp_client::refusal;
 use crate::run::Run;
 use crate::workload::{LIVE, Producers};
 
@@ -18,18 +18,18 @@ const NO_MAJORITY: &str = "not in touch with a majority";
 const LAST_CONFIRMS: Duration = Duration::from_secs(2);
 
 pub async fn kill_leaders(run: &mut Run) -> Result<()> {
-    for _ in 0..run.strikes(12) {
+    for _ in 0..run.fault_count(12) {
         let leader = run.cluster.leader_of(LIVE).await?;
         let watch = run.workload.watch(&run.cluster, &[leader]);
         run.cluster.members[leader].kill().await?;
         run.record_gap(&watch, AWAY).await;
-        run.whole_again().await?;
+        run.fully_recovered().await?;
     }
     Ok(())
 }
 
 pub async fn kill_anyone(run: &mut Run) -> Result<()> {
-    for _ in 0..run.strikes(8) {
+    for _ in 0..run.fault_count(8) {
         let next = Instant::now() + Duration::from_secs(5);
         let struck = run.rng.random_range(0..run.cluster.members.len());
         let watch = run.workload.watch(&run.cluster, &[struck]);
@@ -43,9 +43,9 @@ pub async fn kill_anyone(run: &mut Run) -> Result<()> {
 }
 
 pub async fn kill_everyone(run: &mut Run) -> Result<()> {
-    for _ in 0..run.strikes(5) {
+    for _ in 0..run.fault_count(5) {
         for member in &mut run.cluster.members {
-            member.strike()?;
+            member.send_sigkill()?;
         }
         for member in &mut run.cluster.members {
             member.ended(Duration::from_secs(20)).await?;
@@ -61,7 +61,7 @@ pub async fn kill_everyone(run: &mut Run) -> Result<()> {
             tokio::time::sleep(Duration::from_millis(run.rng.random_range(0..2000))).await;
         }
         run.record_return(majority, Producers::Any).await?;
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     Ok(())
@@ -76,14 +76,14 @@ pub async fn pause_leaders(run: &mut Run) -> Result<()> {
         run.cluster.members[leader].resume()?;
         let resumed = Instant::now();
         run.record_return(resumed, Producers::All).await?;
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
     Ok(())
 }
 
 pub async fn pause_majority(run: &mut Run) -> Result<()> {
-    for _ in 0..run.strikes(2) {
+    for _ in 0..run.fault_count(2) {
         let all: Vec<usize> = (0..run.cluster.members.len()).collect();
         let paused: Vec<usize> = all.choose_multiple(&mut run.rng, all.len() / 2 + 1).copied().collect();
         for number in &paused {
@@ -100,14 +100,14 @@ pub async fn pause_majority(run: &mut Run) -> Result<()> {
             run.cluster.members[*number].resume()?;
         }
         run.record_return(resumed, Producers::All).await?;
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
     Ok(())
 }
 
 pub async fn lose_majority(run: &mut Run) -> Result<()> {
-    for _ in 0..run.strikes(2) {
+    for _ in 0..run.fault_count(2) {
         let left = run.rng.random_range(0..run.cluster.members.len());
         for number in 0..run.cluster.members.len() {
             if number != left {
@@ -135,27 +135,27 @@ pub async fn lose_majority(run: &mut Run) -> Result<()> {
             }
         }
         run.record_return(Instant::now(), Producers::All).await?;
-        run.whole_again().await?;
+        run.fully_recovered().await?;
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
     Ok(())
 }
 
 /// A rolling restart: each member in turn gets SIGTERM.
-pub async fn roll(run: &mut Run) -> Result<()> {
-    for _ in 0..run.strikes(2) {
+pub async fn rolling_restart(run: &mut Run) -> Result<()> {
+    for _ in 0..run.fault_count(2) {
         for number in 0..run.cluster.members.len() {
             let watch = run.workload.watch(&run.cluster, &[number]);
             let member = &mut run.cluster.members[number];
             member.terminate()?;
             let code = member.ended(Duration::from_secs(20)).await?;
             if code != Some(0) {
-                let words = member.last_words();
+                let words = member.log_tail();
                 run.broken(format!("drill-{number} was asked to end and ended with {code:?}: {words}"));
             }
             run.cluster.members[number].start()?;
             run.record_gap(&watch, Duration::from_secs(4)).await;
-            run.whole_again().await?;
+            run.fully_recovered().await?;
         }
     }
     Ok(())
@@ -164,7 +164,7 @@ pub async fn roll(run: &mut Run) -> Result<()> {
 /// Pauses one member, and kills another one. When the paused member resumes, the remaining members must take over from
 /// the dead one.
 pub async fn pause_one_lose_another(run: &mut Run) -> Result<()> {
-    for _ in 0..run.strikes(1) {
+    for _ in 0..run.fault_count(1) {
         let dead = run.cluster.leader_of(LIVE).await?;
         let paused = (dead + 1) % run.cluster.members.len();
         run.cluster.members[paused].pause()?;
@@ -179,7 +179,7 @@ pub async fn pause_one_lose_another(run: &mut Run) -> Result<()> {
             let health = run.cluster.call(paused, Method::GET, "/v1/health", None).await;
             run.broken(format!("{error:#}; {health:?}"));
         }
-        run.whole_again().await?;
+        run.fully_recovered().await?;
     }
     Ok(())
 }

@@ -8,9 +8,9 @@ use http::Method;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::pressure::{NOISE, TIMES_WORSE, latency};
-use crate::distance::Distance;
-use crate::member::{Injection, Member};
+use super::resource_pressure::{NOISE, TIMES_WORSE, latency};
+use crate::broker_process::{Injection, Member};
+use crate::network_latency::NetworkLatency;
 use crate::run::Run;
 use crate::workload::{LIVE, Watch};
 
@@ -49,7 +49,7 @@ pub async fn slow_leader(run: &mut Run, cause: Cause) -> Result<()> {
             Err(error) = starve(member) => return Err(error),
         },
         Cause::Network => {
-            let distance = Distance::begin(&[struck], 100, 0).await?;
+            let distance = NetworkLatency::begin(&[struck], 100, 0).await?;
             let seen = observe(run, struck, &spared).await?;
             distance.end().await?;
             seen

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::Context;
 use super::management::Management;
-use super::regions::{self, Cluster, Point, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing, slowly};
+use super::two_region_fixture::{self, Cluster, Point, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing, slowly};
 use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::ledger::Ledger;
@@ -47,7 +47,7 @@ async fn archived(regions: &Regions) -> Result<()> {
     cluster.next_point().await?;
 
     let before = regions.s3.objects()?;
-    regions::empty(&regions.east).await?;
+    two_region_fixture::empty(&regions.east).await?;
     let left = regions.s3.objects()?;
     let gone: Vec<_> = before.difference(&left).collect();
     ensure!(
@@ -57,7 +57,7 @@ async fn archived(regions: &Regions) -> Result<()> {
     );
     is_listed(regions, &backup).await?;
 
-    is_not_founded(regions).await?;
+    is_not_bootstrapped(regions).await?;
     as_of(regions, &point, &ledger).await?;
     let now = regions.s3.objects()?;
     let changed: Vec<_> = now.symmetric_difference(&left).collect();
@@ -117,7 +117,7 @@ async fn is_listed(regions: &Regions, backup: &Value) -> Result<()> {
 }
 
 /// The original's manifest is applied on blank disks. The cluster must not begin empty, and says what to do.
-async fn is_not_founded(regions: &Regions) -> Result<()> {
+async fn is_not_bootstrapped(regions: &Regions) -> Result<()> {
     let cluster = Cluster::create(&regions.west, ORIGINAL, 1, json!({ "archive": regions.archive(ORIGINAL) })).await?;
     let names_the_way = |it: &Value| it["message"].as_str().is_some_and(|text| text.contains("bootstrap.recovery"));
     let says_so = |status: &Value| status["conditions"].as_array()?.iter().any(names_the_way).then_some(());

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 
 use super::Context;
-use super::regions::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing, slowly};
+use super::two_region_fixture::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing, slowly};
 use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::kubernetes::Pod;
@@ -88,7 +88,7 @@ async fn serves_meanwhile(brokers: &Brokers, load: &Load) -> Result<u64> {
         rate: LARGE_RATE,
         body_bytes: LARGE_BYTES,
         published: load.published.clone(),
-        whereabouts: load.whereabouts.clone(),
+        connections: load.connections.clone(),
     };
     let publishing = tokio::spawn(producer.run(brokers.endpoints(), load.ledger.clone(), Instant::now() + STEP * 2));
     let (pods, mut largest) = (brokers.kubernetes.broker_pods(CLUSTER).await?, 0);

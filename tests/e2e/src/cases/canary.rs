@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 
 use super::Context;
-use super::changes::patch;
+use super::spec_changes::patch;
 use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::install;
@@ -68,7 +68,7 @@ async fn is_rolled_back(context: &Context, load: &Load, good: &str, bad: &str, e
     })
     .await?;
     // Its producer left when the member restarted, and has to meet the fault.
-    load.whereabouts.send_home();
+    load.connections.return_to_preferred();
     let message = eventually("the update is rolled back", STEP, || async {
         let cluster = kubernetes.get(&["mqc", CLUSTER]).await?;
         let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();

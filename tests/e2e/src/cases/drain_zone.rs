@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Context;
-use super::busy::{Busy, Noticed, QUEUE};
+use super::cluster_under_load::{ClientImpact, ClusterUnderLoad, QUEUE};
 use crate::kubernetes::{Kubernetes, eventually};
 use crate::report;
 
@@ -20,7 +20,7 @@ const LIMIT: Duration = Duration::from_secs(300);
 #[derive(Serialize)]
 struct Report {
     emptied_s: f64,
-    noticed: Noticed,
+    noticed: ClientImpact,
     spread_again_s: f64,
     lost: u64,
 }
@@ -28,7 +28,7 @@ struct Report {
 /// Empties the zone of the member that leads the busy queue. Then allows members in that zone again.
 pub(super) async fn run(context: &Context) -> Result<()> {
     let kubernetes = &context.kubernetes;
-    let busy = Busy::start(kubernetes, CLUSTER, MEMBERS, "").await?;
+    let busy = ClusterUnderLoad::start(kubernetes, CLUSTER, MEMBERS, "").await?;
     let leader = busy.brokers.leader_of(QUEUE).await?.name;
     let status = busy.status().await?;
     let zone = zone_of(&status, &leader).with_context(|| format!("the zone of {leader}"))?.to_owned();
@@ -45,7 +45,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     .await?;
     let status = busy.ready(LIMIT).await?;
     let emptied_s = began.elapsed().as_secs_f64();
-    let noticed = busy.noticed("a zone is emptied", began)?;
+    let noticed = busy.client_impact("a zone is emptied", began)?;
     is_empty(kubernetes, &zone, &status).await?;
     let replicas = busy.replicas(3, Duration::from_secs(60)).await?;
     println!("e2e: {former:?} left {zone} in {emptied_s:.1} s; the replicas are on {replicas:?}");

@@ -6,8 +6,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Context;
-use super::regions::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing};
 use super::standby::{Services, refuses_clients, standby};
+use super::two_region_fixture::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing};
 use crate::failover::Load;
 use crate::load::declare_durable_queue;
 use crate::plugin;

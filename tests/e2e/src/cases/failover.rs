@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde::Serialize;
 
 use super::{CLUSTER, Context};
-use crate::failover::{Failover, Load, Strike};
+use crate::failover::{Failover, Fault, Load};
 use crate::install::OPERATOR_NAMESPACE;
 use crate::kubernetes::{Kubernetes, eventually};
 use crate::ledger::Verdict;
@@ -38,8 +38,8 @@ pub(super) async fn leader_kill(context: &Context) -> Result<()> {
     load.wait_for_published(RATE * 3, Duration::from_secs(60)).await?;
     let mut failovers = Vec::new();
     for number in 0..context.strikes {
-        let kind = if number % 2 == 0 { Strike::Sigkill } else { Strike::ForceDelete };
-        let failover = load.strike(&brokers, queue, kind).await?;
+        let kind = if number % 2 == 0 { Fault::Sigkill } else { Fault::ForceDelete };
+        let failover = load.inject_fault(&brokers, queue, kind).await?;
         println!("e2e: strike {} of {}: {failover:?}", number + 1, context.strikes);
         failovers.push(failover);
     }
@@ -100,7 +100,7 @@ pub(super) async fn operator_absent(context: &Context) -> Result<()> {
     let outcome = async {
         let load = Load::start(&brokers, queue, 3, RATE * 12, RATE, Duration::from_secs(120));
         load.wait_for_published(RATE * 3, Duration::from_secs(60)).await?;
-        let failover = load.strike(&brokers, queue, Strike::ForceDelete).await?;
+        let failover = load.inject_fault(&brokers, queue, Fault::ForceDelete).await?;
         println!("e2e: without an operator: {failover:?}");
         load.finish().await
     }

@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use super::Context;
-use super::regions::{self, Cluster, slowly};
+use super::two_region_fixture::{self, Cluster, slowly};
 use crate::brokers::Brokers;
 use crate::kubernetes::{self, Kubernetes};
 use crate::{install, pika};
@@ -39,7 +39,7 @@ async fn steps(shop: &Kubernetes) -> Result<()> {
     let topic = json!({
         "cluster": { "name": CLUSTER }, "name": TOPIC, "partitions": PARTITIONS, "config": config, "deleteIfEmpty": false,
     });
-    regions::apply(shop, "SuperStream", TOPIC, &topic).await?;
+    two_region_fixture::apply(shop, "SuperStream", TOPIC, &topic).await?;
     shop.kubectl(&["wait", &format!("mqss/{TOPIC}"), "--for=condition=Ready", "--timeout=100s"]).await?;
 
     let mut clients = Clients::start(shop, &config).await?;
@@ -67,7 +67,7 @@ async fn adoption(shop: &Kubernetes) -> Result<()> {
     kubernetes::run(&python, &script, Some(&given.to_string())).await?;
 
     let topic = json!({ "cluster": { "name": CLUSTER }, "name": "adopted", "partitions": 3 });
-    regions::apply(shop, "SuperStream", "adopted", &topic).await?;
+    two_region_fixture::apply(shop, "SuperStream", "adopted", &topic).await?;
     shop.kubectl(&["wait", "mqss/adopted", "--for=condition=Ready", "--timeout=100s"]).await?;
     given["step"] = json!("check");
     kubernetes::run(&python, &script, Some(&given.to_string())).await?;

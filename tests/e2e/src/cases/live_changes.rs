@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 
 use super::Context;
-use super::busy::Busy;
+use super::cluster_under_load::ClusterUnderLoad;
 use crate::kubernetes::{self, Pod, eventually};
 use crate::{plugin, report};
 
@@ -23,14 +23,14 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 const WATERMARK: &str = "rabbitmq_resident_memory_limit_bytes";
 
 pub(super) async fn run(context: &Context) -> Result<()> {
-    let busy = Busy::start(&context.kubernetes, CLUSTER, 3, SPEC).await?;
+    let busy = ClusterUnderLoad::start(&context.kubernetes, CLUSTER, 3, SPEC).await?;
     let pods = context.kubernetes.broker_pods(CLUSTER).await?;
     let (before, began) = (disruptions(&busy, &pods).await?, Instant::now());
     let seconds = change_settings(&busy, &pods).await?;
     change_memory(&busy, &pods).await?;
     let after = disruptions(&busy, &pods).await?;
     ensure!(before == after, "a member has restarted or closed a connection: {before} became {after}");
-    let noticed = busy.noticed("settings and memory change", began)?;
+    let noticed = busy.client_impact("settings and memory change", began)?;
     restart_and_replace(&busy, &pods).await?;
     let verdict = busy.finish().await?;
     println!("e2e: no live change closed a connection; {verdict:?}");
@@ -38,7 +38,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
 }
 
 /// Returns the seconds until `Ready` for each change.
-async fn change_settings(busy: &Busy, pods: &[Pod]) -> Result<BTreeMap<String, f64>> {
+async fn change_settings(busy: &ClusterUnderLoad, pods: &[Pod]) -> Result<BTreeMap<String, f64>> {
     let kubernetes = &busy.brokers.kubernetes;
     let mut seconds = BTreeMap::new();
     // Each change, and the key that the brokers log for it. They do so only with the new log level.
@@ -79,7 +79,7 @@ async fn change_settings(busy: &Busy, pods: &[Pod]) -> Result<BTreeMap<String, f
     Ok(seconds)
 }
 
-async fn change_memory(busy: &Busy, pods: &[Pod]) -> Result<()> {
+async fn change_memory(busy: &ClusterUnderLoad, pods: &[Pod]) -> Result<()> {
     for mib in [2048_u64, 1536] {
         busy.change(&json!({ "resources": { "limits": { "memory": format!("{mib}Mi") } } })).await?;
         busy.ready(TIMEOUT).await?;
@@ -88,7 +88,7 @@ async fn change_memory(busy: &Busy, pods: &[Pod]) -> Result<()> {
     Ok(())
 }
 
-async fn restart_and_replace(busy: &Busy, before: &[Pod]) -> Result<()> {
+async fn restart_and_replace(busy: &ClusterUnderLoad, before: &[Pod]) -> Result<()> {
     let kubernetes = &busy.brokers.kubernetes;
     busy.change(&json!({ "maintenance": null })).await?;
     busy.ready(TIMEOUT).await?;
@@ -109,7 +109,7 @@ async fn restart_and_replace(busy: &Busy, before: &[Pod]) -> Result<()> {
 }
 
 /// For each member, its process and how many connections that has closed.
-async fn disruptions(busy: &Busy, pods: &[Pod]) -> Result<Value> {
+async fn disruptions(busy: &ClusterUnderLoad, pods: &[Pod]) -> Result<Value> {
     let mut all = json!({});
     for pod in pods {
         let boot = busy.brokers.admin(pod, "/v1/health").await?["bootId"].take();

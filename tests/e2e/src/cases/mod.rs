@@ -4,49 +4,49 @@ mod alerts;
 mod archive;
 mod archive_outage;
 mod backup;
+mod backup_export;
 mod backup_faults;
 mod backup_schedule;
 mod bad_spec;
-mod busy;
 mod canary;
-mod changes;
 mod chart;
+mod cluster_under_load;
 mod csi;
-mod drain;
+mod drain_node;
 mod drain_zone;
-mod export;
-mod exposure;
+mod external_access;
 mod failback;
 mod failover;
-mod fleet;
 mod gitops;
 mod kafka;
 mod live_changes;
 mod management;
-mod new_team;
+mod many_clusters;
 mod operator_upgrade;
+mod pika_durability;
 mod plugin;
-mod production;
-mod ready;
-mod recovery;
-mod regions;
-mod replace;
+mod production_settings;
+mod quorum_recovery;
+mod replace_member;
 mod replication_factor;
 mod restart;
 mod restore;
 mod restore_in_place;
 mod restore_large;
-mod retain;
-mod roll;
-mod scale_data;
+mod retained_volumes;
+mod rolling_restart;
 mod scale_down;
-mod seed;
+mod scale_with_data;
 mod service_accounts;
 mod shovel;
+mod spec_changes;
 mod standby;
 mod storage_class;
+mod team_onboarding;
+mod time_to_ready;
 mod topology;
-mod topology_many;
+mod topology_scale;
+mod two_region_fixture;
 mod zone_return;
 
 use std::time::{Duration, Instant};
@@ -96,7 +96,7 @@ pub const CASES: &[Case] = &[
         name: "ready",
         shows: "an applied cluster is Ready in time, spread over zones, and idles in little memory",
         by_name_only: false,
-        run: |c| Box::pin(ready::run(c)),
+        run: |c| Box::pin(time_to_ready::run(c)),
     },
     Case {
         name: "management",
@@ -132,7 +132,7 @@ pub const CASES: &[Case] = &[
         name: "seed",
         shows: "messages published without confirms survive SIGKILL of every broker pod",
         by_name_only: false,
-        run: |c| Box::pin(seed::run(c)),
+        run: |c| Box::pin(pika_durability::run(c)),
     },
     Case {
         name: "leader-kill",
@@ -156,13 +156,13 @@ pub const CASES: &[Case] = &[
         name: "drain",
         shows: "all nodes are drained in turn: leaders move before their pods are evicted, and no client waits for long",
         by_name_only: false,
-        run: |c| Box::pin(drain::run(c)),
+        run: |c| Box::pin(drain_node::run(c)),
     },
     Case {
         name: "roll",
         shows: "a changed pod template reaches one member at a time, under load, and nothing is lost",
         by_name_only: false,
-        run: |c| Box::pin(roll::once(c)),
+        run: |c| Box::pin(rolling_restart::once(c)),
     },
     Case {
         name: "canary",
@@ -174,19 +174,19 @@ pub const CASES: &[Case] = &[
         name: "rolls",
         shows: "while members are restarted STRIKES times over, no client of the Service waits longer than a second",
         by_name_only: true,
-        run: |c| Box::pin(roll::again_and_again(c)),
+        run: |c| Box::pin(rolling_restart::again_and_again(c)),
     },
     Case {
         name: "hibernate",
         shows: "a hibernated cluster has no pods, and all its messages when it wakes",
         by_name_only: false,
-        run: |c| Box::pin(changes::hibernate(c)),
+        run: |c| Box::pin(spec_changes::hibernate(c)),
     },
     Case {
         name: "scale-up",
         shows: "kubectl scale from three members to five, under load, and the newest serves every queue",
         by_name_only: false,
-        run: |c| Box::pin(changes::scale_up(c)),
+        run: |c| Box::pin(spec_changes::scale_up(c)),
     },
     Case {
         name: "scale-down",
@@ -198,7 +198,7 @@ pub const CASES: &[Case] = &[
         name: "scale-data",
         shows: "from three members to nine and back, with uneven data and under load: each zone's members hold equal bytes",
         by_name_only: false,
-        run: |c| Box::pin(scale_data::run(c)),
+        run: |c| Box::pin(scale_with_data::run(c)),
     },
     Case {
         name: "drain-zone",
@@ -210,7 +210,7 @@ pub const CASES: &[Case] = &[
         name: "api-load",
         shows: "a cluster at rest and an unschedulable one cost few requests to the API server",
         by_name_only: true,
-        run: |c| Box::pin(fleet::requests(c)),
+        run: |c| Box::pin(many_clusters::requests(c)),
     },
     Case {
         name: "zone-return",
@@ -222,7 +222,7 @@ pub const CASES: &[Case] = &[
         name: "fleet-outage",
         shows: "the operator's reaction to an edit is measured while the zone of 40 other clusters is cut off",
         by_name_only: true,
-        run: |c| Box::pin(fleet::outage(c)),
+        run: |c| Box::pin(many_clusters::outage(c)),
     },
     Case {
         name: "live-changes",
@@ -252,13 +252,13 @@ pub const CASES: &[Case] = &[
         name: "volumes",
         shows: "a missing storage class, a volume that cannot grow, and one that may, are reported in the conditions",
         by_name_only: false,
-        run: |c| Box::pin(changes::volumes(c)),
+        run: |c| Box::pin(spec_changes::volumes(c)),
     },
     Case {
         name: "production",
         shows: "a Secret of one's own, limits, the Service's settings, inherited metadata and no budget take effect, and can be taken back",
         by_name_only: false,
-        run: |c| Box::pin(production::run(c)),
+        run: |c| Box::pin(production_settings::run(c)),
     },
     Case {
         name: "plugin",
@@ -288,7 +288,7 @@ pub const CASES: &[Case] = &[
         name: "export",
         shows: "after the loss of all Kubernetes objects, an exported backup restores every confirmed message",
         by_name_only: false,
-        run: |c| Box::pin(export::run(c)),
+        run: |c| Box::pin(backup_export::run(c)),
     },
     Case {
         name: "archive",
@@ -330,13 +330,13 @@ pub const CASES: &[Case] = &[
         name: "new-team",
         shows: "a new team gets from three manifests to a Kafka and an MQTT client in pods, with nothing but its Secret",
         by_name_only: false,
-        run: |c| Box::pin(new_team::run(c)),
+        run: |c| Box::pin(team_onboarding::run(c)),
     },
     Case {
         name: "exposure",
         shows: "the Gateway API example fits its CRDs and its Service; wrong Services are rejected; a former CA stays until the new one is served",
         by_name_only: false,
-        run: |c| Box::pin(exposure::run(c)),
+        run: |c| Box::pin(external_access::run(c)),
     },
     Case {
         name: "shovel",
@@ -348,19 +348,19 @@ pub const CASES: &[Case] = &[
         name: "recovery",
         shows: "two of three disks are lost for good, and the operator recovers the cluster from the third, as a policy permits",
         by_name_only: false,
-        run: |c| Box::pin(recovery::run(c)),
+        run: |c| Box::pin(quorum_recovery::run(c)),
     },
     Case {
         name: "approved-recovery",
         shows: "the same loss without such a policy: a person reads the plan in a MessageQueueRecovery, and approves it",
         by_name_only: false,
-        run: |c| Box::pin(recovery::approved(c)),
+        run: |c| Box::pin(quorum_recovery::approved(c)),
     },
     Case {
         name: "replace",
         shows: "a node dies for good with a member and a gigabyte of messages: a new member gets copies of all of it",
         by_name_only: true,
-        run: |c| Box::pin(replace::run(c)),
+        run: |c| Box::pin(replace_member::run(c)),
     },
     Case {
         name: "backup-faults",
@@ -390,7 +390,7 @@ pub const CASES: &[Case] = &[
         name: "topology-many",
         shows: "2,000 objects of topology get Ready and cause no writes at rest: the time and the operator's memory are measured",
         by_name_only: true,
-        run: |c| Box::pin(topology_many::run(c)),
+        run: |c| Box::pin(topology_scale::run(c)),
     },
     Case {
         name: "operator-upgrade",
@@ -414,7 +414,7 @@ pub const CASES: &[Case] = &[
         name: "retain",
         shows: "a deleted cluster applied again has the same identity and messages",
         by_name_only: false,
-        run: |c| Box::pin(retain::run(c)),
+        run: |c| Box::pin(retained_volumes::run(c)),
     },
 ];
 

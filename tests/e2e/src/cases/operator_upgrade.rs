@@ -79,7 +79,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
 
     // The next change of the spec applies the present pod template and broker image, one member at a time.
     let image = context.images.broker.as_deref().context("the broker's image")?;
-    super::roll::restart_all(context, &brokers, &format!(r#"{{"image":"{image}"}}"#)).await?;
+    super::rolling_restart::restart_all(context, &brokers, &format!(r#"{{"image":"{image}"}}"#)).await?;
     let pods = kubernetes.broker_pods(CLUSTER).await?;
     let found = pika::consume(&Brokers::connect(kubernetes, CLUSTER).await?.uri(&pods[0]), "kept", MESSAGES).await?;
     ensure!(found == MESSAGES, "{found} of {MESSAGES} messages are there after the roll to the present broker");

@@ -39,7 +39,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
         drill::over_tls(kubernetes).await?;
         backup(kubernetes).await?;
         support::whole(kubernetes).await?;
-        support::with_few_rights(kubernetes).await?;
+        support::with_few_permissions(kubernetes).await?;
         support::without_pods(kubernetes).await
     }
     .await;

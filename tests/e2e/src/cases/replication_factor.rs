@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Context;
-use super::busy::{Busy, Noticed};
-use super::changes::wait_for_reason;
+use super::cluster_under_load::{ClientImpact, ClusterUnderLoad};
+use super::spec_changes::wait_for_reason;
 use crate::report;
 
 const CLUSTER: &str = "copies";
@@ -17,16 +17,16 @@ const LIMIT: Duration = Duration::from_secs(180);
 #[derive(Serialize)]
 struct Report {
     fewer_s: f64,
-    fewer: Noticed,
+    fewer: ClientImpact,
     more_s: f64,
-    more: Noticed,
+    more: ClientImpact,
     lost: u64,
 }
 
 /// Removes two of five members, which leaves queues three of their five replicas. Then adds the members again, which
 /// gives the queues their replicas back.
 pub(super) async fn run(context: &Context) -> Result<()> {
-    let busy = Busy::start(&context.kubernetes, CLUSTER, 5, "  replication: {factor: 5}\n").await?;
+    let busy = ClusterUnderLoad::start(&context.kubernetes, CLUSTER, 5, "  replication: {factor: 5}\n").await?;
     busy.replicas(5, LIMIT).await?;
     members_are_needed(context, &busy).await?;
 
@@ -36,7 +36,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     has(&status, 3)?;
     busy.replicas(3, LIMIT).await?;
     let fewer_s = began.elapsed().as_secs_f64();
-    let fewer = busy.noticed("there are to be three members", began)?;
+    let fewer = busy.client_impact("there are to be three members", began)?;
 
     let began = Instant::now();
     busy.scale(5).await?;
@@ -44,7 +44,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     has(&status, 5)?;
     busy.replicas(5, LIMIT).await?;
     let more_s = began.elapsed().as_secs_f64();
-    let more = busy.noticed("there are to be five members", began)?;
+    let more = busy.client_impact("there are to be five members", began)?;
     context.kubernetes.wait_for_condition(CLUSTER, "Degraded", "False", LIMIT).await?;
 
     let verdict = busy.finish().await?;
@@ -54,7 +54,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
 
 /// Checks that no member leaves while queues have five replicas and the spec has no `replication.factor`, and that the
 /// user is told what to change in the spec.
-async fn members_are_needed(context: &Context, busy: &Busy) -> Result<()> {
+async fn members_are_needed(context: &Context, busy: &ClusterUnderLoad) -> Result<()> {
     busy.change(&json!({ "replication": null })).await?;
     busy.scale(3).await?;
     let said = wait_for_reason(context, CLUSTER, "Stalled", "MembersNotRemovable").await?;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 
 use super::Context;
-use super::busy::Busy;
-use super::roll::Watch;
+use super::cluster_under_load::ClusterUnderLoad;
+use super::rolling_restart::Watch;
 use crate::kubernetes::{Kubernetes, eventually};
 use crate::{plugin, report};
 
@@ -15,13 +15,13 @@ const LIMIT: Duration = Duration::from_secs(240);
 
 pub(super) async fn run(context: &Context) -> Result<()> {
     let kubernetes = &context.kubernetes;
-    let busy = Busy::start(kubernetes, CLUSTER, 3, "").await?;
+    let busy = ClusterUnderLoad::start(kubernetes, CLUSTER, 3, "").await?;
     let (began, watch) = (Instant::now(), Watch::start(kubernetes, CLUSTER, 3));
     let restarted = rollout_restart(kubernetes).await?;
     busy.ready(LIMIT).await?;
     let max_not_ready = watch.finish().await?;
     ensure!(max_not_ready == 1, "{max_not_ready} members were not Ready at one time");
-    let noticed = busy.noticed("members restart", began)?;
+    let noticed = busy.client_impact("members restart", began)?;
 
     let frozen = kubernetes.pod(&format!("{CLUSTER}-2-0")).await?;
     frozen.signal("STOP").await?;

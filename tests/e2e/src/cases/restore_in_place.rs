@@ -18,7 +18,7 @@ use crate::brokers::Brokers;
 use crate::install;
 use crate::kubernetes::{Kubernetes, eventually, run as run_program};
 use crate::ledger::Ledger;
-use crate::load::{Endpoints, Producer, Whereabouts, connect, declare_durable_queue, take_all, within};
+use crate::load::{Endpoints, Producer, ProducerConnections, connect, declare_durable_queue, take_all, within};
 use crate::{pika, plugin};
 
 /// Time limit for one step.
@@ -110,14 +110,14 @@ async fn whole_cluster(kubernetes: &Kubernetes) -> Result<()> {
 /// A queue to which messages are published through every member, without consumers.
 struct Orders {
     ledger: Arc<Ledger>,
-    whereabouts: Arc<Whereabouts>,
+    connections: Arc<ProducerConnections>,
     producers: Vec<JoinHandle<Result<()>>>,
 }
 
 impl Orders {
     async fn begin(brokers: &Brokers) -> Result<Self> {
         declare_durable_queue(&brokers.endpoints(), "orders", STEP).await?;
-        let orders = Self { ledger: Arc::default(), whereabouts: Arc::default(), producers: Vec::new() };
+        let orders = Self { ledger: Arc::default(), connections: Arc::default(), producers: Vec::new() };
         let producer = |id: u32, total, rate| Producer {
             id,
             member: id as usize % MEMBERS,
@@ -126,7 +126,7 @@ impl Orders {
             rate,
             body_bytes: BODY_BYTES,
             published: Arc::default(),
-            whereabouts: orders.whereabouts.clone(),
+            connections: orders.connections.clone(),
         };
         let deadline = Instant::now() + STEP * 4;
         producer(0, STOCK, 0).run(brokers.endpoints(), orders.ledger.clone(), deadline).await?;
@@ -153,7 +153,7 @@ impl Orders {
 
     /// Stops the producers, and waits until all messages are confirmed.
     async fn end(self) -> Result<Arc<Ledger>> {
-        self.whereabouts.send_no_more();
+        self.connections.stop_sending();
         for producer in self.producers {
             producer.await??;
         }

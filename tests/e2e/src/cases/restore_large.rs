@@ -18,7 +18,7 @@ use crate::brokers::Brokers;
 use crate::install;
 use crate::kubernetes::Kubernetes;
 use crate::ledger::Ledger;
-use crate::load::{Endpoints, Producer, Whereabouts, connect, within};
+use crate::load::{Endpoints, Producer, ProducerConnections, connect, within};
 use crate::report;
 
 const AGAIN: &str = "again";
@@ -169,7 +169,7 @@ async fn publish(brokers: &Brokers, queues: &[String], each: u64, rate: u64, bod
     let uris = (brokers.endpoints())().await;
     let endpoints = crate::load::fixed_endpoints(uris);
     let ledger = Arc::new(Ledger::default());
-    let (published, whereabouts) = (Arc::new(AtomicU64::new(0)), Arc::new(Whereabouts::default()));
+    let (published, whereabouts) = (Arc::new(AtomicU64::new(0)), Arc::new(ProducerConnections::default()));
     let deadline = Instant::now() + STEP;
     let producers = queues.iter().zip(0..).map(|(queue, id)| {
         let producer = Producer {
@@ -180,7 +180,7 @@ async fn publish(brokers: &Brokers, queues: &[String], each: u64, rate: u64, bod
             rate,
             body_bytes,
             published: published.clone(),
-            whereabouts: whereabouts.clone(),
+            connections: whereabouts.clone(),
         };
         tokio::spawn(producer.run(endpoints.clone(), ledger.clone(), deadline))
     });

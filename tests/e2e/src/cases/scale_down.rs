@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde::Serialize;
 
 use super::Context;
-use super::busy::{Busy, Noticed};
+use super::cluster_under_load::{ClientImpact, ClusterUnderLoad};
 use crate::kubernetes::eventually;
 use crate::report;
 
@@ -17,19 +17,19 @@ const LIMIT: Duration = Duration::from_secs(180);
 #[derive(Serialize)]
 struct Report {
     shrunk_s: f64,
-    noticed: Noticed,
+    noticed: ClientImpact,
     lost: u64,
 }
 
 /// Scales from five members to three through the scale subresource, as `kubectl scale` does.
 pub(super) async fn run(context: &Context) -> Result<()> {
     let kubernetes = &context.kubernetes;
-    let busy = Busy::start(kubernetes, CLUSTER, 5, "").await?;
+    let busy = ClusterUnderLoad::start(kubernetes, CLUSTER, 5, "").await?;
     let began = Instant::now();
     busy.scale(3).await?;
     busy.ready(LIMIT).await?;
     let shrunk_s = began.elapsed().as_secs_f64();
-    let noticed = busy.noticed("members leave", began)?;
+    let noticed = busy.client_impact("members leave", began)?;
 
     let pods = kubernetes.broker_pods(CLUSTER).await?;
     let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::Context;
-use super::regions::{self, Cluster, slowly};
+use super::two_region_fixture::{self, Cluster, slowly};
 use crate::kubernetes::{Kubernetes, cached_program, run as run_program};
 use crate::{install, pika};
 
@@ -35,7 +35,7 @@ async fn steps(shop: &Kubernetes) -> Result<()> {
     let example = example.replace("holdfast:shop/", &format!("holdfast:{}/", shop.namespace));
     shop.apply(&example).await?;
     let user = json!({ "cluster": { "name": "other" }, "serviceAccountName": "checkout" });
-    regions::apply(shop, "User", "in-other", &user).await?;
+    two_region_fixture::apply(shop, "User", "in-other", &user).await?;
     for cluster in &clusters {
         cluster.is("AuthenticationHealthy", "True").await?;
     }

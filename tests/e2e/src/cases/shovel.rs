@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use super::Context;
 use super::management::Management;
-use super::regions::{self, Cluster, STEP, WHOLE_CASE, gets_on, loses_nothing, slowly};
 use super::restore::ended;
-use crate::failover::{Load, Strike};
+use super::two_region_fixture::{self, Cluster, STEP, WHOLE_CASE, gets_on, loses_nothing, slowly};
+use crate::failover::{Fault, Load};
 use crate::kubernetes::Kubernetes;
 use crate::load::declare_durable_queue;
 use crate::{install, pika};
@@ -64,7 +64,7 @@ async fn outlives_its_member(far: &Cluster, near: &Cluster) -> Result<()> {
     load.consume(&destination, BUSY, 3);
     gets_on(&load, RATE * 3, "before the kill").await?;
     // A shovel runs on the leader of its local queue.
-    load.strike(&destination, BUSY, Strike::Sigkill).await?;
+    load.inject_fault(&destination, BUSY, Fault::Sigkill).await?;
     println!("e2e: after the kill: {}", link_in_state(near, BUSY, "running").await?);
     gets_on(&load, RATE * 2, "after the kill").await?;
     loses_nothing(load, "the shovel").await
@@ -75,7 +75,7 @@ async fn waits_after_a_restore(far: &Cluster, near: Cluster) -> Result<()> {
     near.is("Ready", "True").await?;
     let snapshots = json!({ "className": "holdfast-atomic", "holdUntil": "ReadyToUse" });
     let backup = json!({ "cluster": { "name": NEAR }, "volumeSnapshot": snapshots });
-    regions::apply(kubernetes, "MessageQueueBackup", OBJECT, &backup).await?;
+    two_region_fixture::apply(kubernetes, "MessageQueueBackup", OBJECT, &backup).await?;
     let status = ended(kubernetes, &format!("mqb/{OBJECT}")).await?;
     ensure!(status["phase"] == "Completed", "the backup is {status}");
 

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 
 use super::Context;
-use super::regions::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing_with_late};
+use super::two_region_fixture::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing_with_late};
 use crate::failover::Load;
 use crate::kubernetes::Kubernetes;
 use crate::load::{Endpoints, connect, declare_durable_queue};

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Context;
-use super::busy::{Busy, Noticed};
+use super::cluster_under_load::{ClientImpact, ClusterUnderLoad};
 use crate::kubernetes::{Kubernetes, eventually};
 use crate::report;
 
@@ -20,7 +20,7 @@ const LIMIT: Duration = Duration::from_secs(400);
 struct Report {
     members: u32,
     moved_s: f64,
-    noticed: Noticed,
+    noticed: ClientImpact,
     lost: u64,
 }
 
@@ -32,7 +32,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
 
 /// The members begin with the default class, whose volumes cannot grow. They get another class and a larger size.
 async fn moves(kubernetes: &Kubernetes, members: u32) -> Result<Report> {
-    let busy = Busy::start(kubernetes, CLUSTER, members, "").await?;
+    let busy = ClusterUnderLoad::start(kubernetes, CLUSTER, members, "").await?;
     let before = zones(&busy.status().await?);
     busy.change(&json!({ "storage": { "storageClassName": "not-there" } })).await?;
     let refused = kubernetes.wait_for_condition(CLUSTER, "Stalled", "True", Duration::from_secs(60)).await?;
@@ -42,7 +42,7 @@ async fn moves(kubernetes: &Kubernetes, members: u32) -> Result<Report> {
     busy.change(&json!({ "storage": { "storageClassName": CLASS, "size": "2Gi" } })).await?;
     let status = busy.ready(LIMIT).await?;
     let moved_s = began.elapsed().as_secs_f64();
-    let noticed = busy.noticed("members move to another class", began)?;
+    let noticed = busy.client_impact("members move to another class", began)?;
     ensure!(zones(&status) == before, "the members are in {:?}, and were in {before:?}", zones(&status));
     eventually("only volumes of the new class are left", Duration::from_secs(60), || async {
         let claims = kubernetes.get(&["pvc", &format!("--selector=app.kubernetes.io/instance={CLUSTER}")]).await?;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 
 use super::Context;
-use super::busy::Busy;
+use super::cluster_under_load::ClusterUnderLoad;
 
 const CLUSTER: &str = "returning";
 /// The only node of its zone.
@@ -18,7 +18,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     let spec =
         format!("  placement: {{whenUnsatisfiable: ScheduleAnyway, rebalanceAfterSeconds: {}}}\n", AFTER.as_secs());
     kubernetes.kubectl(&["cordon", NODE]).await?;
-    let busy = Busy::start(kubernetes, CLUSTER, 3, &spec).await;
+    let busy = ClusterUnderLoad::start(kubernetes, CLUSTER, 3, &spec).await;
     let began = Instant::now();
     kubernetes.kubectl(&["uncordon", NODE]).await?;
     let busy = busy?;
@@ -28,7 +28,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     kubernetes.wait_for_condition(CLUSTER, "ZoneFaultTolerant", "True", LIMIT).await?;
     let status = busy.ready(LIMIT).await?;
     let took = began.elapsed();
-    busy.noticed("a member moves to a zone that has returned", began)?;
+    busy.client_impact("a member moves to a zone that has returned", began)?;
     let mut nodes: Vec<String> = kubernetes.broker_pods(CLUSTER).await?.into_iter().map(|pod| pod.node).collect();
     nodes.sort();
     ensure!(nodes == ["n1", "n2", NODE] && took >= AFTER, "after {took:?}, members run on {nodes:?}: {status}");

@@ -2,13 +2,13 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `dialects` | makes a session speak STOMP, MQTT or AMQP 1.0 |
+//! | `protocol_selection` | makes a session speak STOMP, MQTT or AMQP 1.0 |
 //! | `mqtt` | client ids, wills and retained messages |
-//! | `link_calls`, `plain_text` | AMQP 1.0: what its links ask of the metadata; its string bodies for other protocols |
-//! | `forwarding` | the marks by which links between Holdfast clusters avoid duplicates |
+//! | `amqp1_link_calls`, `amqp1_text_bodies` | AMQP 1.0: what its links ask of the metadata; its string bodies for other protocols |
+//! | `link_deduplication` | the marks by which links between Holdfast clusters avoid duplicates |
 
-pub(super) mod dialects;
-pub(crate) mod forwarding;
-pub(super) mod link_calls;
+pub(super) mod amqp1_link_calls;
+pub(crate) mod amqp1_text_bodies;
+pub(crate) mod link_deduplication;
 pub(crate) mod mqtt;
-pub(crate) mod plain_text;
+pub(super) mod protocol_selection;

@@ -12,20 +12,20 @@ use holdfast_queue::meta::TRACE_EXCHANGE;
 use holdfast_queue::queue::{Delivery, QueueCommand};
 
 use crate::amqp::arguments::arguments_of;
-use crate::amqp::messages::{Copies, OVERHEAD_BYTES, detached};
+use crate::amqp::messages::{CcRoutingKeys, OVERHEAD_BYTES, detached};
 use crate::clients::connections::ClientChannel;
-use crate::clients::connections::flow::is_full_transient;
+use crate::clients::connections::flow_control::is_full_transient;
 use crate::clients::publishers::COPIED_BYTES;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
-use crate::cluster::full_disks::Destination;
+use crate::cluster::disk_alarm_scope::Destination;
+use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
-use crate::protocol::groups::group_of;
-use crate::seam::ConnId;
-use crate::waiting::{Tracked, TrackedRequest, Waiter};
+use crate::io::ConnId;
+use crate::peer_protocol::raft_group_ids::group_of;
 
 /// The most bytes of copies that may wait for their queues. Members with little memory allow less.
-const UNDER_WAY_BYTES: usize = 16 << 20;
+const IN_FLIGHT_BYTES: usize = 16 << 20;
 
 /// What happened to a traced message.
 pub(crate) enum Event<'a> {
@@ -134,7 +134,7 @@ impl Commands {
         let Some(meta) = cluster.metadata() else { return };
         let (may_refuse, Some(group)) = (meta.refuses_publishes(queue), group_of(meta, queue)) else { return };
         let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
-        let most = UNDER_WAY_BYTES.min(cx.config.budgets.unconfirmed_bytes / 4);
+        let most = IN_FLIGHT_BYTES.min(cx.config.budgets.unconfirmed_bytes / 4);
         let is_full = is_full_transient(group, cluster) || cluster.full_disks().block(Destination::Queue(queue));
         if self.traces_bytes + size > most || is_full {
             return;
@@ -159,7 +159,7 @@ fn text(text: impl Into<bytes::Bytes>) -> FieldValue {
 fn description(message: &Message) -> Vec<(&'static str, FieldValue)> {
     let properties = Properties::parse(message.properties.clone()).unwrap_or_default();
     let view = properties.view().unwrap_or_default();
-    let copies = view.headers.as_ref().and_then(|headers| Copies::of(headers).ok()).unwrap_or_default();
+    let copies = view.headers.as_ref().and_then(|headers| CcRoutingKeys::of(headers).ok()).unwrap_or_default();
     let keys = FieldArray::from_values([message.routing_key.clone()].into_iter().chain(copies.keys).map(text));
     let properties = FieldTable::from_entries(table_of(view)).unwrap_or_default();
     vec![

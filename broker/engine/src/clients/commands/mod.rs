@@ -2,39 +2,39 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `sequences`, `leftovers` | the sequence to each group; what ended sessions leave in it |
-//! | `pacing` | the budget under which the copies of a message leave |
-//! | `background` | sequences for which no client waits take turns |
-//! | `congestion` | slows publishers to the pace of their queues |
-//! | `copies` | refuses publishes that would have too few copies |
+//! | `sequence_table`, `orphan_cleanup` | the sequence to each group; what ended sessions leave in it |
+//! | `fan_out_pacing` | the budget under which the copies of a message leave |
+//! | `background_sends` | sequences for which no client waits take turns |
+//! | `congestion_control` | slows publishers to the pace of their queues |
+//! | `min_in_sync_replicas` | refuses publishes that would have too few copies |
 //! | `firehose` | copies of messages, for message tracing |
-//! | `dismissal` | closes all clients of a cluster that is handed over or superseded |
+//! | `client_drain` | closes all clients of a cluster that is handed over or superseded |
 
-mod background;
-mod congestion;
-pub(crate) mod copies;
-pub(super) mod dismissal;
+mod background_sends;
+pub(super) mod client_drain;
+mod congestion_control;
+pub(crate) mod fan_out_pacing;
 pub(super) mod firehose;
-mod leftovers;
-pub(crate) mod pacing;
-mod sequences;
+pub(crate) mod min_in_sync_replicas;
+mod orphan_cleanup;
+mod sequence_table;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{ChannelRef, GroupId, MemberId, SessionId};
+use holdfast_queue::ids::{ChannelRef, MemberId, RaftGroupId, SessionId};
 use holdfast_queue::meta::first_term_of;
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::time::Instant;
 
-use crate::clients::commands::pacing::Pacing;
-use crate::clients::commands::sequences::Sequences;
+use crate::clients::commands::fan_out_pacing::FanOutPacing;
+use crate::clients::commands::sequence_table::Sequences;
 use crate::cluster::Cluster;
+use crate::cluster::command_sequence::{Attachment, GatewaySequence};
+use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::network::peer_message::PeerMessage;
-use crate::cluster::network::to_self::ToSelf;
-use crate::cluster::sequence::{Attachment, GatewaySequence};
+use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
-use crate::protocol::groups::FIRST_LATER_TERM;
-use crate::waiting::{Tracked, TrackedRequest, Waiter};
+use crate::peer_protocol::raft_group_ids::FIRST_LATER_TERM;
 
 pub(crate) type QueueSequence = GatewaySequence<QueueCommand, Tracked, Waiter>;
 
@@ -42,25 +42,25 @@ pub(crate) type QueueSequence = GatewaySequence<QueueCommand, Tracked, Waiter>;
 #[derive(Default)]
 pub(crate) struct Commands {
     pub(super) sequences: Sequences,
-    pub(super) dirty_sequences: BTreeSet<GroupId>,
+    pub(super) dirty_sequences: BTreeSet<RaftGroupId>,
     /// The last report of each group's leader on its voters in sync: the leader's term, their number, and when the
     /// report arrived.
-    pub(super) in_sync: BTreeMap<GroupId, (u64, u32, Instant)>,
-    pub(super) pacing: Pacing,
-    pub(super) background: background::Background,
-    congestion: congestion::Congestion,
+    pub(super) in_sync: BTreeMap<RaftGroupId, (u64, u32, Instant)>,
+    pub(super) pacing: FanOutPacing,
+    pub(super) background: background_sends::BackgroundSends,
+    congestion: congestion_control::Congestion,
     /// The bytes of copies for message tracing that are under way.
     pub(super) traces_bytes: usize,
 }
 
 impl Commands {
-    pub(crate) fn ask(&mut self, group: GroupId, command: QueueCommand, waiter: Waiter, cluster: &mut Cluster) {
+    pub(crate) fn ask(&mut self, group: RaftGroupId, command: QueueCommand, waiter: Waiter, cluster: &mut Cluster) {
         self.sequence(group, cluster).push(command, 128, Some(waiter));
     }
 
     pub(crate) fn track(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         command: QueueCommand,
         size: usize,
         tracked: Tracked,
@@ -76,7 +76,7 @@ impl Commands {
 
     pub(crate) fn track_request(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         command: QueueCommand,
         size: usize,
         TrackedRequest { tracked, waiter }: TrackedRequest,
@@ -85,13 +85,13 @@ impl Commands {
     ) {
         let sequence = self.sequence(group, cluster);
         let seq = sequence.push_tracked(command, size, tracked, copies);
-        sequence.expect_answer(seq, waiter);
+        sequence.expect_response(seq, waiter);
         if tracked.is_paced() {
             sequence.pace_last();
         }
     }
 
-    pub(super) fn sequence(&mut self, group: GroupId, cluster: &mut Cluster) -> &mut QueueSequence {
+    pub(super) fn sequence(&mut self, group: RaftGroupId, cluster: &mut Cluster) -> &mut QueueSequence {
         self.dirty_sequences.insert(group);
         let announced = cluster.leaders.announced(group);
         let leader = match self.sequences.contains(group) {
@@ -108,7 +108,7 @@ impl Commands {
     }
 
     /// Tells whether commands cannot be sent to the group now, because its leader is unknown or does not answer.
-    pub(crate) fn waits_for_leader(&self, group: GroupId, cluster: &Cluster) -> bool {
+    pub(crate) fn waits_for_leader(&self, group: RaftGroupId, cluster: &Cluster) -> bool {
         let Some(sequence) = self.sequences.get(group) else { return false };
         let is_reachable = |leader| leader == cluster.me() || cluster.network.peers.is_reachable(leader);
         sequence.attachment() != Attachment::Attached
@@ -116,25 +116,31 @@ impl Commands {
     }
 
     /// Sends a command whose answer nobody needs.
-    pub(crate) fn tell(&mut self, group: GroupId, command: QueueCommand, cluster: &mut Cluster) {
+    pub(crate) fn notify(&mut self, group: RaftGroupId, command: QueueCommand, cluster: &mut Cluster) {
         self.sequence(group, cluster).push(command, 64, None);
     }
 
     /// Tells a group that a channel or session has ended. Does nothing without a sequence to the group, because the
     /// group then no longer exists.
-    pub(crate) fn tell_of_end(&mut self, group: GroupId, command: QueueCommand, end: Tracked, cluster: &mut Cluster) {
+    pub(crate) fn notify_ended(
+        &mut self,
+        group: RaftGroupId,
+        command: QueueCommand,
+        end: Tracked,
+        cluster: &mut Cluster,
+    ) {
         if self.sequences.contains(group) {
             self.track(group, command, 64, end, 0, cluster);
         }
     }
 
     /// The number that the next command to a group gets.
-    pub(crate) fn next_command(&mut self, group: GroupId, cluster: &mut Cluster) -> u64 {
+    pub(crate) fn next_command(&mut self, group: RaftGroupId, cluster: &mut Cluster) -> u64 {
         self.sequence(group, cluster).next_seq()
     }
 
     /// Makes the group apply all commands from number `from` to the newest one, or none of them.
-    pub(crate) fn keep_together(&mut self, group: GroupId, from: u64, cluster: &mut Cluster) {
+    pub(crate) fn keep_together(&mut self, group: RaftGroupId, from: u64, cluster: &mut Cluster) {
         self.sequence(group, cluster).keep_together(from);
     }
 
@@ -142,18 +148,18 @@ impl Commands {
     /// leader at once, because the leader's announcement may have been lost.
     pub(crate) fn not_leading(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         from: MemberId,
         leader: Option<MemberId>,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         let was_asked = |known: Option<(MemberId, u64)>| known.is_some_and(|(leader, _)| leader == from);
-        if group == GroupId::META {
-            if !was_asked(cluster.questions.leader()) {
+        if group == RaftGroupId::META {
+            if !was_asked(cluster.metadata_requests.leader()) {
                 return;
             }
-            cluster.questions.detach();
+            cluster.metadata_requests.detach();
         } else {
             let Some(sequence) = self.sequences.get_mut(group).filter(|sequence| was_asked(sequence.leader())) else {
                 return;
@@ -178,7 +184,7 @@ impl Commands {
             }
             concerned
         });
-        cluster.questions.ask_anew_from(member, &mut cluster.freshness);
+        cluster.metadata_requests.resend_to(member, &mut cluster.freshness);
     }
 
     /// Attaches again to groups whose answers are overdue.
@@ -199,7 +205,7 @@ impl Commands {
         });
         self.hurry_elections(cluster, cx);
         self.tick_pacing();
-        cluster.questions.tick(now);
+        cluster.metadata_requests.tick(now);
     }
 
     /// The bytes of commands that groups have not accepted yet.
@@ -213,16 +219,16 @@ impl Commands {
     ///
     /// The gateway must not wait until a session has something to send. Until then, a consumer that the new incarnation
     /// does not know would get nothing.
-    pub(crate) fn greet_next_incarnation(&mut self, group: GroupId, cluster: &mut Cluster) {
+    pub(crate) fn greet_next_incarnation(&mut self, group: RaftGroupId, cluster: &mut Cluster) {
         let nobody = SessionId { boot: cluster.local.boot(), conn: u64::MAX };
         let channel = ChannelRef { session: nobody, channel: 0, generation: 0 };
-        self.tell(group, QueueCommand::ChannelClosed { channel }, cluster);
+        self.notify(group, QueueCommand::ChannelClosed { channel }, cluster);
     }
 
     /// Tells whether a message of `from` may belong to an earlier incarnation of the group. This is possible if the
     /// group has a new incarnation in the metadata, and `from` is not known to lead that incarnation. Confirms of the
     /// earlier incarnation prove nothing about the new one.
-    pub(crate) fn is_of_an_incarnation_that_is_over(&self, group: GroupId, from: MemberId, cluster: &Cluster) -> bool {
+    pub(crate) fn is_from_stale_incarnation(&self, group: RaftGroupId, from: MemberId, cluster: &Cluster) -> bool {
         let leader = self.sequences.get(group).and_then(|sequence| sequence.leader());
         // Read the metadata only if needed, because this check is done for every message.
         let begun = cluster.replicas.has_new_incarnation(group);
@@ -232,7 +238,7 @@ impl Commands {
     }
 
     /// Called when the group's leader accepts commands of this gateway.
-    pub(crate) fn sequence_attached(&mut self, group: GroupId, from: MemberId, term: u64, cx: &Cx) {
+    pub(crate) fn sequence_attached(&mut self, group: RaftGroupId, from: MemberId, term: u64, cx: &Cx) {
         let sequence = self.sequences.get_mut(group).filter(|sequence| sequence.leader() == Some((from, term)));
         if let Some(sequence) = sequence {
             sequence.attached(term, cx.now);
@@ -248,7 +254,7 @@ impl Commands {
     /// Sends the commands that wait in the sequences. Returns true if there were any.
     pub(crate) fn send_sequences(
         &mut self,
-        has_consumers: &dyn Fn(GroupId) -> bool,
+        has_consumers: &dyn Fn(RaftGroupId) -> bool,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> bool {
@@ -258,11 +264,11 @@ impl Commands {
                 self.send_sequence(group, false, has_consumers, cluster, cx);
             }
         }
-        while let Some(group) = self.next_background_turn(cluster, cx) {
+        while let Some(group) = self.next_background_send(cluster, cx) {
             self.send_sequence(group, false, has_consumers, cluster, cx);
             any = true;
         }
-        while let Some(group) = self.pacing.next_turn(&cx.config.budgets) {
+        while let Some(group) = self.pacing.next_scheduled(&cx.config.budgets) {
             self.send_sequence(group, true, has_consumers, cluster, cx);
             any = true;
         }
@@ -272,9 +278,9 @@ impl Commands {
     /// With `has_turn`, the first batch leaves without asking for the budget.
     fn send_sequence(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         mut has_turn: bool,
-        has_consumers: &dyn Fn(GroupId) -> bool,
+        has_consumers: &dyn Fn(RaftGroupId) -> bool,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
@@ -287,7 +293,7 @@ impl Commands {
         if sequence.begin_attach(has_consumers(group), now) {
             return cluster.network.send_or_take(leader, PeerMessage::Attach { group, boot }, cx);
         }
-        if !has_turn && group == cluster.local.transient_group() && self.pacing.puts_off(sequence) {
+        if !has_turn && group == cluster.local.transient_group() && self.pacing.defers(sequence) {
             return;
         }
         while std::mem::take(&mut has_turn) || self.pacing.admits(group, sequence, &cx.config.budgets) {
@@ -295,15 +301,15 @@ impl Commands {
             self.pacing.count(group, sequence);
             cx.metrics.commands += batch.commands.len() as u64;
             if leader == me {
-                cluster.network.tell_self(ToSelf::Commands(group, batch));
+                cluster.network.send_to_self(ToSelf::Commands(group, batch));
             } else {
-                let batch = batch.to_bytes_within(batch.about_bytes());
+                let batch = batch.to_bytes_within(batch.estimated_bytes());
                 cluster.network.send(leader, PeerMessage::Commands { group, batch }, cx);
             }
         }
     }
 
-    pub(crate) fn groups_told(&self) -> impl Iterator<Item = GroupId> {
+    pub(crate) fn addressed_groups(&self) -> impl Iterator<Item = RaftGroupId> {
         self.sequences.groups()
     }
 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use holdfast_access::Identity;
 use holdfast_queue::meta::{AccessEra, MetaMachine};
 
-use crate::clients::connections::caller::Caller;
-use crate::clients::connections::charges::Charge;
-use crate::clients::connections::traffic::Traffic;
-use crate::clients::logins::devices::Doorway;
+use crate::clients::connections::caller_kind::Caller;
+use crate::clients::connections::memory_accounting::MemoryCharge;
+use crate::clients::connections::traffic_stats::Traffic;
+use crate::clients::logins::mqtt_login::LoginOrigin;
 use crate::cx::Cx;
-use crate::figures::SocketDetails;
-use crate::seam::{ConnId, Output, PasswordToken};
+use crate::io::{ConnId, Output, PasswordToken};
+use crate::stats::SocketDetails;
 
 #[derive(Debug, Default)]
 pub(crate) struct Endpoint {
@@ -35,7 +35,7 @@ pub(crate) struct Endpoint {
     /// Whether LDAP or the HTTP back end makes that check.
     pub(in crate::clients) is_of_provider: bool,
     /// For MQTT and STOMP, until the login has ended.
-    pub(crate) doorway: Option<Box<Doorway>>,
+    pub(crate) login_origin: Option<Box<LoginOrigin>>,
     /// How many bytes were sent to the client. The kernel has accepted `written` of them.
     pub(in crate::clients) sent: u64,
     pub(in crate::clients) written: u64,
@@ -45,7 +45,7 @@ pub(crate) struct Endpoint {
     pub(super) counted_channels: Option<u64>,
     /// Whether it was let into its virtual host.
     pub(super) is_admitted: bool,
-    pub(super) charge: Charge,
+    pub(super) charge: MemoryCharge,
     is_paused: bool,
 }
 

@@ -2,48 +2,48 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `endpoint`, `caller` | what each connection has, whatever its protocol; where it comes from |
-//! | `sessions`, `connected` | a connection with a session; all of them, and those that ticks visit |
-//! | `sessionless`, `inner` | connections without a session; those without a socket |
+//! | `endpoint`, `caller_kind` | what each connection has, whatever its protocol; where it comes from |
+//! | `session_state`, `session_table` | a connection with a session; all of them, and those that ticks visit |
+//! | `raw_connections`, `in_process_sessions` | connections without a session; those without a socket |
 //! | `in_flight` | a channel's publishes and settlements that have not ended |
-//! | `closing` | ends that the broker causes |
-//! | `agenda` | the deadlines of resting sessions and of consumers |
-//! | `flow` | byte budgets that all connections share |
-//! | `charges` | what the connections of each user and virtual host hold |
-//! | `use_sums` | the connections and channels of each user and virtual host |
-//! | `traffic`, `busiest` | counts of the messages and bytes of clients, exchanges and queues, for reports |
+//! | `close` | ends that the broker causes |
+//! | `deadline_queue` | the deadlines of resting sessions and of consumers |
+//! | `flow_control` | byte budgets that all connections share |
+//! | `memory_accounting` | what the connections of each user and virtual host hold |
+//! | `connection_counts` | the connections and channels of each user and virtual host |
+//! | `traffic_stats`, `top_counters` | counts of the messages and bytes of clients, exchanges and queues, for reports |
 
-pub(super) mod agenda;
-mod busiest;
-pub(crate) mod caller;
-pub(crate) mod charges;
-mod closing;
-mod connected;
+pub(crate) mod caller_kind;
+mod close;
+mod connection_counts;
+pub(super) mod deadline_queue;
 pub(crate) mod endpoint;
-pub(super) mod flow;
+pub(super) mod flow_control;
 pub(super) mod in_flight;
-pub(crate) mod inner;
-pub(crate) mod sessionless;
-pub(crate) mod sessions;
-pub(crate) mod traffic;
-mod use_sums;
+pub(crate) mod in_process_sessions;
+pub(crate) mod memory_accounting;
+pub(crate) mod raw_connections;
+pub(crate) mod session_state;
+mod session_table;
+mod top_counters;
+pub(crate) mod traffic_stats;
 
 use std::collections::BTreeSet;
 
 use holdfast_session::ChannelId;
 
-use crate::clients::commands::dismissal::Dismissal;
-use crate::clients::connections::connected::Connected;
+use crate::clients::commands::client_drain::ClientDrain;
+use crate::clients::connections::connection_counts::ConnectionCounters;
 use crate::clients::connections::endpoint::Endpoint;
-use crate::clients::connections::flow::Flow;
-use crate::clients::connections::sessionless::Sessionless;
-use crate::clients::connections::sessions::{Channel, Client};
-use crate::clients::connections::use_sums::UseSums;
+use crate::clients::connections::flow_control::FlowControl;
+use crate::clients::connections::raw_connections::RawConnections;
+use crate::clients::connections::session_state::{Channel, Client};
+use crate::clients::connections::session_table::SessionTable;
 use crate::clients::gate::audit::Audit;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::figures::SocketDetails;
-use crate::seam::{ConnId, Output};
+use crate::io::{ConnId, Output};
+use crate::stats::SocketDetails;
 
 /// Identifies a channel among those of all connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,8 +54,8 @@ pub(crate) struct ClientChannel {
 
 #[derive(Default)]
 pub(crate) struct Connections {
-    pub(super) connected: Connected,
-    pub(crate) sessionless: Sessionless,
+    pub(super) connected: SessionTable,
+    pub(crate) raw: RawConnections,
     /// What a driver would get for inner sessions.
     pub(super) inner_outputs: Vec<Output>,
     pub(super) touched: BTreeSet<ConnId>,
@@ -63,12 +63,12 @@ pub(crate) struct Connections {
     /// The endpoints with `has_entered`.
     pub(super) entered: usize,
     /// Those of the sessions. `sessionless` has its own.
-    pub(super) sums: UseSums,
-    pub(crate) flow: Flow,
-    pub(crate) charges: charges::Charges,
+    pub(super) sums: ConnectionCounters,
+    pub(crate) flow: FlowControl,
+    pub(crate) charges: memory_accounting::MemoryCharges,
     pub(crate) audit: Audit,
     /// Present while the cluster serves no clients.
-    pub(super) dismissal: Option<Dismissal>,
+    pub(super) client_drain: Option<ClientDrain>,
 }
 
 impl Connections {
@@ -83,20 +83,20 @@ impl Connections {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.connected.len() + self.sessionless.len()
+        self.connected.len() + self.raw.len()
     }
 
     pub(crate) fn endpoint(&self, conn: ConnId) -> Option<&Endpoint> {
         match self.connected.get(&conn) {
             Some(client) => Some(&client.endpoint),
-            None => Some(&self.sessionless.get(conn)?.endpoint),
+            None => Some(&self.raw.get(conn)?.endpoint),
         }
     }
 
     pub(crate) fn endpoint_mut(&mut self, conn: ConnId) -> Option<&mut Endpoint> {
         match self.connected.get_mut(&conn) {
             Some(client) => Some(&mut client.endpoint),
-            None => Some(&mut self.sessionless.get_mut(conn)?.endpoint),
+            None => Some(&mut self.raw.get_mut(conn)?.endpoint),
         }
     }
 
@@ -105,13 +105,13 @@ impl Connections {
     }
 
     pub(crate) fn endpoints(&self) -> impl Iterator<Item = (ConnId, &Endpoint)> {
-        let others = self.sessionless.values().map(|it| (it.conn, &it.endpoint));
+        let others = self.raw.values().map(|it| (it.conn, &it.endpoint));
         self.all().map(|(conn, client)| (conn, &client.endpoint)).chain(others)
     }
 
     /// The connections that have entered a virtual host, and are not closing.
     pub(crate) fn open_endpoints(&self) -> impl Iterator<Item = (ConnId, &Endpoint)> {
-        let others = self.sessionless.values().filter(|it| it.is_open()).map(|it| (it.conn, &it.endpoint));
+        let others = self.raw.values().filter(|it| it.is_open()).map(|it| (it.conn, &it.endpoint));
         self.all()
             .filter(|(_, client)| client.session.is_open())
             .map(|(conn, client)| (conn, &client.endpoint))
@@ -120,7 +120,7 @@ impl Connections {
 
     pub(crate) fn is_logged_in(&self, conn: ConnId) -> bool {
         self.connected.get(&conn).is_some_and(|client| client.session.is_open())
-            || self.sessionless.get(conn).is_some_and(|it| it.is_open())
+            || self.raw.get(conn).is_some_and(|it| it.is_open())
     }
 
     pub(crate) fn client_socket(&mut self, conn: ConnId, details: Box<SocketDetails>) {

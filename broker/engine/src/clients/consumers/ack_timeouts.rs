@@ -14,7 +14,7 @@ use holdfast_queue::queue::Delivery;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::Refusal;
 
-use crate::clients::connections::sessions::Client;
+use crate::clients::connections::session_state::Client;
 use crate::clients::consumers::{Consumer, place_of};
 use crate::clients::{Connections, Consumers};
 use crate::cluster::Cluster;
@@ -30,7 +30,7 @@ const MANY: usize = 16;
 
 /// A `basic.get` or an ended consumer whose client may still hold messages.
 #[derive(Debug)]
-struct Holder {
+struct UnackedHolder {
     id: ConsumerId,
     queue: QueueId,
     own_timeout_ms: Option<u64>,
@@ -38,17 +38,17 @@ struct Holder {
 }
 
 #[derive(Default)]
-pub(in crate::clients) struct Holders {
-    timed: Vec<Holder>,
+pub(in crate::clients) struct UnackedHolders {
+    timed: Vec<UnackedHolder>,
     /// Those without a limit. They cost no time at a tick.
-    others: Vec<Holder>,
+    others: Vec<UnackedHolder>,
     /// How many were left when they were last tidied up.
     kept: usize,
 }
 
 /// Deliveries `..=last`, sent between `first_at` and `last_at`.
 #[derive(Debug)]
-struct Sent {
+struct SentRange {
     last: u64,
     first_at: Instant,
     last_at: Instant,
@@ -59,7 +59,7 @@ struct Sent {
 pub(crate) struct AckTimeout {
     /// 0 = no limit.
     limit_ms: u64,
-    sent: VecDeque<Sent>,
+    sent: VecDeque<SentRange>,
 }
 
 impl AckTimeout {
@@ -76,7 +76,7 @@ impl AckTimeout {
             if self.limit_ms == 0 { TOGETHER_AT_MOST } else { TOGETHER_AT_MOST.min(self.limit() / TOGETHER) };
         match self.sent.back_mut().filter(|sent| now.since(sent.first_at) < together) {
             Some(sent) => (sent.last, sent.last_at) = (number, now),
-            None => self.sent.push_back(Sent { last: number, first_at: now, last_at: now }),
+            None => self.sent.push_back(SentRange { last: number, first_at: now, last_at: now }),
         }
     }
 
@@ -88,9 +88,10 @@ impl AckTimeout {
         }
         // The last record stays, because its deliveries may still wait for the channel's prefetch.
         let oldest = oldest().or(self.sent.back().map(|sent| sent.last)).unwrap_or_default();
-        let mut kept: VecDeque<Sent> = VecDeque::new();
+        let mut kept: VecDeque<SentRange> = VecDeque::new();
         for next in self.sent.drain(..).filter(|sent| sent.last >= oldest) {
-            let is_close = |sent: &&mut Sent| next.last_at.since(sent.first_at) <= now.since(next.last_at) / TOGETHER;
+            let is_close =
+                |sent: &&mut SentRange| next.last_at.since(sent.first_at) <= now.since(next.last_at) / TOGETHER;
             match kept.back_mut().filter(is_close) {
                 Some(sent) => (sent.last, sent.last_at) = (next.last, next.last_at),
                 None => kept.push_back(next),
@@ -149,7 +150,7 @@ impl Consumers {
 
     /// Sets all time limits again after a change of the policies.
     pub(crate) fn set_timeouts(&mut self, connections: &mut Connections, cluster: &Cluster) {
-        let of = |client: &crate::clients::connections::sessions::Client| {
+        let of = |client: &crate::clients::connections::session_state::Client| {
             let ids = client.channels.iter().flat_map(|(channel, open)| {
                 open.consumers.keys().map(|number| client.consumer_id(*channel, *number)).collect::<Vec<_>>()
             });
@@ -166,19 +167,19 @@ impl Consumers {
 
     /// Records the time of a message from `basic.get`.
     pub(in crate::clients) fn time_got(&mut self, delivery: &Delivery, cluster: &Cluster, cx: &Cx) {
-        let sent = VecDeque::from([Sent { last: delivery.number, first_at: cx.now, last_at: cx.now }]);
+        let sent = VecDeque::from([SentRange { last: delivery.number, first_at: cx.now, last_at: cx.now }]);
         let timeout = AckTimeout { limit_ms: timeout_ms(delivery.queue, None, cluster.metadata()), sent };
-        self.add_holder(Holder { id: delivery.consumer, queue: delivery.queue, own_timeout_ms: None, timeout });
+        self.add_holder(UnackedHolder { id: delivery.consumer, queue: delivery.queue, own_timeout_ms: None, timeout });
     }
 
     /// Keeps the times of the deliveries of a consumer that has ended, since its client still has to acknowledge them.
     pub(super) fn time_ended(&mut self, id: ConsumerId, Consumer { queue, own_timeout_ms, timeout, .. }: Consumer) {
         if let Some(timeout) = timeout.filter(|timeout| !timeout.sent.is_empty()) {
-            self.add_holder(Holder { id, queue, own_timeout_ms, timeout });
+            self.add_holder(UnackedHolder { id, queue, own_timeout_ms, timeout });
         }
     }
 
-    fn add_holder(&mut self, holder: Holder) {
+    fn add_holder(&mut self, holder: UnackedHolder) {
         match holder.timeout.limit_ms {
             0 => self.holders.others.push(holder),
             _ => self.holders.timed.push(holder),
@@ -187,12 +188,12 @@ impl Consumers {
 
     /// Forgets the holders without messages, each time that there are twice as many holders as after the last time.
     fn tidy_holders(&mut self, connections: &Connections) {
-        let Holders { timed, others, kept } = &mut self.holders;
+        let UnackedHolders { timed, others, kept } = &mut self.holders;
         if timed.len() + others.len() < MANY + 2 * *kept {
             return;
         }
         let mut holding = BTreeMap::new();
-        let mut holds = |holder: &Holder| {
+        let mut holds = |holder: &UnackedHolder| {
             let (conn, channel) = place_of(&holder.id);
             let Some(client) = connections.connected.get(&conn) else { return false };
             let numbers = holding.entry((conn, channel)).or_insert_with(|| client.session.holders(channel));
@@ -208,7 +209,7 @@ impl Consumers {
     pub(crate) fn tick_timeouts(&mut self, connections: &mut Connections, cluster: &Cluster, cx: &Cx) {
         self.tidy_holders(connections);
         let mut late = Vec::new();
-        self.holders.timed.retain_mut(|Holder { id, queue, timeout, .. }| {
+        self.holders.timed.retain_mut(|UnackedHolder { id, queue, timeout, .. }| {
             let (conn, channel) = place_of(id);
             // The messages of a deleted queue cannot go back.
             let oldest = || {

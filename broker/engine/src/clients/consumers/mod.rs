@@ -3,51 +3,51 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `subscribing`, `settling`, `cancelling` | the life of a consumer |
-//! | `unsettled` | how much each channel holds |
-//! | `browsing` | pages of messages that stay in their queue |
-//! | `grants` | credit from the client, and drains |
-//! | `local_replicas` | deliveries whose messages come from this member's own replica |
+//! | `consume_calls`, `acknowledgements`, `cancellation` | the life of a consumer |
+//! | `unacked_deliveries` | how much each channel holds |
+//! | `queue_browser` | pages of messages that stay in their queue |
+//! | `link_credit` | credit from the client, and drains |
+//! | `local_replica_reads` | deliveries whose messages come from this member's own replica |
 //! | `shared_prefetch`, `ack_timeouts` | consumers that share a prefetch, or must acknowledge in time |
 //! | `planted_bugs` | bugs for the simulator to find |
 
 pub(crate) mod ack_timeouts;
-pub(super) mod browsing;
-mod cancelling;
-pub(super) mod grants;
-pub(crate) mod local_replicas;
+mod acknowledgements;
+mod cancellation;
+mod consume_calls;
+pub(super) mod link_credit;
+pub(crate) mod local_replica_reads;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
-mod settling;
+pub(super) mod queue_browser;
 pub(super) mod shared_prefetch;
-mod subscribing;
-pub(super) mod unsettled;
+pub(super) mod unacked_deliveries;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Properties, ShortStr};
 use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{ChannelRef, ConsumerId, GroupId, QueueId};
+use holdfast_queue::ids::{ChannelRef, ConsumerId, QueueId, RaftGroupId};
 use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{Delivery, QueueCommand, QueueEffect, Span, with_original_key};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::{ChannelId, QueuePosition};
 
 use crate::amqp::messages::detached;
-use crate::clients::adapters::forwarding::Marking;
-use crate::clients::adapters::plain_text::with_plain_text;
+use crate::clients::adapters::amqp1_text_bodies::with_plain_text;
+use crate::clients::adapters::link_deduplication::ConsumerMarks;
 use crate::clients::connections::ClientChannel;
-use crate::clients::connections::agenda::Agenda;
-use crate::clients::connections::sessions::{Channel, Client};
-use crate::clients::consumers::ack_timeouts::{AckTimeout, Holders};
-use crate::clients::consumers::grants::{Grant, go_on_draining};
+use crate::clients::connections::deadline_queue::DeadlineQueue;
+use crate::clients::connections::session_state::{Channel, Client};
+use crate::clients::consumers::ack_timeouts::{AckTimeout, UnackedHolders};
+use crate::clients::consumers::link_credit::{CreditGrant, continue_drain};
 use crate::clients::{Commands, Connections, Streams};
 use crate::cluster::Cluster;
+use crate::cluster::command_sequence::Attachment;
 use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};
-use crate::cluster::sequence::Attachment;
 use crate::cx::Cx;
-use crate::seam::ConnId;
+use crate::io::ConnId;
 
 /// Consumers with a prefetch of at most this have no other credit limit.
 const SMALL_PREFETCH: u16 = 64;
@@ -74,7 +74,7 @@ const KEPT_ARGUMENTS_BYTES: usize = 1 << 10;
 #[derive(Debug)]
 pub(crate) struct Consumer {
     pub(crate) queue: QueueId,
-    pub(crate) group: GroupId,
+    pub(crate) group: RaftGroupId,
     /// The number of the last delivery that reached the session.
     pub(super) last: u64,
     /// The highest number that the group is known to have sent.
@@ -82,7 +82,7 @@ pub(crate) struct Consumer {
     /// The group may send deliveries up to this number; `u64::MAX` if only the prefetch limits them.
     pub(super) credit_to: u64,
     /// Present if the client grants credit itself.
-    pub(super) grant: Option<Box<Grant>>,
+    pub(super) grant: Option<Box<CreditGrant>>,
     pub(crate) no_ack: bool,
     /// When missed deliveries were last requested.
     asked: Option<Instant>,
@@ -100,13 +100,13 @@ pub(crate) struct Consumer {
     /// The arguments of `basic.consume`, for reports; `None` if they are too large.
     pub(crate) arguments: Option<FieldTable>,
     /// Present if the consumer is a link that has asked for marks.
-    pub(super) marking: Option<Box<Marking>>,
+    pub(super) marking: Option<Box<ConsumerMarks>>,
     /// It is a link, which may replace routing keys, and these name the groups of its queue.
     notes_keys: bool,
 }
 
 impl Consumer {
-    pub(crate) fn new(queue: QueueId, group: GroupId, credit_to: u64, no_ack: bool) -> Self {
+    pub(crate) fn new(queue: QueueId, group: RaftGroupId, credit_to: u64, no_ack: bool) -> Self {
         Self {
             queue,
             group,
@@ -142,7 +142,7 @@ impl Consumer {
     }
 
     fn is_draining(&self) -> bool {
-        self.grant.as_deref().is_some_and(Grant::is_draining)
+        self.grant.as_deref().is_some_and(CreditGrant::is_draining)
     }
 
     /// Returns the last delivery number that new credit allows. `None` if only the prefetch limits this consumer, if
@@ -166,7 +166,7 @@ impl Consumer {
 
     /// Gives up the remaining credit, and the deliveries that have not reached the session. Returns whether there was
     /// any credit, and the numbers of these deliveries.
-    pub(crate) fn stand_back(&mut self) -> (bool, Option<Span>) {
+    pub(crate) fn release_credit(&mut self) -> (bool, Option<Span>) {
         let missed = (self.last < self.known_last).then_some(Span { first: self.last + 1, last: self.known_last });
         (self.last, self.asked) = (self.last.max(self.known_last), None);
         let had_credit = self.credit_to > self.last;
@@ -184,17 +184,17 @@ pub(crate) fn initial_credit(prefetch: u16, no_ack: bool, room: Option<u64>) -> 
 /// The consumers of this member's clients, by queue and by group.
 #[derive(Default)]
 pub(crate) struct Consumers {
-    pub(super) holders: Holders,
+    pub(super) holders: UnackedHolders,
     by_queue: BTreeMap<QueueId, BTreeSet<ConsumerId>>,
-    in_group: BTreeMap<GroupId, BTreeSet<ConsumerId>>,
+    in_group: BTreeMap<RaftGroupId, BTreeSet<ConsumerId>>,
     /// Consumers that have missed deliveries.
     behind: BTreeSet<ConsumerId>,
     /// Consumers that must acknowledge in time, by the earliest time at which they can be late.
-    pub(super) timed: Agenda<ConsumerId>,
+    pub(super) timed: DeadlineQueue<ConsumerId>,
 }
 
 /// What it takes to begin, settle and end consumers, which read either a queue or a stream.
-pub(crate) struct Consuming<'a> {
+pub(crate) struct ConsumerContext<'a> {
     pub(super) connections: &'a mut Connections,
     pub(super) commands: &'a mut Commands,
     pub(super) consumers: &'a mut Consumers,
@@ -204,14 +204,14 @@ pub(crate) struct Consuming<'a> {
 /// Identifies a consumer to its queue's leader.
 #[derive(Clone, Copy)]
 pub(crate) struct ConsumerAddress {
-    pub(crate) group: GroupId,
+    pub(crate) group: RaftGroupId,
     pub(crate) queue: QueueId,
     pub(crate) id: ConsumerId,
 }
 
 /// A delivery from a queue's Raft group, with its message.
 pub(crate) struct IncomingDelivery {
-    pub(crate) group: GroupId,
+    pub(crate) group: RaftGroupId,
     pub(crate) delivery: Delivery,
     pub(crate) content: Message,
 }
@@ -242,14 +242,14 @@ impl Consumers {
         self.by_queue.entry(queue).or_default().insert(id);
         self.in_group.entry(group).or_default().insert(id);
         cx.metrics.consumers += 1;
-        connections.takes_from(conn, channel, queue, group, cluster);
+        connections.record_source_queue(conn, channel, queue, group, cluster);
     }
 
     pub(super) fn forget_all(&mut self) {
         *self = Self { holders: std::mem::take(&mut self.holders), ..Self::default() };
     }
 
-    pub(crate) fn consumes_from(&self, group: GroupId) -> bool {
+    pub(crate) fn consumes_from(&self, group: RaftGroupId) -> bool {
         self.in_group.contains_key(&group)
     }
 
@@ -284,8 +284,8 @@ impl Consumers {
             self.behind.insert(delivery.consumer);
             return;
         }
-        if !has_room_for(&delivery, connections, cx) {
-            return connections.starve(place_of(&delivery.consumer).0);
+        if !has_capacity_for(&delivery, connections, cx) {
+            return connections.mark_starved(place_of(&delivery.consumer).0);
         }
         self.hand_over(delivery, content, connections, commands, cluster, cx);
     }
@@ -331,7 +331,7 @@ impl Consumers {
         cx.metrics.delivered += 1;
         connections.touched.insert(conn);
         if is_draining {
-            return go_on_draining(delivery.consumer, connections, commands, cluster);
+            return continue_drain(delivery.consumer, connections, commands, cluster);
         }
         if wants_credit {
             client.wants_credit = true;
@@ -359,9 +359,9 @@ impl Consumers {
         let (session, now) = (client.id, cx.now);
         let mut credits = Vec::new();
         for (channel, open) in client.channels.iter_mut().filter(|(_, open)| !open.closing) {
-            let room = client.session.channel_room(*channel);
+            let room = client.session.channel_capacity(*channel);
             for (number, consumer) in &mut open.consumers {
-                if !consumer.no_ack && !open.sharing.is_turn_of(*number, now) {
+                if !consumer.no_ack && !open.sharing.is_next_for_credit(*number, now) {
                     continue;
                 }
                 if let Some(credit_to) = consumer.next_credit(room) {
@@ -372,11 +372,11 @@ impl Consumers {
                 }
             }
             if room != Some(0) {
-                open.sharing.turn_taken(now);
+                open.sharing.advance_round_robin(now);
             }
         }
         for (group, queue, consumer, up_to) in credits {
-            commands.tell(group, QueueCommand::Credit { queue, consumer, up_to }, cluster);
+            commands.notify(group, QueueCommand::Credit { queue, consumer, up_to }, cluster);
         }
     }
 
@@ -464,7 +464,7 @@ impl Consumers {
             return;
         }
         if !connections.wants_deliveries(conn, cx) || is_full(&id, connections) {
-            return connections.starve(conn);
+            return connections.mark_starved(conn);
         }
         let Some(consumer) = connections.consumer_mut(&id, cluster) else { return };
         if consumer.asked.is_some_and(|at| now.since(at) < ASK_AGAIN) {
@@ -532,11 +532,11 @@ impl Consumers {
                 && delivery.consumer == id
                 && connections.consumer_mut(&id, cluster).is_some_and(|consumer| delivery.number > consumer.last)
             {
-                if !has_room_for(&delivery, connections, cx) {
+                if !has_capacity_for(&delivery, connections, cx) {
                     if let Some(consumer) = connections.consumer_mut(&id, cluster) {
                         consumer.asked = None;
                     }
-                    return connections.starve(conn);
+                    return connections.mark_starved(conn);
                 }
                 self.hand_over(delivery, content, connections, commands, cluster, cx);
                 if connections.is_closing(&id) {
@@ -558,7 +558,7 @@ impl Consumers {
         if is_behind {
             self.ask_missed(address, connections, commands, cluster, cx);
         }
-        go_on_draining(id, connections, commands, cluster);
+        continue_drain(id, connections, commands, cluster);
         // New credit may be due even if the answer had no deliveries. The answer leaves out deliveries that were
         // settled or returned meanwhile, but they have used up credit.
         if wants_credit && let Some(client) = connections.connected.get_mut(&conn) {
@@ -593,13 +593,13 @@ impl Connections {
         let (conn, channel) = place_of(id);
         let Some(client) = self.connected.get(&conn) else { return true };
         let is_open = |open: &Channel| !open.closing && client.session.takes_deliveries(channel);
-        client.closing || self.is_dismissing() || !client.channels.get(&channel).is_some_and(|open| is_open(open))
+        client.closing || self.is_draining_clients() || !client.channels.get(&channel).is_some_and(|open| is_open(open))
     }
 }
 
 /// Tells whether this delivery may go to the session now. If the shared prefetch is used up, the session holds the
 /// delivery in memory, as long as its limit for held deliveries allows that.
-fn has_room_for(delivery: &Delivery, connections: &Connections, cx: &Cx) -> bool {
+fn has_capacity_for(delivery: &Delivery, connections: &Connections, cx: &Cx) -> bool {
     let (conn, _) = place_of(&delivery.consumer);
     connections.wants_deliveries(conn, cx)
         && (!is_full(&delivery.consumer, connections) || connections.may_hold(conn, delivery.size))
@@ -660,7 +660,7 @@ fn with_delivery_count(properties: Bytes, count: u32) -> Bytes {
 impl Client {
     /// Copies the message if it must wait until this client can get it.
     fn to_keep(&self, channel: ChannelId, size: u32, content: Message) -> Message {
-        let is_held = self.session.channel_room(channel) == Some(0);
+        let is_held = self.session.channel_capacity(channel) == Some(0);
         let waits = is_held || (size >= SLICED_BYTES && self.backlog() >= BACKLOG_BYTES);
         if waits && size <= COPIED_BYTES { detached(content) } else { content }
     }

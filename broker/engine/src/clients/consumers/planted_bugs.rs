@@ -2,9 +2,9 @@
 
 use holdfast_queue::codec::{Message, message_at};
 
-use super::local_replicas::LocalReplicas;
+use super::local_replica_reads::LocalPayloadCache;
 
-impl LocalReplicas {
+impl LocalPayloadCache {
     /// The message at this position of the entry that was read last, whichever entry that is.
     pub(super) fn other_message(&self, sub: u32) -> Option<Message> {
         message_at(&self.last.front()?.bytes, sub).ok()

@@ -7,16 +7,16 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::{ConsumerId, GroupId, QueueId};
+use holdfast_queue::ids::{ConsumerId, QueueId, RaftGroupId};
 use holdfast_queue::queue::{Outcome, QueueCommand, Span};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::{ChannelId, Settle};
 
-use crate::clients::connections::sessions::Client;
+use crate::clients::connections::session_state::Client;
 use crate::clients::{Commands, Connections, Consumers};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::seam::ConnId;
+use crate::io::ConnId;
 
 /// How long a channel with a full prefetch keeps messages that its client may not see yet.
 const KEPT_FOR: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ const KEPT_FOR: Duration = Duration::from_secs(1);
 const LEFT_FOR: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
-pub(crate) struct Sharing {
+pub(crate) struct SharedPrefetch {
     /// When the prefetch was used up, or when something was last settled or returned after that.
     full_since: Option<Instant>,
     /// Consumers that had to return messages. They get credit first. Otherwise, the fastest queue would fill the
@@ -34,14 +34,14 @@ pub(crate) struct Sharing {
     until: Option<Instant>,
 }
 
-impl Sharing {
+impl SharedPrefetch {
     /// Whether no time runs for the channel.
     pub(in crate::clients) fn is_idle(&self) -> bool {
         self.full_since.is_none() && self.until.is_none()
     }
 
     /// Tells whether a consumer may get credit now, if the prefetch has room.
-    pub(crate) fn is_turn_of(&self, consumer: u32, now: Instant) -> bool {
+    pub(crate) fn is_next_for_credit(&self, consumer: u32, now: Instant) -> bool {
         match self.next.is_empty() {
             true => self.until.is_none_or(|until| now >= until),
             false => self.next.contains(&consumer),
@@ -49,7 +49,7 @@ impl Sharing {
     }
 
     /// Called when the consumers in `next` have got credit. The others get credit after [`LEFT_FOR`].
-    pub(crate) fn turn_taken(&mut self, now: Instant) {
+    pub(crate) fn advance_round_robin(&mut self, now: Instant) {
         if !self.next.is_empty() {
             self.next.clear();
             self.until = Some(now + LEFT_FOR);
@@ -72,7 +72,7 @@ impl Consumers {
         let takes_deliveries = client.session.takes_deliveries(channel);
         let Some(open) = client.channels.get_mut(&channel).filter(|_| takes_deliveries) else { return };
         open.sharing.full_since = None;
-        let room = client.session.channel_room(channel);
+        let room = client.session.channel_capacity(channel);
         if open.consumers.values().any(|consumer| consumer.next_credit(room).is_some()) {
             client.wants_credit = true;
             self.raise_credits(conn, connections, commands, cluster, cx);
@@ -80,7 +80,7 @@ impl Consumers {
     }
 
     /// Requeues the surplus messages of a channel after [`KEPT_FOR`]. Gives credit to the consumers that have waited
-    /// until [`Sharing::until`].
+    /// until [`SharedPrefetch::until`].
     pub(crate) fn tick_shared_prefetches(
         &mut self,
         connections: &mut Connections,
@@ -92,7 +92,7 @@ impl Consumers {
         let (mut full, mut free) = (Vec::new(), Vec::new());
         for (conn, client) in connections.connected.awake_mut() {
             for (channel, open) in client.channels.iter_mut().filter(|(_, open)| !open.consumers.is_empty()) {
-                if client.session.channel_room(*channel) != Some(0) {
+                if client.session.channel_capacity(*channel) != Some(0) {
                     open.sharing.full_since = None;
                 } else if now.since(*open.sharing.full_since.get_or_insert(now)) >= KEPT_FOR {
                     // Messages that arrive later return after another [`KEPT_FOR`].
@@ -105,7 +105,7 @@ impl Consumers {
             }
         }
         for (conn, channel) in full {
-            give_back_kept(conn, channel, connections, commands, cluster);
+            requeue_kept(conn, channel, connections, commands, cluster);
         }
         for (conn, channel) in free {
             self.raise_credits_of_limited(conn, channel, connections, commands, cluster, cx);
@@ -117,7 +117,7 @@ impl Commands {
     /// Requeues all messages that wait in sessions for room in a prefetch, after a time without a fresh lease. This
     /// boot may have been declared ended, and other consumers may have got the messages. The clients here must not get
     /// them too.
-    pub(crate) fn return_held(&mut self, connections: &mut Connections, cluster: &mut Cluster) {
+    pub(crate) fn requeue_held(&mut self, connections: &mut Connections, cluster: &mut Cluster) {
         let of_client = |(conn, client): (&ConnId, &Client)| {
             let conn = *conn;
             client.channels.keys().map(move |channel| (conn, *channel)).collect::<Vec<_>>()
@@ -127,7 +127,7 @@ impl Commands {
         for (group, command) in
             channels.into_iter().flat_map(|(conn, channel)| connections.take_held(conn, channel)).collect::<Vec<_>>()
         {
-            self.tell(group, command, cluster);
+            self.notify(group, command, cluster);
         }
     }
 }
@@ -135,7 +135,7 @@ impl Commands {
 impl Connections {
     /// Takes the messages that wait for room in the channel's prefetch out of its session. Returns the commands that
     /// requeue them.
-    pub(crate) fn take_held(&mut self, conn: ConnId, channel: ChannelId) -> Vec<(GroupId, QueueCommand)> {
+    pub(crate) fn take_held(&mut self, conn: ConnId, channel: ChannelId) -> Vec<(RaftGroupId, QueueCommand)> {
         let Some(client) = self.connected.get_mut(&conn) else { return Vec::new() };
         let (held, reference) = (client.session.take_held(channel), client.channel_ref(channel));
         held.iter().for_each(|settle| client.count_settled(settle));
@@ -143,13 +143,13 @@ impl Connections {
         let give_back = |held: Settle| {
             let (queue, consumer) = (QueueId(held.queue), ConsumerId { channel: reference, number: held.consumer });
             let span = Span { first: held.first, last: held.last };
-            Some((*open.queues.get(&queue)?, give_back(queue, consumer, span, Outcome::Return)))
+            Some((*open.queues.get(&queue)?, requeue(queue, consumer, span, Outcome::Return)))
         };
         held.into_iter().filter_map(give_back).collect()
     }
 }
 
-fn give_back_kept(
+fn requeue_kept(
     conn: ConnId,
     channel: ChannelId,
     connections: &mut Connections,
@@ -162,12 +162,12 @@ fn give_back_kept(
     let Some(open) = client.channels.get_mut(&channel) else { return };
     let mut credits = Vec::new();
     for (number, consumer) in &mut open.consumers {
-        let (had_credit, missed) = consumer.stand_back();
+        let (had_credit, missed) = consumer.release_credit();
         let (group, queue, id) = (consumer.group, consumer.queue, ConsumerId { channel: reference, number: *number });
         if had_credit {
             credits.push((group, QueueCommand::Credit { queue, consumer: id, up_to: 0 }));
         }
-        returned.extend(missed.map(|span| (group, give_back(queue, id, span, Outcome::Return))));
+        returned.extend(missed.map(|span| (group, requeue(queue, id, span, Outcome::Return))));
     }
     for (_, command) in &returned {
         if let QueueCommand::Settle { consumer, .. } = command {
@@ -175,10 +175,10 @@ fn give_back_kept(
         }
     }
     for (group, command) in credits.into_iter().chain(returned) {
-        commands.tell(group, command, cluster);
+        commands.notify(group, command, cluster);
     }
 }
 
-fn give_back(queue: QueueId, consumer: ConsumerId, span: Span, outcome: Outcome) -> QueueCommand {
+fn requeue(queue: QueueId, consumer: ConsumerId, span: Span, outcome: Outcome) -> QueueCommand {
     QueueCommand::Settle { queue, consumer, spans: vec![span], outcome }
 }

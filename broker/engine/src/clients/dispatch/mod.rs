@@ -2,20 +2,20 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `serving`, `held` | the requests of sessions; those that wait for fresh metadata |
-//! | `rehearsals` | what the HTTP back end must decide before a request is served |
-//! | `turns` | the requests that wait for quotas |
-//! | `calls` | synchronous methods, and their replies |
-//! | `effects` | confirms, replies and deliveries from groups |
-//! | `rounds` | work that takes several rounds |
-//! | `endings`, `hang_ups` | ends of sessions; the last requests of clients that have closed their socket |
+//! | `request_loop`, `deferred_requests` | the requests of sessions; those that wait for fresh metadata |
+//! | `preflight` | what the HTTP back end must decide before a request is served |
+//! | `quota_scheduler` | the requests that wait for quotas |
+//! | `channel_methods` | synchronous methods, and their replies |
+//! | `queue_effects` | confirms, replies and deliveries from groups |
+//! | `pending_work` | work that takes several rounds |
+//! | `teardown`, `abrupt_disconnects` | ends of sessions; the last requests of clients that have closed their socket |
 
-mod calls;
-mod effects;
-mod endings;
-pub(super) mod hang_ups;
-mod held;
-mod rehearsals;
-mod rounds;
-mod serving;
-pub(crate) mod turns;
+pub(super) mod abrupt_disconnects;
+mod channel_methods;
+mod deferred_requests;
+mod pending_work;
+mod preflight;
+mod queue_effects;
+pub(crate) mod quota_scheduler;
+mod request_loop;
+mod teardown;

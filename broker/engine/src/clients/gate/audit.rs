@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::{FieldTable, ReplyCode, ShortStr};
-use holdfast_queue::meta::mqtt::ClientId;
+use holdfast_queue::meta::mqtt_sessions::ClientId;
 use holdfast_queue::meta::{Binding, CANARY_VHOST, Destination, MetaMachine};
-use holdfast_session::dialect::links::LinkCall;
+use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::mqtt::{Connect, MqttCall};
 use holdfast_session::{Call, Refusal, Reply};
 
@@ -14,11 +14,11 @@ use crate::amqp::arguments::arguments_of;
 use crate::clients::Connections;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::endpoint::Endpoint;
-use crate::clients::topology::queue_limits::leads_to_lasting;
+use crate::clients::topology::declare_limits::leads_to_lasting;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
-use crate::seam::{ConnId, Output};
+use crate::io::audit::{AuditLevel, AuditOutcome, AuditRecord};
+use crate::io::{ConnId, Output};
 
 /// A request whose outcome is not known yet.
 struct Attempt {

@@ -3,16 +3,16 @@
 //! | file | holds |
 //! |---|---|
 //! | `audit` | the records of the audit log |
-//! | `inquiries` | asks the HTTP back end what the gate will need |
+//! | `http_authorization` | asks the HTTP back end what the gate will need |
 //! | `permissions` | which permissions each call needs |
 
 pub(super) mod audit;
-pub(crate) mod inquiries;
+pub(crate) mod http_authorization;
 pub(super) mod permissions;
 
 use holdfast_access::{AuditLog, Denial, Gate, Operation, Permit, Resource};
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::ids::{QueueId, RaftGroupId};
 use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::{Publication, RouteError};
 use holdfast_session::{Call, Refusal};
@@ -20,16 +20,16 @@ use holdfast_session::{Call, Refusal};
 use crate::amqp::arguments::refusal_of;
 use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::Connections;
-use crate::clients::adapters::mqtt::offline::skip_absent;
+use crate::clients::adapters::mqtt::offline_qos0::skip_absent;
 use crate::clients::connections::endpoint::Endpoint;
-use crate::clients::connections::sessions::Client;
+use crate::clients::connections::session_state::Client;
 use crate::clients::gate::audit::Audit;
 use crate::clients::gate::permissions::PermissionCheck;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::protocol::groups::group_of;
-use crate::seam::ConnId;
-use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
+use crate::io::ConnId;
+use crate::io::audit::{AuditLevel, AuditOutcome, AuditRecord};
+use crate::peer_protocol::raft_group_ids::group_of;
 
 /// A client with the metadata against which its request is checked.
 #[derive(Clone, Copy)]
@@ -46,7 +46,7 @@ pub(super) struct ClientGate<'a> {
 pub(super) struct PermittedQueue<'a> {
     pub(super) name: &'a str,
     pub(super) queue: QueueId,
-    pub(super) group: GroupId,
+    pub(super) group: RaftGroupId,
     /// Keeps other modules from making one.
     _permit: Permit<'a>,
 }

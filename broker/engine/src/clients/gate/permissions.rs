@@ -4,7 +4,7 @@
 
 use holdfast_access::Operation;
 use holdfast_amqp_codec::FieldTable;
-use holdfast_session::dialect::links::LinkCall;
+use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::mqtt::MqttCall;
 use holdfast_session::{Call, Publish};
 
@@ -26,7 +26,7 @@ pub(in crate::clients) enum PermissionCheck<'a> {
     ExchangeOrBinding,
     /// `Publishers::route`, for each.
     Publishes(&'a [Publish]),
-    /// `link_calls::reply_to`.
+    /// `amqp1_link_calls::reply_to`.
     Link(&'a LinkCall),
     /// It depends on the MQTT session, so the adapter has the functions.
     Mqtt(&'a MqttCall),

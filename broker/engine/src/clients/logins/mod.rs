@@ -3,43 +3,45 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `admission` | new connections that wait for earlier logins |
-//! | `proof` | what a client offers for its name |
-//! | `devices` | the login names and client ids of MQTT |
-//! | `tokens` | renewal and expiry of a connection's token |
-//! | `refused_log_ins` | the log lines about refused log-ins |
-//! | `use_limits` | how many connections and channels a user or a virtual host may have |
+//! | `admission_control` | new connections that wait for earlier logins |
+//! | `credentials` | what a client offers for its name |
+//! | `mqtt_login` | the login names and client ids of MQTT |
+//! | `token_expiry` | renewal and expiry of a connection's token |
+//! | `refusal_log` | the log lines about refused log-ins |
+//! | `connection_limits` | how many connections and channels a user or a virtual host may have |
 
-mod admission;
-pub(crate) mod devices;
-pub(crate) mod proof;
-pub(crate) mod refused_log_ins;
-mod tokens;
-mod use_limits;
+mod admission_control;
+mod connection_limits;
+pub(crate) mod credentials;
+pub(crate) mod mqtt_login;
+pub(crate) mod refusal_log;
+mod token_expiry;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use holdfast_access::{Denial, Gate, Identity, Lack, LoginAttempt, LoginRefusal, LoopbackUsers, Origin, Source};
+use holdfast_access::{
+    Denial, DenialReason, Gate, Identity, LoginAttempt, LoginRefusal, LoopbackUsers, Origin, Source,
+};
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_queue::Machine;
 use holdfast_queue::time::Instant;
 use holdfast_session::Refusal;
 
 use crate::clients::Connections;
-use crate::clients::connections::charges;
 use crate::clients::connections::endpoint::Endpoint;
-use crate::clients::connections::sessionless::Notice;
-use crate::clients::connections::sessions::Client;
-use crate::clients::logins::proof::{Applicant, Finding, Proof};
-use crate::clients::logins::refused_log_ins::RefusedLogIns;
-use crate::cluster::{Cluster, service};
+use crate::clients::connections::memory_accounting;
+use crate::clients::connections::raw_connections::RawConnectionEvent;
+use crate::clients::connections::session_state::Client;
+use crate::clients::logins::credentials::{CredentialCheck, LoginCredential, PresentedLogin};
+use crate::clients::logins::refusal_log::RefusedLogins;
+use crate::cluster::{Cluster, serving_state};
 use crate::cx::Cx;
-use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
-use crate::seam::{ConnId, Output, PasswordToken, Severity};
+use crate::io::audit::{AuditLevel, AuditOutcome, AuditRecord};
+use crate::io::{ConnId, Output, PasswordToken, Severity};
 
 /// A login whose password is being checked.
-pub(super) struct Pending {
+pub(super) struct PendingLogin {
     pub(super) conn: ConnId,
     pub(super) user: String,
     pub(super) peer: String,
@@ -52,11 +54,11 @@ pub(super) struct Pending {
 
 #[derive(Default)]
 pub(crate) struct Logins {
-    pub(crate) admission: admission::Admission,
-    pub(super) pending: BTreeMap<PasswordToken, Pending>,
+    pub(crate) admission: admission_control::Admission,
+    pub(super) pending: BTreeMap<PasswordToken, PendingLogin>,
     pub(super) last_token: u64,
     pub(super) next_expiry_check: Instant,
-    refused: RefusedLogIns,
+    refused: RefusedLogins,
     /// Clients whose user or virtual host has a limit for connections or channels. These clients wait until the
     /// connections or channels are counted on all members.
     pub(super) to_count: Vec<ConnId>,
@@ -68,7 +70,7 @@ impl Logins {
     pub(crate) fn authenticate(
         &mut self,
         conn: ConnId,
-        Applicant { mut name, proof }: Applicant,
+        PresentedLogin { mut name, credential: proof }: PresentedLogin,
         connections: &mut Connections,
         cluster: &Cluster,
         cx: &mut Cx,
@@ -82,22 +84,23 @@ impl Logins {
             return connections.logged_in(conn, true, cx);
         }
         let session = connections.connected.get_mut(&conn).zip(cluster.metadata());
-        let client_id = session.and_then(|(client, meta)| devices::introduce(client, &mut name, &proof, meta, cx));
+        let client_id =
+            session.and_then(|(client, meta)| mqtt_login::resolve_mqtt_login(client, &mut name, &proof, meta, cx));
         let vhost = connections.connected.get(&conn).and_then(|it| it.session.vhost()).map(|it| it.as_str().to_owned());
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
         let origin = Origin { address: endpoint.peer.parse().ok().as_ref().map(SocketAddr::ip), vhost, client_id };
         let stored = cluster.metadata().and_then(|meta| meta.user(&name));
-        let is_restricted = !endpoint.caller.is_link() && !matches!(proof, Proof::Anonymous);
+        let is_restricted = !endpoint.caller.is_link() && !matches!(proof, LoginCredential::Anonymous);
         let restricted = cluster.metadata().and_then(LoopbackUsers::of).filter(|_| is_restricted);
         let wrong_host = restricted.and_then(|users| users.refusal(&name, origin.address));
-        let mut finding = proof.examine(&name, stored, endpoint.plain_port, cx);
-        if let (Finding::Proven, Some(user), None) = (&finding, stored, &wrong_host) {
+        let mut finding = proof.check_credential(&name, stored, endpoint.plain_port, cx);
+        if let (CredentialCheck::Proven, Some(user), None) = (&finding, stored, &wrong_host) {
             match check_owner(endpoint, Identity::stored(&name, &user.tags)) {
                 Ok(identity) => {
                     endpoint.identity = identity.into();
                     return connections.logged_in(conn, true, cx);
                 }
-                Err(refusal) => finding = Finding::Refused(refusal),
+                Err(refusal) => finding = CredentialCheck::Refused(refusal),
             }
         }
         if !endpoint.has_entered {
@@ -107,10 +110,10 @@ impl Logins {
         let mut attempt = Box::new(LoginAttempt { name, stored: stored.cloned(), origin, ..LoginAttempt::default() });
         let mut failure = None;
         match finding {
-            Finding::Password(password) => attempt.password = Some(password),
-            Finding::CertifiedStranger => attempt.is_certified = true,
-            Finding::Refused(refusal) => failure = Some(refusal),
-            Finding::Proven => {}
+            CredentialCheck::Password(password) => attempt.password = Some(password),
+            CredentialCheck::CertifiedUnknownUser => attempt.is_certified = true,
+            CredentialCheck::Refused(refusal) => failure = Some(refusal),
+            CredentialCheck::Proven => {}
         }
         self.last_token += 1;
         let token = PasswordToken(self.last_token);
@@ -118,7 +121,7 @@ impl Logins {
         endpoint.is_of_provider = cx.config.has_password_provider && stored.is_none_or(|user| user.hash.is_empty());
         let audit = endpoint.audit(AuditLevel::Changes, AuditRecord::LOGIN, cx);
         let (user, peer) = (endpoint.identity.name.clone(), endpoint.peer.clone());
-        self.pending.insert(token, Pending { conn, user, peer, failure, wrong_host, audit });
+        self.pending.insert(token, PendingLogin { conn, user, peer, failure, wrong_host, audit });
         cx.outputs.push_back(Output::CheckPassword { token, attempt });
     }
 
@@ -129,7 +132,7 @@ impl Logins {
         connections: &mut Connections,
         cx: &mut Cx,
     ) {
-        let Some(Pending { conn, user, peer, failure, wrong_host, audit }) = self.pending.remove(&token) else {
+        let Some(PendingLogin { conn, user, peer, failure, wrong_host, audit }) = self.pending.remove(&token) else {
             return;
         };
         // A token names its own user, whatever name the client has sent.
@@ -166,7 +169,7 @@ impl Logins {
         cluster: &Cluster,
         cx: &mut Cx,
     ) {
-        if let Some(why) = service::why_closed(cluster.metadata()) {
+        if let Some(why) = serving_state::why_closed(cluster.metadata()) {
             return connections.vhost_opened(conn, Err(Refusal::new(ReplyCode::ConnectionForced, why)), cx);
         }
         if let Some(required) = connections.connected.get(&conn).and_then(|client| client.requirement)
@@ -180,12 +183,12 @@ impl Logins {
         let is_full = connections.len() > most && connections.entered >= most;
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
         let is_full = is_full && !endpoint.caller.is_link();
-        let objection = cluster.metadata().and_then(|meta| devices::objection(endpoint, meta));
+        let objection = cluster.metadata().and_then(|meta| mqtt_login::client_id_refusal(endpoint, meta));
         let user = &endpoint.identity;
         let result = match cluster.metadata() {
             Some(meta) if meta.vhost(vhost).is_none() => Err(format!("vhost '{vhost}' not found")),
             Some(meta) if endpoint.has_lost_user(meta) => {
-                Err(Denial { user: user.name.clone(), vhost: vhost.to_owned(), lack: Lack::Vhost }.to_string())
+                Err(Denial { user: user.name.clone(), vhost: vhost.to_owned(), lack: DenialReason::Vhost }.to_string())
             }
             Some(meta) => match Gate::new(meta, user, vhost).enter() {
                 Err(denial) => Err(denial.to_string()),
@@ -203,7 +206,7 @@ impl Logins {
             connections.entered += 1;
         }
         if let Some(client) = connections.connected.get_mut(&conn) {
-            client.note_forwarder();
+            client.record_forwarder();
             if client.forwarder.is_some() || client.endpoint.caller.moving().is_some() {
                 client.session.deliver_origins();
             }
@@ -211,8 +214,8 @@ impl Logins {
                 client.session.allow_impersonation();
             }
         }
-        let result = result.and_then(|()| charges::lack_of_memory(connections, conn, cx).map_or(Ok(()), Err));
-        let result = match is_full && !(result.is_ok() && charges::make_room_for(connections, conn, cx)) {
+        let result = result.and_then(|()| memory_accounting::lack_of_memory(connections, conn, cx).map_or(Ok(()), Err));
+        let result = match is_full && !(result.is_ok() && memory_accounting::evict_for(connections, conn, cx)) {
             true => Err(format!("connection refused: node connection limit ({most}) is reached")),
             false => result,
         };
@@ -240,7 +243,7 @@ impl Connections {
         endpoint.login = None;
         cx.metrics.logins_accepted += u64::from(ok && endpoint.caller.is_listed());
         let Some(client) = self.connected.get_mut(&conn) else {
-            return self.sessionless.notify(conn, Notice::Authenticated(ok));
+            return self.raw.notify(conn, RawConnectionEvent::Authenticated(ok));
         };
         client.session.set_user(ShortStr::truncated(&client.endpoint.identity.name));
         client.session.reply_authenticated(ok, cx.now.0);
@@ -258,10 +261,10 @@ impl Connections {
         let record = self.endpoint(conn).and_then(|endpoint| endpoint.audit(level, "connection.open", cx));
         self.audit.record(record, outcome, detail);
         if result.is_ok() {
-            charges::admit(self, conn);
+            memory_accounting::admit(self, conn);
         }
         let Some(client) = self.connected.get_mut(&conn) else {
-            return self.sessionless.notify(conn, Notice::Opened(result));
+            return self.raw.notify(conn, RawConnectionEvent::Opened(result));
         };
         client.session.reply_vhost(result, cx.now.0);
         self.touch(conn);

@@ -8,20 +8,20 @@ use holdfast_queue::meta::{ClosedQueues, QueueInfo};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::time::{Duration, Instant};
 
-use crate::clients::commands::copies::Target;
+use crate::clients::commands::min_in_sync_replicas::PublishTarget;
 use crate::clients::{Commands, Connections, Publishers};
 use crate::cluster::Cluster;
+use crate::command_waiters::Tracked;
 use crate::cx::Cx;
-use crate::waiting::Tracked;
 
 /// Queues reopen after this time, in case the operator has died.
 const CLOSED_FOR_MS: u64 = 60_000;
 
 /// The order for each virtual host, and when it ends.
 #[derive(Default)]
-pub(in crate::clients) struct Closures(BTreeMap<String, (ClosedQueues, Instant)>);
+pub(in crate::clients) struct QueueClosures(BTreeMap<String, (ClosedQueues, Instant)>);
 
-impl Closures {
+impl QueueClosures {
     fn closed<'a>(&self, queue: QueueId, cluster: &'a Cluster, now: Instant) -> Option<&'a QueueInfo> {
         let info = cluster.metadata()?.queue(queue)?;
         let (order, until) = self.0.get(info.vhost.as_str())?;
@@ -50,7 +50,7 @@ impl Publishers {
         let (clients, closures) = (&connections.connected, &self.closures);
         let is_nacked = |command: &QueueCommand, tracked: &Tracked| {
             let Tracked::Publish { conn, channel, seq, confirm, .. } = *tracked else { return false };
-            let Some(client) = clients.get(&conn).filter(|client| client.hears_of_publishes(channel)) else {
+            let Some(client) = clients.get(&conn).filter(|client| client.can_receive_confirms(channel)) else {
                 return false;
             };
             command.queue().is_some_and(|queue| closures.closed(queue, cluster, now).is_some())
@@ -66,7 +66,7 @@ impl Publishers {
     }
 
     /// Why a publish is rejected, if one of its queues is closed.
-    pub(crate) fn closed_target(&self, targets: &[Target], cluster: &Cluster, cx: &Cx) -> Option<String> {
+    pub(crate) fn closed_target(&self, targets: &[PublishTarget], cluster: &Cluster, cx: &Cx) -> Option<String> {
         if self.closures.0.is_empty() {
             return None;
         }

@@ -5,13 +5,13 @@
 //! |---|---|
 //! | `transactions` | commits |
 //! | `closed_queues` | rejects publishes to queues that the operator is about to delete |
-//! | `direct_replies` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
-//! | `moves` | the messages that the management API moves |
+//! | `direct_reply_to` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
+//! | `message_moves` | the messages that the management API moves |
 //! | `planted_bugs` | bugs for the simulator to find |
 
 mod closed_queues;
-pub(crate) mod direct_replies;
-mod moves;
+pub(crate) mod direct_reply_to;
+mod message_moves;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
 pub(super) mod transactions;
@@ -25,33 +25,35 @@ use holdfast_amqp_codec::{Properties, ReplyCode};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::InternalQueue;
-use holdfast_queue::queue::mqtt::Mark;
+use holdfast_queue::queue::mqtt::Qos2Mark;
 use holdfast_queue::queue::{Provenance, QueueCommand};
 use holdfast_queue::{Machine, MachineVersion, Publication, RouteError, planted_bug};
 use holdfast_session::{ChannelId, Publish, Refusal};
 
 use crate::amqp::arguments::arguments_of;
-use crate::amqp::messages::{Copies, OVERHEAD_BYTES, detached, property_of};
+use crate::amqp::messages::{CcRoutingKeys, OVERHEAD_BYTES, detached, property_of};
 use crate::clients::adapters::mqtt::stored_mark;
-use crate::clients::commands::copies::Target;
 use crate::clients::commands::firehose::Event;
+use crate::clients::commands::min_in_sync_replicas::PublishTarget;
 use crate::clients::connections::ClientChannel;
-use crate::clients::connections::traffic::Exchanges;
+use crate::clients::connections::traffic_stats::ExchangeCounters;
 use crate::clients::gate::{ClientGate, route};
-use crate::clients::publishers::closed_queues::Closures;
-use crate::clients::publishers::direct_replies::{Answered, AskedReply, OfferedReplies, check_reply_names};
-use crate::clients::publishers::moves::target_of_move;
-use crate::clients::publishers::transactions::Committing;
+use crate::clients::publishers::closed_queues::QueueClosures;
+use crate::clients::publishers::direct_reply_to::{
+    DirectReplyResult, OfferedReplies, PendingReplyDeclare, check_reply_names,
+};
+use crate::clients::publishers::message_moves::target_of_move;
+use crate::clients::publishers::transactions::PendingCommit;
 use crate::clients::quotas::Quotas;
-use crate::clients::quotas::line::bytes_of;
+use crate::clients::quotas::wait_queue::bytes_of;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
-use crate::cluster::full_disks::Destination;
+use crate::cluster::disk_alarm_scope::Destination;
+use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
-use crate::protocol::groups::group_of;
-use crate::protocol::quotas::Amount;
-use crate::seam::ConnId;
-use crate::waiting::{Tracked, TrackedRequest, Waiter};
+use crate::io::ConnId;
+use crate::peer_protocol::quotas::Amount;
+use crate::peer_protocol::raft_group_ids::group_of;
 
 /// A message up to this size is copied if it must wait for a leader. Otherwise, it would keep the whole receive buffer
 /// in memory.
@@ -61,16 +63,16 @@ pub(super) const COPIED_BYTES: usize = 32 << 10;
 #[derive(Default)]
 pub(crate) struct Publishers {
     /// The target queues of the present publish. They are kept here to reuse the memory.
-    routed: Vec<Target>,
+    routed: Vec<PublishTarget>,
     /// Likewise for the result of the router. It is empty between publishes.
     found: Cell<Vec<QueueId>>,
     /// Commits that take more than one step, in the order in which they continue.
-    pub(super) commits: VecDeque<Committing>,
-    pub(super) closures: Closures,
+    pub(super) commits: VecDeque<PendingCommit>,
+    pub(super) closures: QueueClosures,
     /// Declares that wait until another member says whether a direct reply's client still exists.
-    pub(super) asked_replies: Vec<AskedReply>,
+    pub(super) asked_replies: Vec<PendingReplyDeclare>,
     pub(super) offered_replies: OfferedReplies,
-    pub(crate) exchanges: Exchanges,
+    pub(crate) exchanges: ExchangeCounters,
     pub(crate) quotas: Quotas,
 }
 
@@ -79,12 +81,12 @@ pub(super) struct RoutedPublish<'a> {
     publish: Publish,
     /// The properties with which the message is stored.
     properties: Properties,
-    targets: &'a [Target],
+    targets: &'a [PublishTarget],
 }
 
 /// A message that was accepted and counted, and still has to be sent to each of its queues.
 #[derive(Clone, Debug)]
-pub(super) struct Outgoing {
+pub(super) struct AcceptedPublish {
     conn: ConnId,
     channel: ChannelId,
     seq: u64,
@@ -96,7 +98,7 @@ pub(super) struct Outgoing {
     /// Present if a link brings the message from a Holdfast queue.
     from: Option<Provenance>,
     /// Present for QoS 2 from a persistent MQTT session.
-    mark: Option<Box<Mark>>,
+    mark: Option<Box<Qos2Mark>>,
 }
 
 impl Publishers {
@@ -144,7 +146,7 @@ impl Publishers {
         gate: ClientGate<'_>,
         publish: &Publish,
         from: Option<&Provenance>,
-        targets: &mut Vec<Target>,
+        targets: &mut Vec<PublishTarget>,
         connections: &Connections,
         cluster: &Cluster,
     ) -> Result<Properties, Refusal> {
@@ -172,7 +174,7 @@ impl Publishers {
         // A moved message has one destination. Its copies were made when it was published. The same holds for what
         // a link sends to a queue.
         let is_moved = client.endpoint.caller.moving().is_some() || (client.forwarder.is_some() && exchange.is_empty());
-        let copies = headers.as_ref().filter(|_| !is_moved).map(Copies::of);
+        let copies = headers.as_ref().filter(|_| !is_moved).map(CcRoutingKeys::of);
         // A Kafka record may have a text in `CC`. That routes nothing, and must not block the link that carries it.
         let copies = copies.filter(|it| it.is_ok() || client.forwarder.is_none()).transpose()?.unwrap_or_default();
         check_reply_names(publish, &copies)?;
@@ -209,12 +211,12 @@ impl Publishers {
             false => copies.rest.clone().filter(|_| !is_delayed()),
         };
         if let Some(delayed) = rest.as_ref().filter(|_| is_moved) {
-            Copies::of(delayed).unwrap_or_default().keys.iter().try_for_each(|key| check_key(key))?;
+            CcRoutingKeys::of(delayed).unwrap_or_default().keys.iter().try_for_each(|key| check_key(key))?;
         }
         targets.extend(found.drain(..).filter_map(|queue| {
             let copies = u8::try_from(meta.copies_to_confirm(queue)).unwrap_or(u8::MAX);
             let may_refuse = meta.refuses_publishes(queue) || from.is_some_and(|from| from.is_repeated);
-            Some(Target { queue, group: group_of(meta, queue)?, copies, may_refuse })
+            Some(PublishTarget { queue, group: group_of(meta, queue)?, copies, may_refuse })
         }));
         self.found.set(found);
         let properties = connections.with_reply_address(conn, publish, cluster)?;
@@ -235,11 +237,11 @@ impl Publishers {
         commands: &mut Commands,
         cluster: &mut Cluster,
         cx: &mut Cx,
-    ) -> Option<Outgoing> {
+    ) -> Option<AcceptedPublish> {
         let RoutedPublish { ref publish, ref properties, targets } = routed;
         let channel = publish.channel;
         let closed = self.closed_target(targets, cluster, cx).filter(|_| publish.confirm);
-        if let Some(text) = closed.or_else(|| commands.too_few_copies(targets, cluster, cx))
+        if let Some(text) = closed.or_else(|| commands.too_few_replicas(targets, cluster, cx))
             && refuse(conn, publish, text, connections, cx)
         {
             return None;
@@ -267,7 +269,8 @@ impl Publishers {
         cx.metrics.sizes.count(publish.body.len() as u64);
         let names = publish.exchange.as_bytes().len() + publish.routing_key.as_bytes().len();
         let size = publish.body.len() + properties.as_bytes().len() + names + OVERHEAD_BYTES;
-        let Answered { is_answer, offers } = self.answer_directly(conn, &routed, size, connections, cluster, cx);
+        let DirectReplyResult { is_answer, offers } =
+            self.publish_direct_reply(conn, &routed, size, connections, cluster, cx);
         let RoutedPublish { publish, properties, .. } = routed;
         let client = connections.connected.get_mut(&conn)?;
         if self.quotas.is_in_use() {
@@ -305,7 +308,7 @@ impl Publishers {
         }
         connections.block_publisher(conn, targets.iter().map(|target| Destination::Queue(target.queue)), cluster);
         let mark = publish.mark.and_then(|mark| stored_mark(&mark, cluster.metadata()?));
-        Some(Outgoing { conn, channel, seq, is_prompt, confirm, size, message, from: None, mark })
+        Some(AcceptedPublish { conn, channel, seq, is_prompt, confirm, size, message, from: None, mark })
     }
 
     /// Refuses a publish if its queues require more copies than are possible now.
@@ -324,22 +327,24 @@ impl Publishers {
         if let Ok(gate) = connections.gate(conn, cluster, cx) {
             let _ = self.route(gate.unrecorded(), publish, None, &mut targets, connections, cluster);
         }
-        commands.too_few_copies(&targets, cluster, cx).is_some_and(|text| refuse(conn, publish, text, connections, cx))
+        commands
+            .too_few_replicas(&targets, cluster, cx)
+            .is_some_and(|text| refuse(conn, publish, text, connections, cx))
     }
 }
 
 impl Commands {
-    /// Sends a message to one of its queues; with `is_paced` under the budget of [`crate::clients::commands::pacing`].
+    /// Sends a message to one of its queues; with `is_paced` under the budget of [`crate::clients::commands::fan_out_pacing`].
     pub(super) fn send_publish(
         &mut self,
-        outgoing: Outgoing,
-        target: &Target,
+        outgoing: AcceptedPublish,
+        target: &PublishTarget,
         is_paced: bool,
         connections: &mut Connections,
         cluster: &mut Cluster,
     ) {
-        let Outgoing { conn, channel, seq, confirm, size, message, from, mark, .. } = outgoing;
-        let Target { queue, group, copies, may_refuse } = *target;
+        let AcceptedPublish { conn, channel, seq, confirm, size, message, from, mark, .. } = outgoing;
+        let PublishTarget { queue, group, copies, may_refuse } = *target;
         let offered_by = may_refuse.then(|| message.exchange.clone());
         let tracked = Tracked::Publish { conn, channel, seq, size: size as u32, confirm };
         let command = match (from, mark) {
@@ -363,8 +368,8 @@ impl Commands {
 
 impl Connections {
     /// Ends the wait for one queue without sending the message there.
-    pub(super) fn skip_publish(&mut self, outgoing: &Outgoing, target: &Target, cx: &mut Cx) {
-        let Outgoing { conn, channel, seq, size, .. } = *outgoing;
+    pub(super) fn skip_publish(&mut self, outgoing: &AcceptedPublish, target: &PublishTarget, cx: &mut Cx) {
+        let AcceptedPublish { conn, channel, seq, size, .. } = *outgoing;
         if target.may_refuse {
             self.offer_answered(conn, channel, seq, false, cx);
         }
@@ -451,7 +456,7 @@ impl Connections {
 }
 
 /// A queue that may refuse the message is always waited for.
-fn is_remote_and_transient(target: &Target, cluster: &Cluster) -> bool {
+fn is_remote_and_transient(target: &PublishTarget, cluster: &Cluster) -> bool {
     !target.may_refuse && cluster.replicas.transient_owner(target.group).is_some_and(|owner| owner != cluster.me())
 }
 
@@ -511,7 +516,7 @@ pub(super) fn refuse(
 
 /// An MQTT client takes a message's routing key for its topic, also if a `CC` header has named the session's queue. So
 /// that needs the same permissions as a publish to the topic.
-fn check_copies_to_sessions(publish: &Publish, copies: &Copies, gate: ClientGate<'_>) -> Result<(), Refusal> {
+fn check_copies_to_sessions(publish: &Publish, copies: &CcRoutingKeys, gate: ClientGate<'_>) -> Result<(), Refusal> {
     let mut queues = copies.keys.iter().filter_map(|key| std::str::from_utf8(key).ok());
     if !queues.any(|name| InternalQueue::named(name) == Some(InternalQueue::MqttSession)) {
         return Ok(());

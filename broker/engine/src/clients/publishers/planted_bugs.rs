@@ -3,17 +3,17 @@
 use holdfast_queue::ids::MemberId;
 use holdfast_session::{ChannelId, Settle};
 
-use super::Outgoing;
+use super::AcceptedPublish;
 use super::transactions::Committer;
 use crate::amqp::reply_address::ReplyAddress;
 use crate::clients::Connections;
-use crate::clients::connections::sessions::Client;
+use crate::clients::connections::session_state::Client;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::seam::ConnId;
+use crate::io::ConnId;
 
-impl Outgoing {
+impl AcceptedPublish {
     /// Whether it comes through a protocol adapter whose confirms wait for all queues.
     pub(super) fn awaits_receipt(&self, connections: &Connections) -> bool {
         !self.is_prompt && connections.connected.get(&self.conn).is_some_and(|it| !it.session.has_own_channels())

@@ -1,7 +1,7 @@
 //! Transactions of a channel. The session keeps publishes and settlements until the client commits them.
 //!
 //! A queue stores either all messages of a commit or none, because they arrive in one batch and become one part of a
-//! log entry. This holds for up to [`crate::cluster::sequence::TOGETHER_BYTES`]. As in RabbitMQ, a commit to several
+//! log entry. This holds for up to [`crate::cluster::command_sequence::TOGETHER_BYTES`]. As in RabbitMQ, a commit to several
 //! queues is not atomic.
 //!
 //! The settlements are sent once all publishes are durable. If the commit fails before that, the acknowledged messages
@@ -13,21 +13,21 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_amqp_codec::{Properties, ReplyCode};
-use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::ids::{QueueId, RaftGroupId};
 use holdfast_queue::planted_bug;
 use holdfast_queue::queue::QueueCommand;
 use holdfast_session::{ChannelId, Publish, Refusal, Reply, Settle};
 
 use crate::amqp::messages::OVERHEAD_BYTES;
-use crate::clients::commands::copies::Target;
-use crate::clients::consumers::Consuming;
-use crate::clients::publishers::{Outgoing, RoutedPublish};
+use crate::clients::commands::min_in_sync_replicas::PublishTarget;
+use crate::clients::consumers::ConsumerContext;
+use crate::clients::publishers::{AcceptedPublish, RoutedPublish};
 use crate::clients::{Commands, Connections, Publishers};
 use crate::cluster::Cluster;
-use crate::cluster::full_disks::Destination;
+use crate::cluster::disk_alarm_scope::Destination;
 use crate::cx::Cx;
-use crate::protocol::groups::group_of;
-use crate::seam::ConnId;
+use crate::io::ConnId;
+use crate::peer_protocol::raft_group_ids::group_of;
 
 /// The work of one step of a commit. Each publish and each of its copies counts 1, and so do [`WORK_BYTES`].
 const STEP_WORK: usize = 8_192;
@@ -55,34 +55,34 @@ impl Commit {
 }
 
 /// A publish of a transaction with its target queues.
-type Routed = (Publish, Properties, Vec<Target>);
+type Routed = (Publish, Properties, Vec<PublishTarget>);
 
 /// A commit whose publishes have not all reached their sequences. Each publish passes through the fields in their
 /// order.
 #[derive(Debug)]
-pub(in crate::clients) struct Committing {
+pub(in crate::clients) struct PendingCommit {
     conn: ConnId,
     channel: ChannelId,
     unrouted: std::vec::IntoIter<Publish>,
     routed: VecDeque<Routed>,
-    accepted: Vec<Outgoing>,
+    accepted: Vec<AcceptedPublish>,
     /// For each group that has not got its messages yet, their places in `accepted` and their queues.
-    unsent: BTreeMap<GroupId, Vec<(usize, Target)>>,
+    unsent: BTreeMap<RaftGroupId, Vec<(usize, PublishTarget)>>,
     settles: Vec<Settle>,
     /// The number of target queues of all routed publishes.
     copies: usize,
-    fate: Fate,
+    state: CommitState,
 }
 
 /// The messages of a commit that go to one Raft group.
 struct RaftGroupBatch {
-    group: GroupId,
-    /// The index of each in [`Committing::accepted`], and its queue.
-    copies: Vec<(usize, Target)>,
+    group: RaftGroupId,
+    /// The index of each in [`PendingCommit::accepted`], and its queue.
+    copies: Vec<(usize, PublishTarget)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum CommitState {
     /// No queue has got anything yet.
     Open,
     /// The channel ended before a queue got anything. None gets anything.
@@ -91,16 +91,16 @@ enum Fate {
     Sent,
 }
 
-impl Committing {
+impl PendingCommit {
     fn drop_rest(&mut self) {
-        (self.unrouted, self.routed, self.fate) = (Default::default(), VecDeque::new(), Fate::Dropped);
+        (self.unrouted, self.routed, self.state) = (Default::default(), VecDeque::new(), CommitState::Dropped);
     }
 }
 
 /// What a commit touches, since it both publishes and settles.
 pub(in crate::clients) struct Committer<'a> {
     pub(in crate::clients) publishers: &'a mut Publishers,
-    pub(in crate::clients) consuming: Consuming<'a>,
+    pub(in crate::clients) consuming: ConsumerContext<'a>,
 }
 
 impl Committer<'_> {
@@ -120,7 +120,7 @@ impl Committer<'_> {
             let first = publishes.first().map_or(u64::MAX, |publish| publish.seq);
             open.commit = Commit { first, is_refused: false };
         }
-        let commit = Committing {
+        let commit = PendingCommit {
             conn,
             channel,
             routed: VecDeque::with_capacity(publishes.len()),
@@ -129,14 +129,14 @@ impl Committer<'_> {
             unsent: BTreeMap::new(),
             settles,
             copies: 0,
-            fate: Fate::Open,
+            state: CommitState::Open,
         };
         let rest = self.commit_step(commit, cluster, cx);
         self.publishers.commits.extend(rest);
     }
 
     /// Takes one step of the oldest commit. Called once in each round.
-    pub(in crate::clients) fn go_on_with_commits(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(in crate::clients) fn advance_commits(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         if self.publishers.has_commit_step(cluster, cx)
             && let Some(commit) = self.publishers.commits.pop_front()
             && let Some(rest) = self.commit_step(commit, cluster, cx)
@@ -146,11 +146,11 @@ impl Committer<'_> {
     }
 
     /// Returns the commit if it needs another step.
-    fn commit_step(&mut self, mut commit: Committing, cluster: &mut Cluster, cx: &mut Cx) -> Option<Committing> {
+    fn commit_step(&mut self, mut commit: PendingCommit, cluster: &mut Cluster, cx: &mut Cx) -> Option<PendingCommit> {
         let (conn, channel) = (commit.conn, commit.channel);
         let mut work = 0;
         while work < STEP_WORK {
-            if commit.fate == Fate::Open && has_left(conn, channel, self.consuming.connections) {
+            if commit.state == CommitState::Open && has_left(conn, channel, self.consuming.connections) {
                 commit.drop_rest();
             }
             if let Some(publish) = commit.unrouted.next() {
@@ -191,7 +191,7 @@ impl Committer<'_> {
                     cx,
                 );
             } else {
-                if commit.fate != Fate::Dropped {
+                if commit.state != CommitState::Dropped {
                     self.settle_committed(conn, channel, commit.settles, cluster, cx);
                 }
                 return None;
@@ -284,7 +284,7 @@ impl Publishers {
     /// Routes one publish, and returns the number of its queues. A refusal ends the commit and the channel.
     fn route_committed(
         &mut self,
-        commit: &mut Committing,
+        commit: &mut PendingCommit,
         publish: Publish,
         connections: &mut Connections,
         commands: &Commands,
@@ -301,7 +301,7 @@ impl Publishers {
             let text = "copies of its messages, one for each message and queue; commit more often";
             (commit.copies > most).then(|| format!("a commit may make {most} {text}"))
         };
-        let why_not = too_many().or_else(|| commands.too_few_copies(&targets, cluster, cx));
+        let why_not = too_many().or_else(|| commands.too_few_replicas(&targets, cluster, cx));
         let why_not = why_not.or_else(|| self.closed_target(&targets, cluster, cx));
         let checked = |properties| match why_not {
             Some(text) => Err(Refusal::new(ReplyCode::PreconditionFailed, text)),
@@ -320,15 +320,15 @@ impl Publishers {
     /// Gives one group all its messages of a commit, so that no other command comes between them.
     fn send_committed(
         &mut self,
-        commit: &mut Committing,
+        commit: &mut PendingCommit,
         RaftGroupBatch { group, mut copies }: RaftGroupBatch,
         connections: &mut Connections,
         commands: &mut Commands,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        if commit.fate == Fate::Open {
-            commit.fate = Fate::Sent;
+        if commit.state == CommitState::Open {
+            commit.state = CommitState::Sent;
         }
         // A large commit takes several steps, between which a queue may have been closed.
         if copies.iter().any(|(_, target)| self.closed_target(&[*target], cluster, cx).is_some())
@@ -337,9 +337,10 @@ impl Publishers {
             open.commit.is_refused = true;
         }
         // A queue may have been deleted since the message was routed. Its group would then never answer.
-        let meta = cluster.metadata().filter(|_| commit.fate == Fate::Sent);
-        let is_gone =
-            |(_, target): &mut (usize, Target)| meta.and_then(|meta| group_of(meta, target.queue)) != Some(group);
+        let meta = cluster.metadata().filter(|_| commit.state == CommitState::Sent);
+        let is_gone = |(_, target): &mut (usize, PublishTarget)| {
+            meta.and_then(|meta| group_of(meta, target.queue)) != Some(group)
+        };
         for (at, target) in copies.extract_if(.., is_gone) {
             connections.skip_publish(&commit.accepted[at], &target, cx);
         }
@@ -347,7 +348,7 @@ impl Publishers {
             return;
         }
         let first = commands.next_command(group, cluster);
-        commands.check_room(group, &copies, &commit.accepted, cluster);
+        commands.check_capacity(group, &copies, &commit.accepted, cluster);
         let is_paced = commit.copies > commit.accepted.len().min(STEP_WORK);
         for (at, target) in &copies {
             commands.send_publish(commit.accepted[*at].clone(), target, is_paced, connections, cluster);
@@ -358,14 +359,20 @@ impl Publishers {
 
 impl Commands {
     /// Tells each queue that may refuse messages how many the commit has for it. The queue then refuses all or none.
-    fn check_room(&mut self, group: GroupId, copies: &[(usize, Target)], accepted: &[Outgoing], cluster: &mut Cluster) {
+    fn check_capacity(
+        &mut self,
+        group: RaftGroupId,
+        copies: &[(usize, PublishTarget)],
+        accepted: &[AcceptedPublish],
+        cluster: &mut Cluster,
+    ) {
         let mut offered: BTreeMap<QueueId, (u64, u64)> = BTreeMap::new();
         for (at, target) in copies.iter().filter(|(_, target)| target.may_refuse) {
             let (messages, bytes) = offered.entry(target.queue).or_default();
             (*messages, *bytes) = (*messages + 1, *bytes + accepted[*at].message.body.len() as u64);
         }
         for (queue, (messages, bytes)) in offered.into_iter().filter(|(_, (messages, _))| *messages > 1) {
-            self.tell(group, QueueCommand::CheckRoom { queue, messages, bytes }, cluster);
+            self.notify(group, QueueCommand::CheckCapacity { queue, messages, bytes }, cluster);
         }
     }
 }

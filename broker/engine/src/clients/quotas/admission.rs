@@ -1,22 +1,22 @@
 //! Decides whether a session's request goes on, waits in its line, or is rejected.
 //!
-//! In a full virtual host, a publish without [headroom](super::headroom) is rejected if its client can be told so and go
+//! In a full virtual host, a publish without [headroom](super::storage_headroom) is rejected if its client can be told so and go
 //! on. Other publishes are blocked, unless they are in the way of what could make room.
 
-use holdfast_queue::holdings::Owner;
+use holdfast_queue::memory_accounts::Owner;
 use holdfast_session::mqtt::{MqttCall, Retain};
 use holdfast_session::{Call, Request};
 
-use super::flushing::MAX_FLUSHED_BYTES;
-use super::headroom::{Demand, Work};
-use super::line::{bytes_of, message_bytes};
-use super::{Turn, Verdict};
-use crate::clients::connections::sessions::Client;
+use super::shutdown_flush::MAX_FLUSHED_BYTES;
+use super::storage_headroom::{StorageDemand, WorkerPublish};
+use super::wait_queue::{bytes_of, message_bytes};
+use super::{SlotOutcome, Verdict};
+use crate::clients::connections::session_state::Client;
 use crate::clients::{Connections, Publishers};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::protocol::quotas::Amount;
-use crate::seam::ConnId;
+use crate::io::ConnId;
+use crate::peer_protocol::quotas::Amount;
 
 /// What lets a request pass.
 #[derive(Clone, Copy)]
@@ -34,7 +34,7 @@ enum Decision {
 }
 
 /// One connection before the quotas.
-pub(in crate::clients) struct Admission<'a> {
+pub(in crate::clients) struct QuotaAdmission<'a> {
     pub(in crate::clients) conn: ConnId,
     pub(in crate::clients) publishers: &'a mut Publishers,
     pub(in crate::clients) connections: &'a mut Connections,
@@ -42,7 +42,7 @@ pub(in crate::clients) struct Admission<'a> {
     pub(in crate::clients) cx: &'a mut Cx,
 }
 
-impl Admission<'_> {
+impl QuotaAdmission<'_> {
     /// Returns a new request if it is to be carried out now.
     pub(in crate::clients) fn arrive(&mut self, request: Request) -> Option<Request> {
         // A burst may have come together with the login.
@@ -53,20 +53,22 @@ impl Admission<'_> {
             client.session.decode_lazily();
         }
         let client = self.connections.connected.get(&self.conn)?;
-        match if client.line.holds_back(&request) { Decision::Wait } else { self.decide(&request, client) } {
+        match if client.wait_queue.holds_back(&request) { Decision::Wait } else { self.decide(&request, client) } {
             Decision::Pass(budget) => return self.pass(request, budget),
             Decision::Reject => self.reject(request),
-            Decision::Wait | Decision::Block => self.line_up(request),
+            Decision::Wait | Decision::Block => self.enqueue(request),
         }
         None
     }
 
     /// Returns a request of the line that is to be carried out now, or else how the turn ends.
-    pub(in crate::clients) fn take_turn(&mut self) -> Result<Request, Turn> {
-        let client = self.connections.connected.get(&self.conn).filter(|it| !it.has_ended()).ok_or(Turn::Last)?;
-        let first = client.line.first().ok_or(Turn::Last)?;
+    pub(in crate::clients) fn use_slot(&mut self) -> Result<Request, SlotOutcome> {
+        let client =
+            self.connections.connected.get(&self.conn).filter(|it| !it.has_ended()).ok_or(SlotOutcome::Last)?;
+        let first = client.wait_queue.first().ok_or(SlotOutcome::Last)?;
         let decision = if client.has_too_many_copies() { Decision::Wait } else { self.decide(first, client) };
-        let Client { line, endpoint, .. } = self.connections.connected.get_mut(&self.conn).ok_or(Turn::Last)?;
+        let Client { wait_queue: line, endpoint, .. } =
+            self.connections.connected.get_mut(&self.conn).ok_or(SlotOutcome::Last)?;
         let was_blocked = std::mem::replace(&mut line.is_blocked, matches!(decision, Decision::Block));
         if was_blocked != line.is_blocked {
             self.publishers.quotas.storage.warn(&endpoint.vhost, self.cx);
@@ -76,15 +78,17 @@ impl Admission<'_> {
             line.flushed_at = Some(self.cx.now);
         }
         match decision {
-            Decision::Wait => Err(Turn::Missed),
+            Decision::Wait => Err(SlotOutcome::Missed),
             Decision::Block => {
                 line.blocked_since.get_or_insert(self.cx.now);
-                Err(Turn::Missed)
+                Err(SlotOutcome::Missed)
             }
-            Decision::Pass(budget) => line.pop().and_then(|request| self.pass(request, budget)).ok_or(Turn::Last),
+            Decision::Pass(budget) => {
+                line.pop().and_then(|request| self.pass(request, budget)).ok_or(SlotOutcome::Last)
+            }
             Decision::Reject => {
                 line.pop().into_iter().for_each(|request| self.reject(request));
-                Err(Turn::Taken)
+                Err(SlotOutcome::Taken)
             }
         }
     }
@@ -94,7 +98,7 @@ impl Admission<'_> {
             return Decision::Pass(Budget::Quota);
         }
         let (verdict, budget) = self.verdict(request, client);
-        let may_flush = self.publishers.quotas.flushing.is_on() && client.line.flushed_bytes < MAX_FLUSHED_BYTES;
+        let may_flush = self.publishers.quotas.flushing.is_on() && client.wait_queue.flushed_bytes < MAX_FLUSHED_BYTES;
         match (verdict, request) {
             (Verdict::Allowed(_), _) => Decision::Pass(budget),
             (_, Request::Publish(publish)) if may_flush && !client.gets_nack(request) => {
@@ -106,7 +110,11 @@ impl Admission<'_> {
             (Verdict::Full, Request::Publish(publish)) => {
                 let session = &client.session;
                 let takes_nack = publish.confirm && (session.has_own_channels() || session.needs().individual_results);
-                if takes_nack || client.is_hindered_by_line(self.cx.now) { Decision::Reject } else { Decision::Block }
+                if takes_nack || client.is_blocked_by_wait_queue(self.cx.now) {
+                    Decision::Reject
+                } else {
+                    Decision::Block
+                }
             }
             (Verdict::Full, _) => Decision::Reject,
         }
@@ -121,14 +129,14 @@ impl Admission<'_> {
         let Some(demand) = self.demand(request, client) else {
             return (quotas.verdict_with(u64::MAX, owner), Budget::Quota);
         };
-        let work = self.cluster.metadata().and_then(|meta| Work::of(demand, client, self.connections, meta));
+        let work = self.cluster.metadata().and_then(|meta| WorkerPublish::of(demand, client, self.connections, meta));
         let headroom = work.and_then(|work| quotas.storage.headroom(owner.vhost, work));
         let verdict = headroom.map_or(Verdict::Full, |bytes| quotas.verdict_with(bytes, owner));
         (verdict, Budget::Headroom { bytes: demand.bytes() })
     }
 
     /// `None` if the request needs no free space.
-    fn demand(&self, request: &Request, client: &Client) -> Option<Demand> {
+    fn demand(&self, request: &Request, client: &Client) -> Option<StorageDemand> {
         let (body_bytes, queues) = match request {
             Request::Publish(publish) => {
                 let mut targets = Vec::new();
@@ -142,19 +150,19 @@ impl Admission<'_> {
                 (batch.first().filter(|it| !is_deletion(it))?.message.body.len(), 1)
             }
             // Routing a large commit takes several rounds, so its copies show only at the next count.
-            Request::Call { call: Call::CommitTx { publishes, .. }, .. } if client.line.spared_bytes == 0 => {
+            Request::Call { call: Call::CommitTx { publishes, .. }, .. } if client.wait_queue.spared_bytes == 0 => {
                 (publishes.iter().map(|it| it.body.len().max(1)).sum(), 1)
             }
             _ => return None,
         };
-        (queues > 0).then_some(Demand { body_bytes: body_bytes as u64, queues: queues as u64 })
+        (queues > 0).then_some(StorageDemand { body_bytes: body_bytes as u64, queues: queues as u64 })
     }
 
     fn pass(&mut self, mut request: Request, budget: Budget) -> Option<Request> {
         if message_bytes(&request) == 0 {
             return Some(request);
         }
-        let Client { line, endpoint, .. } = self.connections.connected.get_mut(&self.conn)?;
+        let Client { wait_queue: line, endpoint, .. } = self.connections.connected.get_mut(&self.conn)?;
         line.blocked_since = None;
         line.flushed_at = line.flushed_at.filter(|_| self.publishers.quotas.flushing.is_on()).and(Some(self.cx.now));
         match budget {
@@ -179,14 +187,14 @@ impl Admission<'_> {
         Some(request)
     }
 
-    fn line_up(&mut self, request: Request) {
+    fn enqueue(&mut self, request: Request) {
         let Some(client) = self.connections.connected.get_mut(&self.conn) else { return };
-        client.line.push(request);
+        client.wait_queue.push(request);
         client.session.decode_lazily();
-        if !std::mem::replace(&mut client.line.is_enqueued, true) {
+        if !std::mem::replace(&mut client.wait_queue.is_enqueued, true) {
             self.publishers.quotas.enqueue(self.conn, client.endpoint.owner(), self.cx);
         }
-        if client.has_full_line() && !std::mem::replace(&mut client.paused, true) {
+        if client.has_full_wait_queue() && !std::mem::replace(&mut client.paused, true) {
             client.session.set_reading_paused(true, self.cx.now.0);
         }
     }

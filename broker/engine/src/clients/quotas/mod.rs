@@ -1,29 +1,29 @@
 //! The quotas of virtual hosts and users, for all protocols. A publish asks for a [`Verdict`], and is charged once it is
-//! accepted. Connections that must wait take turns (`dispatch/turns.rs`).
+//! accepted. Connections that must wait take turns (`dispatch/quota_scheduler.rs`).
 //!
 //! | file | holds |
 //! |---|---|
-//! | `rates`, `bucket` | the two rates; how members share one |
-//! | `storage`, `headroom` | stored bytes; how far workers may exceed them |
-//! | `admission`, `line` | what happens to a session's request; the requests that wait |
-//! | `rejecting` | how a client is told of a full virtual host |
-//! | `flushing` | what waits when all clients must leave |
-//! | `tickets` | waiting for connections without a session |
+//! | `rate_limits`, `token_bucket` | the two rates; how members share one |
+//! | `storage`, `storage_headroom` | stored bytes; how far workers may exceed them |
+//! | `admission`, `wait_queue` | what happens to a session's request; the requests that wait |
+//! | `rejection` | how a client is told of a full virtual host |
+//! | `shutdown_flush` | what waits when all clients must leave |
+//! | `throttle_tickets` | waiting for connections without a session |
 
 pub(super) mod admission;
-mod bucket;
-mod flushing;
-mod headroom;
-pub(super) mod line;
-mod rates;
-mod rejecting;
+mod rate_limits;
+mod rejection;
+mod shutdown_flush;
 mod storage;
-mod tickets;
+mod storage_headroom;
+mod throttle_tickets;
+mod token_bucket;
+pub(super) mod wait_queue;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_queue::holdings::Owner;
 use holdfast_queue::ids::MemberId;
+use holdfast_queue::memory_accounts::Owner;
 use holdfast_queue::queue::QueueMachine;
 use holdfast_queue::time::{Duration, Instant};
 
@@ -31,13 +31,13 @@ use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::figures::QuotaUse;
-use crate::protocol::quotas::{Amount, QuotaMessage};
-use crate::seam::{ConnId, Severity};
-use flushing::Flushing;
-use rates::Rates;
-use storage::Storage;
-use tickets::Ticket;
+use crate::io::{ConnId, Severity};
+use crate::peer_protocol::quotas::{Amount, QuotaMessage};
+use crate::stats::QuotaUse;
+use rate_limits::RateLimits;
+use shutdown_flush::ShutdownFlush;
+use storage::StorageQuotas;
+use throttle_tickets::ThrottleTicket;
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
 const UNLIMITED: Amount = Amount { messages: u64::MAX, bytes: u64::MAX };
@@ -53,7 +53,7 @@ enum Verdict {
 
 /// How a waiting connection has used its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(super) enum SlotOutcome {
     /// It wants another one.
     Taken,
     /// It can do nothing before the next tick.
@@ -64,12 +64,12 @@ pub(super) enum Turn {
 
 #[derive(Default)]
 pub(crate) struct Quotas {
-    rates: Rates,
-    storage: Storage,
-    flushing: Flushing,
+    rates: RateLimits,
+    storage: StorageQuotas,
+    flushing: ShutdownFlush,
     /// The connections that wait, in the order of their turns.
     pub(super) waiting: VecDeque<ConnId>,
-    tickets: BTreeMap<ConnId, Ticket>,
+    tickets: BTreeMap<ConnId, ThrottleTicket>,
     /// Whether the metadata may have other quotas.
     is_outdated: bool,
 }
@@ -139,10 +139,10 @@ impl Quotas {
         self.rates.warn(owner, cx);
     }
 
-    pub(crate) fn hear(&mut self, from: MemberId, message: QuotaMessage, cx: &Cx) {
+    pub(crate) fn receive(&mut self, from: MemberId, message: QuotaMessage, cx: &Cx) {
         match message {
-            QuotaMessage::Wanted { per_second } => self.rates.wanted.hear(from, per_second, cx.now),
-            QuotaMessage::Published { lately } => self.rates.published.hear(from, lately, cx.now),
+            QuotaMessage::Wanted { per_second } => self.rates.wanted.receive(from, per_second, cx.now),
+            QuotaMessage::Published { lately } => self.rates.published.receive(from, lately, cx.now),
             QuotaMessage::Stored { bytes } => self.storage.sizes.extend(bytes),
         }
     }
@@ -170,7 +170,7 @@ impl Quotas {
     }
 }
 
-fn tell_others(message: &QuotaMessage, cluster: &mut Cluster, cx: &mut Cx) {
+fn broadcast(message: &QuotaMessage, cluster: &mut Cluster, cx: &mut Cx) {
     let others = cluster.network.peers.iter().filter(|(_, peer)| !peer.suspected);
     for member in others.map(|(member, _)| member).collect::<Vec<_>>() {
         cluster.network.send(member, PeerMessage::Quota(message.clone()), cx);

@@ -12,22 +12,22 @@ use holdfast_queue::meta::{MetaMachine, Quotas};
 use holdfast_queue::queue::QueueMachine;
 use holdfast_queue::time::{Duration, Instant};
 
-use super::headroom::Work;
-use super::{Warning, tell_others};
+use super::storage_headroom::WorkerPublish;
+use super::{Warning, broadcast};
 use crate::clients::Commands;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::figures::{QuotaUse, Tenant};
-use crate::protocol::groups::group_of;
-use crate::protocol::quotas::QuotaMessage;
+use crate::peer_protocol::quotas::QuotaMessage;
+use crate::peer_protocol::raft_group_ids::group_of;
+use crate::stats::{QuotaUse, Tenant};
 
 /// The time between two counts. It grows with the number of queues, so that counting takes a bounded part of the CPU.
 const COUNT_EVERY: Duration = Duration::from_millis(100);
 const PAUSE_FOR_EACH_QUEUE: Duration = Duration::from_micros(100);
 /// Sizes that have not changed are told at every such count, for members that have missed them.
-const RETELL_EVERY: u64 = 10;
+const RESEND_EVERY: u64 = 10;
 /// The quota divided by this may always be on its way, so that the last bytes do not take for ever.
-const LEAST_ROOM_PART: u64 = 20;
+const MIN_FREE_SPACE_PART: u64 = 20;
 
 /// From one count to the next. The sizes are in bytes.
 #[derive(Clone, Copy, Default)]
@@ -37,11 +37,11 @@ struct Period {
 }
 
 #[derive(Default)]
-struct Store {
+struct VhostStorage {
     limit: u64,
     stored: u64,
     /// This member's part of the free room.
-    room: u64,
+    free_space: u64,
     /// The present one is the last. What was confirmed before the first one is in `stored`.
     periods: [Period; 3],
     is_full: bool,
@@ -52,7 +52,7 @@ struct Store {
     warning: Warning,
 }
 
-impl Store {
+impl VhostStorage {
     fn on_its_way(&self) -> u64 {
         self.periods[0].unconfirmed_at_start + self.periods.iter().map(|it| it.published).sum::<u64>()
     }
@@ -64,8 +64,8 @@ impl Store {
 }
 
 #[derive(Default)]
-pub(super) struct Storage {
-    stores: BTreeMap<String, Store>,
+pub(super) struct StorageQuotas {
+    stores: BTreeMap<String, VhostStorage>,
     /// The size that each queue's leader has told last.
     pub(super) sizes: BTreeMap<QueueId, u64>,
     /// How many members there were at the last count.
@@ -74,7 +74,7 @@ pub(super) struct Storage {
     next_count: Instant,
 }
 
-impl Storage {
+impl StorageQuotas {
     pub(super) fn is_empty(&self) -> bool {
         self.stores.is_empty()
     }
@@ -86,7 +86,7 @@ impl Storage {
             let mut store = before.remove(vhost).unwrap_or_default();
             if store.limit != limit {
                 // Publishes wait for the next count.
-                (store.limit, store.room, store.is_full) = (limit, 0, store.is_full && store.stored >= limit);
+                (store.limit, store.free_space, store.is_full) = (limit, 0, store.is_full && store.stored >= limit);
             }
             self.stores.insert(vhost.to_owned(), store);
         }
@@ -98,11 +98,11 @@ impl Storage {
     /// How many more bytes may be published before the next count. `None` if the virtual host is full.
     pub(super) fn allowance(&self, vhost: &str) -> Option<u64> {
         let Some(store) = self.stores.get(vhost) else { return Some(u64::MAX) };
-        (!store.is_full).then(|| store.room.saturating_sub(store.on_its_way()))
+        (!store.is_full).then(|| store.free_space.saturating_sub(store.on_its_way()))
     }
 
     /// The same for work in a full virtual host. `None` if its headroom is used up.
-    pub(super) fn headroom(&self, vhost: &str, work: Work) -> Option<u64> {
+    pub(super) fn headroom(&self, vhost: &str, work: WorkerPublish) -> Option<u64> {
         let store = self.stores.get(vhost)?;
         let free = work.ceiling(store.limit, store.filled).saturating_sub(store.stored);
         (free > 0).then(|| free.div_ceil(self.members.max(1)).saturating_sub(store.on_its_way()))
@@ -119,7 +119,7 @@ impl Storage {
     }
 
     pub(super) fn charge(&mut self, vhost: &str, bytes: u64) {
-        if let Some(Store { periods: [.., present], .. }) = self.stores.get_mut(vhost) {
+        if let Some(VhostStorage { periods: [.., present], .. }) = self.stores.get_mut(vhost) {
             present.published += bytes;
         }
     }
@@ -151,7 +151,7 @@ impl Storage {
                     || cluster.replicas.hosts()?.machine(group).and_then(AnyMachine::queue)?.stored_bytes(queue);
                 let as_leader = if cluster.leaders.leads(group) { of_replica() } else { transient.stored_bytes(queue) };
                 let told = before.get(&queue).copied();
-                if as_leader != told || self.counts.is_multiple_of(RETELL_EVERY) {
+                if as_leader != told || self.counts.is_multiple_of(RESEND_EVERY) {
                     news.extend(as_leader.map(|bytes| (queue, bytes)));
                 }
                 self.sizes.extend(as_leader.or(told).map(|bytes| (queue, bytes)));
@@ -166,7 +166,8 @@ impl Storage {
             let [_, older, newer] = store.periods;
             let unconfirmed_at_start = unconfirmed.get(vhost.as_str()).copied().unwrap_or(0);
             store.periods = [older, newer, Period { unconfirmed_at_start, published: 0 }];
-            store.room = store.limit.saturating_sub(store.stored).max(store.limit / LEAST_ROOM_PART).div_ceil(members);
+            store.free_space =
+                store.limit.saturating_sub(store.stored).max(store.limit / MIN_FREE_SPACE_PART).div_ceil(members);
             let was_full = std::mem::replace(&mut store.is_full, store.stored >= store.limit);
             if store.is_full && !was_full {
                 store.filled = store.stored;
@@ -175,7 +176,7 @@ impl Storage {
         }
         self.next_count = cx.now + COUNT_EVERY.max(PAUSE_FOR_EACH_QUEUE * self.sizes.len() as u32);
         if !news.is_empty() {
-            tell_others(&QuotaMessage::Stored { bytes: news }, cluster, cx);
+            broadcast(&QuotaMessage::Stored { bytes: news }, cluster, cx);
         }
         filled
     }

@@ -3,53 +3,53 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `arguments` | what `basic.consume` may ask of a stream; the calls that streams refuse |
+//! | `consume_arguments` | what `basic.consume` may ask of a stream; the calls that streams refuse |
 //! | `readers` | a consumer from its start to its end: prefetch, deliveries, settlements |
-//! | `named` | a named consumer's turn, and its stored offset |
-//! | `memory` | the budgets for stored offsets and for records of unsettled deliveries |
-//! | `pages` | messages from an offset or a time, for the management API |
-//! | `whole`, `unpacking` | the cursors of Kafka connections; Kafka batches for all other readers |
-//! | `supply` | gives a cursor its next messages, or lets its reader wait for them |
-//! | `feeds` | asks the leader where a reader begins and where the stream ends |
-//! | `fetches` | chooses the replica from which messages are read |
-//! | `replica` | reads this member's replica, for its own readers and for other gateways |
-//! | `reports` | the numbers of readers, and where each one is |
-//! | `backlog` | how much of a stream a link has not read yet |
-//! | `cache` | the messages that were read, which all readers share |
+//! | `named_consumers` | a named consumer's turn, and its stored offset |
+//! | `memory_limits` | the budgets for stored offsets and for records of unsettled deliveries |
+//! | `page_reader` | messages from an offset or a time, for the management API |
+//! | `kafka_readers`, `kafka_batch_decoder` | the cursors of Kafka connections; Kafka batches for all other readers |
+//! | `cursors` | gives a cursor its next messages, or lets its reader wait for them |
+//! | `offset_lookup` | asks the leader where a reader begins and where the stream ends |
+//! | `replica_fetcher` | chooses the replica from which messages are read |
+//! | `local_replica_reads` | reads this member's replica, for its own readers and for other gateways |
+//! | `reader_stats` | the numbers of readers, and where each one is |
+//! | `link_backlog` | how much of a stream a link has not read yet |
+//! | `read_cache` | the messages that were read, which all readers share |
 //! | `planted_bugs` | bugs for the simulator to find |
 
-mod arguments;
-mod backlog;
-mod cache;
-mod feeds;
-mod fetches;
-pub(crate) mod memory;
-mod named;
-mod pages;
+mod consume_arguments;
+mod cursors;
+mod kafka_batch_decoder;
+pub(crate) mod kafka_readers;
+mod link_backlog;
+mod local_replica_reads;
+pub(crate) mod memory_limits;
+mod named_consumers;
+mod offset_lookup;
+mod page_reader;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
+mod read_cache;
+mod reader_stats;
 mod readers;
-mod replica;
-mod reports;
-mod supply;
-mod unpacking;
-pub(crate) mod whole;
+mod replica_fetcher;
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{ConsumerId, GroupId, MemberId};
+use holdfast_queue::ids::{ConsumerId, MemberId, RaftGroupId};
 use holdfast_queue::time::Instant;
 
 use crate::clients::{Commands, Connections, Consumers};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::protocol::streams::ReaderMessage;
-use crate::seam::reading::PayloadsRead;
-use crate::seam::{AdminRequestId, ConnId};
-pub(super) use arguments::{Subscription, refuse_for_stream};
-use pages::Page;
+use crate::io::payload_reads::PayloadsRead;
+use crate::io::{AdminRequestId, ConnId};
+use crate::peer_protocol::stream_reads::ReaderMessage;
+pub(super) use consume_arguments::{Subscription, refuse_for_stream};
+use cursors::{Cursor, StreamSource};
+use page_reader::Page;
 use readers::Reader;
-use supply::{Cursor, Supply};
 
 /// The work of all readers in one round, so that replays do not hold up queues. Each message that is looked at counts 1,
 /// and so does each KiB that is delivered or read.
@@ -57,7 +57,7 @@ const ROUND_WORK: usize = 512;
 
 /// Whoever reads a stream here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Who {
+enum StreamReaderId {
     Consumer(ConsumerId),
     Page(AdminRequestId),
     Connection(ConnId),
@@ -68,9 +68,9 @@ pub(crate) struct Streams {
     /// A cancelled consumer stays until its deliveries are settled.
     readers: BTreeMap<ConsumerId, Reader>,
     pages: BTreeMap<AdminRequestId, Page>,
-    supply: Supply,
-    whole: whole::Whole,
-    memory: memory::ReaderMemory,
+    source: StreamSource,
+    batch_readers: kafka_readers::BatchReaders,
+    memory: memory_limits::ReaderMemory,
     /// When the offsets of named consumers are stored next.
     store_at: Instant,
 }
@@ -81,20 +81,20 @@ impl Streams {
     }
 
     pub(super) fn begin_round(&mut self) {
-        self.supply.work = 0;
+        self.source.work = 0;
     }
 
     pub(super) fn wants_round(&self) -> bool {
-        self.supply.wakes.is_any_ready()
+        self.source.wakes.is_any_ready()
     }
 
     /// Called when the replica here has applied an entry.
-    pub(crate) fn group_applied(&mut self, group: GroupId) {
-        self.supply.group_applied(group);
+    pub(crate) fn group_applied(&mut self, group: RaftGroupId) {
+        self.source.group_applied(group);
     }
 
     pub(crate) fn payloads_read(&mut self, read: PayloadsRead, cluster: &mut Cluster, cx: &mut Cx) {
-        self.supply.payloads_read(read, cluster, cx);
+        self.source.payloads_read(read, cluster, cx);
     }
 }
 
@@ -109,15 +109,15 @@ impl Streams {
         cx: &mut Cx,
     ) -> bool {
         let mut any = false;
-        while self.supply.work < ROUND_WORK
-            && let Some(who) = self.supply.wakes.next_ready()
+        while self.source.work < ROUND_WORK
+            && let Some(who) = self.source.wakes.next_ready()
         {
             any = true;
-            self.supply.work += 1;
+            self.source.work += 1;
             match who {
-                Who::Consumer(id) => self.serve_reader(id, connections, commands, consumers, cluster, cx),
-                Who::Connection(conn) => self.whole.woken.extend([conn]),
-                Who::Page(request) => self.serve_page(request, cluster, cx),
+                StreamReaderId::Consumer(id) => self.serve_reader(id, connections, commands, consumers, cluster, cx),
+                StreamReaderId::Connection(conn) => self.batch_readers.woken.extend([conn]),
+                StreamReaderId::Page(request) => self.serve_page(request, cluster, cx),
             }
         }
         any
@@ -133,20 +133,20 @@ impl Streams {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let supply = &mut self.supply;
+        let supply = &mut self.source;
         match message {
             ReaderMessage::Watch { .. } | ReaderMessage::Locate { .. } => {}
             ReaderMessage::End { stream, end, removed } => {
-                supply.removal_told(stream, removed);
-                supply.end_told(stream, end);
+                supply.removal_reported(stream, removed);
+                supply.end_reported(stream, end);
             }
             ReaderMessage::Located { number, around, end, removed } => {
                 match supply.located(number, around, end, removed) {
-                    Some((Who::Consumer(id), cursor)) => {
+                    Some((StreamReaderId::Consumer(id), cursor)) => {
                         self.reader_located(id, cursor, connections, commands, cluster, cx)
                     }
-                    Some((Who::Page(request), cursor)) => self.page_located(request, cursor),
-                    Some((Who::Connection(_), _)) | None => {}
+                    Some((StreamReaderId::Page(request), cursor)) => self.page_located(request, cursor),
+                    Some((StreamReaderId::Connection(_), _)) | None => {}
                 }
             }
             ReaderMessage::Read(wanted) => supply.read_replica(wanted, from, cluster, cx),
@@ -164,17 +164,17 @@ impl Streams {
     ) {
         self.tick_stored_offsets(connections, commands, cluster, cx);
         self.tick_reader_memory(connections, cx);
-        let Streams { readers, pages, supply, whole, .. } = self;
+        let Streams { readers, pages, source: supply, batch_readers: whole, .. } = self;
         whole.tick(supply, cx.now);
         supply.unpacking.tick(cx.now);
         for (request, page) in pages.extract_if(.., |request, _| !cluster.admin_requests.is_expected(*request)) {
-            supply.leave(Who::Page(request), page.stream);
+            supply.leave(StreamReaderId::Page(request), page.stream);
         }
-        supply.tick_feeds(cluster, cx);
+        supply.tick_watched_streams(cluster, cx);
         supply.tick_fetches(cluster, cx.now);
         let cursors = readers.values().filter_map(Reader::moving_cursor).chain(whole.cursors());
         let is_behind = |cursor: &&Cursor| {
-            supply.feeds.get(&cursor.stream).is_some_and(|feed| cursor.next < feed.end.at(cursor.isolation))
+            supply.watched.get(&cursor.stream).is_some_and(|feed| cursor.next < feed.end.at(cursor.isolation))
         };
         supply.busy_readers = cursors.clone().filter(is_behind).count();
         supply.cache.tick(cursors.map(|cursor| (cursor.stream, cursor.next)), cx);

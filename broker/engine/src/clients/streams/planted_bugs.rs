@@ -3,10 +3,10 @@
 use holdfast_queue::queue::{Stream, StreamStart};
 use holdfast_session::Outcome;
 
-use super::feeds::Feed;
-use super::replica::own_stream;
+use super::local_replica_reads::own_stream;
+use super::offset_lookup::WatchedStream;
 use crate::cluster::Cluster;
-use crate::protocol::streams::StreamId;
+use crate::peer_protocol::stream_reads::StreamId;
 
 fn own_end(stream: StreamId, cluster: &Cluster) -> Option<u64> {
     own_stream(stream, cluster).map(Stream::next_offset)
@@ -22,7 +22,7 @@ pub(super) fn clamped(start: StreamStart, stream: StreamId, cluster: &Cluster) -
 }
 
 /// Lets readers go to the end of the local replica, past the end that the leader has sent.
-pub(super) fn raise_end(feed: &mut Feed, stream: StreamId, cluster: &Cluster) {
+pub(super) fn raise_end(feed: &mut WatchedStream, stream: StreamId, cluster: &Cluster) {
     feed.end.committed = feed.end.committed.max(own_end(stream, cluster).unwrap_or(0));
 }
 

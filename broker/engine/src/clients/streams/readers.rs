@@ -1,7 +1,7 @@
 //! A consumer of a stream, from its start to its end. It is also one of its channel's [`Consumer`]s, so that time
 //! limits, counts and reports need no second path. But no queue sends it anything, and it asks for no credit.
 
-use holdfast_kafka::records::amqp::{Audience, with_key_and_timestamp};
+use holdfast_kafka::records::amqp_conversion::{Audience, with_key_and_timestamp};
 use holdfast_kafka::topics::topic_of;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{ChannelRef, ConsumerId, MessageRef, QueueId, SessionId};
@@ -9,27 +9,27 @@ use holdfast_queue::planted_bug;
 use holdfast_queue::queue::{Delivery, QueueCommand};
 use holdfast_session::{ChannelId, Refusal, Reply, Settle};
 
-use super::Who;
-use super::arguments::{Subscription, Wishes};
-use super::cache::Cached;
-use super::named::{Attempt, Named, Role};
-use super::supply::{Cursor, Room};
+use super::StreamReaderId;
+use super::consume_arguments::{StreamConsumeOptions, Subscription};
+use super::cursors::{Cursor, ReadBudget};
+use super::named_consumers::{DeliveryAttempt, NamedReader, Role};
+use super::read_cache::CachedRecord;
 use crate::clients::connections::ClientChannel;
-use crate::clients::consumers::grants::read_up_to;
+use crate::clients::consumers::link_credit::read_up_to;
 use crate::clients::consumers::{Consumer, place_of};
 use crate::clients::{Commands, Connections, Consumers, Streams};
 use crate::cluster::Cluster;
+use crate::command_waiters::{Continuation, Waiter};
 use crate::cx::Cx;
-use crate::protocol::streams::StreamId;
-use crate::seam::ConnId;
-use crate::waiting::{Then, Waiter};
+use crate::io::ConnId;
+use crate::peer_protocol::stream_reads::StreamId;
 
 #[derive(Debug)]
 pub(super) struct Reader {
     pub stream: StreamId,
     /// `None` until the leader has told where the reader begins. The client's `basic.consume` is unanswered until then.
     pub cursor: Option<Cursor>,
-    pub named: Option<Box<Named>>,
+    pub named: Option<Box<NamedReader>>,
     prefetch: u64,
     /// The number of the last delivery.
     last: u64,
@@ -71,7 +71,7 @@ fn consumers_of(first: ChannelRef, last: ChannelRef) -> (ConsumerId, ConsumerId)
 /// A reader that can take messages now, and how many.
 struct ReadyReader {
     id: ConsumerId,
-    room: Room,
+    room: ReadBudget,
 }
 
 impl Streams {
@@ -87,17 +87,17 @@ impl Streams {
         cx: &mut Cx,
     ) -> Result<(), Refusal> {
         let id = subscription.id;
-        let Wishes { start, filter, name } = subscription.check(cluster.time.best_time_ms(cx))?;
+        let StreamConsumeOptions { start, filter, name } = subscription.check(cluster.time.best_time_ms(cx))?;
         let ((conn, channel), stream) = (place_of(&id), StreamId { group: consumer.group, queue: consumer.queue });
         if connections.connected.get(&conn).is_none_or(|client| !client.channels.contains_key(&channel)) {
             return Ok(());
         }
         consumers.add_consumer(ClientChannel { conn, channel }, id.number, consumer, connections, cluster, cx);
-        let (named, prefetch) = (name.map(|name| Box::new(Named::new(name))), u64::from(subscription.prefetch));
+        let (named, prefetch) = (name.map(|name| Box::new(NamedReader::new(name))), u64::from(subscription.prefetch));
         planted_bug!(ReaderPrefetchIgnored => let prefetch = prefetch + 1);
         let reader = Reader { stream, cursor: None, named, prefetch, last: 0, unsettled: 0, is_cancelled: false };
         self.readers.insert(id, reader);
-        self.supply.enter(Who::Consumer(id), stream, start, filter, cluster, cx);
+        self.source.enter(StreamReaderId::Consumer(id), stream, start, filter, cluster, cx);
         Ok(())
     }
 
@@ -128,7 +128,7 @@ impl Streams {
             false => QueueCommand::ResumeName { queue, consumer: id, name },
         };
         let name = cluster.metadata().and_then(|meta| meta.queue(queue)).map(|info| info.name.to_string());
-        let then = Then::Consume { name: name.unwrap_or_default(), consumer: id.number };
+        let then = Continuation::Consume { name: name.unwrap_or_default(), consumer: id.number };
         commands.ask(group, command, Waiter::Call { conn, channel, then }, cluster);
     }
 
@@ -158,13 +158,13 @@ impl Streams {
                 // Redeliveries need records too. One at a time lets the client settle what it has requeued.
                 let has_memory = (reader.has_requeued() && reader.unsettled == 0)
                     || !self.memory.over_budget.contains(&place_of(&id).0);
-                match room_of(&id, free, connections, cx)
+                match budget_of(&id, free, connections, cx)
                     .filter(|_| has_memory && cluster.freshness.lease_fresh_for(stream.group, cx))
                 {
                     Some(room) => {
                         self.deliver_next(ReadyReader { id, room }, connections, commands, consumers, cluster, cx)
                     }
-                    None => self.supply.wakes.stall(Who::Consumer(id)),
+                    None => self.source.wakes.stall(StreamReaderId::Consumer(id)),
                 }
             }
             _ => {}
@@ -180,12 +180,12 @@ impl Streams {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let (who, supply) = (Who::Consumer(id), &mut self.supply);
+        let (who, supply) = (StreamReaderId::Consumer(id), &mut self.source);
         let Some(reader) = self.readers.get_mut(&id) else { return };
         let Some(cursor) = &mut reader.cursor else { return };
         let requeued = reader.named.as_ref().and_then(|named| named.next_requeued());
         let topic = (cursor.audience == Audience::Link).then(|| kafka_topic(cursor.stream, cluster)).flatten();
-        let stamped = |cached: &mut Cached| {
+        let stamped = |cached: &mut CachedRecord| {
             let message = match &topic {
                 Some(topic) => with_key_and_timestamp(cached.stamped(), topic, cached.record.arrived_ms),
                 None => cached.stamped(),
@@ -194,14 +194,14 @@ impl Streams {
         };
         let taken = match requeued {
             None => supply.take(who, cursor, room, stamped, cluster, cx),
-            Some(Attempt { offset, .. }) => {
+            Some(DeliveryAttempt { offset, .. }) => {
                 let mut back = Cursor { next: offset, ..cursor.clone() };
-                supply.take(who, &mut back, Room { messages: 1, ..room }, stamped, cluster, cx)
+                supply.take(who, &mut back, ReadBudget { messages: 1, ..room }, stamped, cluster, cx)
             }
         };
         let Some(mut messages) = taken else { return };
         supply.wakes.wake(who);
-        if let (Some(Attempt { offset, .. }), Some(named)) = (requeued, &mut reader.named) {
+        if let (Some(DeliveryAttempt { offset, .. }), Some(named)) = (requeued, &mut reader.named) {
             named.forget_requeued(offset);
             // Retention may have taken the message.
             messages.retain(|(found, _)| *found == offset);
@@ -213,7 +213,7 @@ impl Streams {
         cx.stream_traffic.entry(queue).or_default().count_deliveries(messages.len() as u64, returns > 0, cx.wall_ms);
         if let Some(named) = &mut reader.named {
             for (number, (offset, _)) in (first..).zip(&messages) {
-                named.delivered(number, Attempt { offset: *offset, returns });
+                named.delivered(number, DeliveryAttempt { offset: *offset, returns });
             }
         }
         for (number, (offset, content)) in (first..).zip(messages) {
@@ -235,29 +235,29 @@ impl Streams {
     pub(in crate::clients) fn reader_settled(&mut self, id: ConsumerId, settle: &Settle) {
         let Some(reader) = self.readers.get_mut(&id) else { return };
         reader.unsettled = reader.unsettled.saturating_sub(settle.last - settle.first + 1);
-        self.supply.wakes.wake(Who::Consumer(id));
+        self.source.wakes.wake(StreamReaderId::Consumer(id));
         if let Some(named) = &mut reader.named {
             named.settled(settle);
         }
     }
 
     pub(in crate::clients) fn wake_reader(&mut self, id: ConsumerId) {
-        self.supply.wakes.wake(Who::Consumer(id));
+        self.source.wakes.wake(StreamReaderId::Consumer(id));
     }
 
     /// Called when a client's socket has accepted bytes.
     pub(in crate::clients) fn wake_readers_of(&mut self, session: SessionId) {
         let first = ChannelRef { session, channel: 0, generation: 0 };
         let (first, last) = consumers_of(first, ChannelRef { session, channel: u16::MAX, generation: u32::MAX });
-        self.supply.wakes.wake_stalled(Who::Consumer(first)..=Who::Consumer(last));
+        self.source.wakes.wake_stalled(StreamReaderId::Consumer(first)..=StreamReaderId::Consumer(last));
     }
 
     /// Called when any consumer has ended. A named one keeps its turn until its client has settled its deliveries.
     pub(in crate::clients) fn reader_cancelled(&mut self, id: ConsumerId, connections: &mut Connections, cx: &Cx) {
         let Some(reader) = self.readers.get_mut(&id) else { return };
         reader.is_cancelled = true;
-        self.supply.leave(Who::Consumer(id), reader.stream);
-        self.supply.wakes.wake(Who::Consumer(id));
+        self.source.leave(StreamReaderId::Consumer(id), reader.stream);
+        self.source.wakes.wake(StreamReaderId::Consumer(id));
         let (conn, channel) = place_of(&id);
         let is_open = connections.connected.get(&conn).is_some_and(|client| !client.session.has_failed(channel));
         // The stream was deleted, or the client has closed the channel. The session first needs the answer.
@@ -276,7 +276,7 @@ impl Streams {
         self.store_offset(id, false, connections, commands, cluster);
         let Some(Reader { stream, named: Some(_), .. }) = self.readers.remove(&id) else { return };
         if commands.sequences.contains(stream.group) {
-            commands.tell(stream.group, QueueCommand::Cancel { queue: stream.queue, consumer: id }, cluster);
+            commands.notify(stream.group, QueueCommand::Cancel { queue: stream.queue, consumer: id }, cluster);
         }
     }
 
@@ -305,20 +305,20 @@ impl Streams {
 }
 
 /// What the client can get now, of `free` messages that the consumer's prefetch allows.
-fn room_of(id: &ConsumerId, free: u64, connections: &Connections, cx: &Cx) -> Option<Room> {
+fn budget_of(id: &ConsumerId, free: u64, connections: &Connections, cx: &Cx) -> Option<ReadBudget> {
     let (conn, channel) = place_of(id);
     let client = connections.connected.get(&conn)?;
     let Consumer { is_subscribed, ref grant, .. } = *client.channels.get(&channel)?.consumers.get(&id.number)?;
     let free = grant.as_ref().map_or(free, |grant| grant.left().min(free));
-    let messages = client.session.channel_room(channel).map_or(free, |shared| shared.min(free));
-    let bytes = connections.flow.room_for(client.backlog(), &cx.config.budgets);
-    (is_subscribed && messages > 0 && bytes > 0).then_some(Room { messages, bytes })
+    let messages = client.session.channel_capacity(channel).map_or(free, |shared| shared.min(free));
+    let bytes = connections.flow.budget_for(client.backlog(), &cx.config.budgets);
+    (is_subscribed && messages > 0 && bytes > 0).then_some(ReadBudget { messages, bytes })
 }
 
 impl Streams {
     fn forget(&mut self, id: ConsumerId) {
         if let Some(reader) = self.readers.remove(&id) {
-            self.supply.leave(Who::Consumer(id), reader.stream);
+            self.source.leave(StreamReaderId::Consumer(id), reader.stream);
         }
     }
 

@@ -8,12 +8,12 @@ use holdfast_session::{Call, ChannelId, Refusal};
 use crate::amqp::arguments::{arguments_of, refusal_of};
 use crate::clients::Connections;
 use crate::clients::gate::ClientGate;
-use crate::clients::topology::queue_limits::{charged, check_room_for_exchange};
-use crate::clients::topology::short_lived::Object;
+use crate::clients::topology::declare_limits::{charged, check_capacity_for_exchange};
+use crate::clients::topology::short_lived_limits::Object;
 use crate::cluster::Cluster;
+use crate::command_waiters::{Continuation, Waiter};
 use crate::cx::Cx;
-use crate::seam::ConnId;
-use crate::waiting::{Then, Waiter};
+use crate::io::ConnId;
 
 /// A change that has passed the gate.
 pub(in crate::clients) struct PermittedChange(MetaCommand);
@@ -79,7 +79,7 @@ fn binding(
     };
     gate.admit(Operation::BindTo, resource)?;
     let (exchange, key) = (source.as_str(), &routing_key.as_bytes()[..]);
-    let topic = gate.client.session.dialect().map_or(key, |dialect| dialect.topic_of_binding(key));
+    let topic = gate.client.session.adapter().map_or(key, |adapter| adapter.topic_of_binding(key));
     gate.admit(Operation::RouteFrom, Resource::BindingKey { exchange, key, topic })?;
     let (source, arguments) = (exchange.to_owned(), arguments_of(arguments));
     Ok(Binding { source, destination, routing_key: routing_key.into_bytes(), arguments })
@@ -98,20 +98,27 @@ impl PermittedChange {
         match &self.0 {
             MetaCommand::DeclareExchange { vhost, name, durable, auto_delete, arguments, .. } => {
                 let is_lasting = *durable && !auto_delete;
-                check_room_for_exchange(vhost, name, is_lasting, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
+                check_capacity_for_exchange(
+                    vhost,
+                    name,
+                    is_lasting,
+                    cluster.replicas.metadata(),
+                    &mut cluster.alarms,
+                    cx,
+                )?;
                 if !is_lasting {
                     let object = Object::Exchange { name: name.clone() };
                     connections.count_short_lived(conn, channel, object, arguments, cluster, cx)?;
                 }
             }
             MetaCommand::Bind { vhost, binding, .. } => {
-                connections.check_room_for_binding(conn, channel, vhost, binding, cluster, cx)?
+                connections.check_capacity_for_binding(conn, channel, vhost, binding, cluster, cx)?
             }
             _ => {}
         }
         let user = connections.endpoint(conn).map(|endpoint| &*endpoint.identity);
         let command = charged(self.0, user, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
-        cluster.ask_metadata(command, Waiter::Call { conn, channel, then: Then::Done });
+        cluster.ask_metadata(command, Waiter::Call { conn, channel, then: Continuation::Done });
         Ok(())
     }
 }

@@ -11,13 +11,13 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use crate::amqp::arguments::{arguments_of, refusal_of};
 use crate::clients::gate::{ClientGate, PermittedQueue};
 use crate::clients::streams::refuse_for_stream;
-use crate::clients::topology::queue_limits::{charged, check_room_for_queue};
-use crate::clients::topology::short_lived::Object;
+use crate::clients::topology::declare_limits::{charged, check_capacity_for_queue};
+use crate::clients::topology::short_lived_limits::Object;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
+use crate::command_waiters::{Continuation, Declaration, Waiter};
 use crate::cx::Cx;
-use crate::seam::ConnId;
-use crate::waiting::{Declaration, Then, Waiter};
+use crate::io::ConnId;
 
 pub(in crate::clients) fn declare(
     conn: ConnId,
@@ -47,12 +47,12 @@ pub(in crate::clients) fn declare(
     };
     if passive {
         let PermittedQueue { queue, group, .. } = gate.queue_of(&call)?;
-        let waiter = Waiter::Call { conn, channel, then: Then::Counts { name } };
+        let waiter = Waiter::Call { conn, channel, then: Continuation::Counts { name } };
         commands.ask(group, QueueCommand::Stat { queue }, waiter, cluster);
         return Ok(());
     }
     admit(&name, arguments, gate)?;
-    check_room_for_queue(
+    check_capacity_for_queue(
         &vhost,
         &name,
         durable && !exclusive && !auto_delete,
@@ -71,7 +71,7 @@ pub(in crate::clients) fn declare(
     if durable && !exclusive {
         add_default_type(&vhost, &name, auto_delete, &mut arguments, cluster.metadata());
     }
-    let silent = if durable && !exclusive { cluster.roster().silent_members() } else { Vec::new() };
+    let silent = if durable && !exclusive { cluster.member_view().silent_members() } else { Vec::new() };
     let declared = name.clone();
     let command = if silent.is_empty() {
         MetaCommand::DeclareQueue { vhost, name, durable, exclusive, auto_delete, arguments, session }
@@ -120,7 +120,7 @@ pub(in crate::clients) fn declare_again(
     match gone {
         None => ask_to_declare(conn, channel, declaration, cluster),
         Some(queue) => {
-            let waiter = Waiter::Call { conn, channel, then: Then::Again(declaration) };
+            let waiter = Waiter::Call { conn, channel, then: Continuation::Again(declaration) };
             cluster.ask_metadata(MetaCommand::DeleteQueue { queue }, waiter);
         }
     }
@@ -133,7 +133,7 @@ pub(in crate::clients) fn ask_to_declare(
     cluster: &mut Cluster,
 ) {
     let command = declaration.command.clone();
-    cluster.ask_metadata(command, Waiter::Call { conn, channel, then: Then::Declare(declaration) });
+    cluster.ask_metadata(command, Waiter::Call { conn, channel, then: Continuation::Declare(declaration) });
 }
 
 pub(in crate::clients) fn declared(name: &str, messages: u32, consumers: u32) -> Reply {
@@ -149,7 +149,7 @@ pub(in crate::clients) fn purge(
 ) -> Result<(), Refusal> {
     let PermittedQueue { name, queue, group, .. } = permitted;
     refuse_for_stream("queue.purge", queue, cluster)?;
-    let then = Then::Purge { name: name.to_owned() };
+    let then = Continuation::Purge { name: name.to_owned() };
     commands.ask(group, QueueCommand::Purge { queue }, Waiter::Call { conn, channel, then }, cluster);
     Ok(())
 }

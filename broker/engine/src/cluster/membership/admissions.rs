@@ -3,21 +3,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{BootId, GroupId, MemberId};
-use holdfast_queue::meta::{ExpectedMember, MemberInfo, MetaCommand, MetaMachine, MetaReply, NewMember, Standing};
+use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_queue::meta::{
+    ExpectedMember, MemberInfo, MemberLifecycle, MetaCommand, MetaMachine, MetaReply, NewMember,
+};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{impossible, invariant};
 
 use crate::cluster::Cluster;
 use crate::cluster::identity::MemberUuid;
-use crate::cluster::membership::local::LocalMember;
-use crate::cluster::metadata::questions::Questions;
+use crate::cluster::membership::local_identity::LocalMember;
+use crate::cluster::metadata::requests::MetadataRequests;
 use crate::cluster::network::Network;
 use crate::cluster::network::peer_message::{Invite, PeerMessage};
 use crate::cluster::network::peers::{Peer, Peers};
+use crate::command_waiters::Waiter;
 use crate::cx::Cx;
-use crate::seam::{LinkId, Severity};
-use crate::waiting::Waiter;
+use crate::io::{LinkId, Severity};
 
 /// A boot that was silent for this long is declared ended.
 pub(crate) const ENDED_AFTER: Duration = Duration::from_secs(10);
@@ -42,7 +44,7 @@ impl Admissions {
         &mut self,
         metadata: Option<&MetaMachine>,
         local: &LocalMember,
-        questions: &mut Questions,
+        questions: &mut MetadataRequests,
         network: &mut Network,
         cx: &mut Cx,
     ) {
@@ -83,7 +85,7 @@ impl Admissions {
         };
         let is_named = |(id, info): &(MemberId, &MemberInfo)| {
             let says = if *id == me { Some(&cx.config.name) } else { peers.get(*id).map(|peer| &peer.name) };
-            info.standing == Standing::Present && (info.name == name || says.is_some_and(|says| says == name))
+            info.lifecycle == MemberLifecycle::Present && (info.name == name || says.is_some_and(|says| says == name))
         };
         let mut named = meta.members().filter(is_named);
         named.any(|(id, info)| answers(id) || info.boot.is_some_and(|boot| may_serve(id, boot)))
@@ -94,7 +96,7 @@ impl Admissions {
     pub(super) fn end_silent_boots(
         &mut self,
         metadata: Option<&MetaMachine>,
-        questions: &mut Questions,
+        questions: &mut MetadataRequests,
         network: &mut Network,
         cx: &mut Cx,
     ) {
@@ -124,7 +126,10 @@ impl Cluster {
     /// the metadata has it, the member gets this name with its address and zone. A blank disk can then join under the
     /// member's previous name.
     pub(super) fn name_members(&mut self, cx: &Cx) {
-        invariant!(self.leaders.leads(GroupId::META) && self.lease_fresh(cx), "only a proven leader renames members");
+        invariant!(
+            self.leaders.leads(RaftGroupId::META) && self.lease_fresh(cx),
+            "only a proven leader renames members"
+        );
         let Some(meta) = self.metadata() else { return };
         let Some(cluster) = meta.cluster() else { return };
         let names =
@@ -135,7 +140,7 @@ impl Cluster {
                 let info = meta.member(member).filter(|info| info.boot == Some(boot) && info.name != *name)?;
                 let wanted = cluster.expected.iter().find(|wanted| wanted.name == *name)?;
                 let is_free =
-                    info.standing == Standing::Present && meta.members().all(|(_, other)| other.name != *name);
+                    info.lifecycle == MemberLifecycle::Present && meta.members().all(|(_, other)| other.name != *name);
                 let (uuid, ExpectedMember { name, address, zone }) = (info.uuid.clone(), wanted.clone());
                 is_free.then_some(NewMember { uuid, name, zone, address, boot: None })
             });
@@ -164,7 +169,7 @@ fn send_invite(link: LinkId, member: MemberId, metadata: Option<&MetaMachine>, l
         impossible!("metadata are used only once they describe a cluster");
         return;
     };
-    let wanted = meta.group(GroupId::META).and_then(|group| group.target.replica_on(member));
+    let wanted = meta.group(RaftGroupId::META).and_then(|group| group.target.replica_on(member));
     let Some(replica) = wanted else { return };
     let invite = Invite {
         cluster_id: cluster.cluster_id.clone(),

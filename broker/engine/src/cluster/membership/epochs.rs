@@ -2,7 +2,7 @@
 //! in the cluster.
 
 use crate::cluster::identity::Membership;
-use crate::cluster::network::hello::Hello;
+use crate::cluster::network::handshake::Hello;
 
 /// Explains how the epochs of this member and of another member of the same cluster differ. Returns `None` if they are
 /// the same. `awaited` means that the forced recovery relies on the disk with the earlier epoch, which must therefore
@@ -56,7 +56,7 @@ mod tests {
 
     fn hello(epoch: u64, nonce: u64) -> Hello {
         Hello {
-            protocol: crate::cluster::network::hello::PROTOCOL_VERSION,
+            protocol: crate::cluster::network::handshake::PROTOCOL_VERSION,
             cluster_id: Some("c".into()),
             cluster_epoch: epoch,
             meta_incarnation: Incarnation { counter: 1, nonce },

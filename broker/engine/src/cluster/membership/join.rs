@@ -1,36 +1,36 @@
 //! How a blank member joins a cluster, and how a member registers its boot.
 
 use holdfast_journal::BatchId;
-use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId};
+use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId};
 use holdfast_queue::meta::{MetaCommand, MetaReply};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::identity::Membership;
-use crate::cluster::membership::local::{AfterIdentity, LocalMember};
+use crate::cluster::membership::local_identity::{AfterIdentity, LocalMember};
+use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::network::peer_message::{Invite, PeerMessage};
-use crate::cluster::network::to_self::ToSelf;
+use crate::command_waiters::Waiter;
 use crate::cx::Cx;
-use crate::seam::{LinkId, Severity};
-use crate::waiting::Waiter;
+use crate::io::{LinkId, Severity};
 
-const CARE_EVERY: Duration = Duration::from_millis(250);
+const MAINTAIN_EVERY: Duration = Duration::from_millis(250);
 const FIRST_EPOCH: u64 = 1;
 
-pub(crate) struct Joining {
+pub(crate) struct JoinState {
     /// See [`crate::Input::JoinsOnly`].
     joins_only: Option<Vec<String>>,
     /// The cluster whose invitation was last declined.
     declined: Option<String>,
     /// The boot that the metadata were last asked to register.
     boot_asked: Option<BootId>,
-    /// When [`Cluster::care_for_members`] is next due.
-    next_care: Instant,
+    /// When [`Cluster::maintain_membership`] is next due.
+    next_maintenance: Instant,
 }
 
-impl Joining {
+impl JoinState {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { joins_only: None, declined: None, boot_asked: None, next_care: now }
+        Self { joins_only: None, declined: None, boot_asked: None, next_maintenance: now }
     }
 
     pub(crate) fn join_only(&mut self, clusters: Option<Vec<String>>) {
@@ -39,7 +39,7 @@ impl Joining {
 
     /// Called after a hello. The next tick checks the members, because a blank one may now be admitted.
     pub(crate) fn greeted(&mut self) {
-        self.next_care = Instant(0);
+        self.next_maintenance = Instant(0);
     }
 
     pub(crate) fn asks_for_boot(&mut self, local: &LocalMember) {
@@ -52,15 +52,15 @@ impl Cluster {
     pub(crate) fn identity_written(&mut self, batch: BatchId, cx: &mut Cx) {
         let done = self.local.written(batch);
         if done.contains(&AfterIdentity::Joined) {
-            self.greet_again(cx);
+            self.resend_hello(cx);
             self.dial_members(cx);
         }
         if done.contains(&AfterIdentity::Settled) {
-            self.joining.next_care = cx.now;
+            self.joining.next_maintenance = cx.now;
         }
     }
 
-    pub(crate) fn found_cluster(&mut self, cluster_id: String, peers: Vec<String>, cx: &mut Cx) {
+    pub(crate) fn bootstrap_cluster(&mut self, cluster_id: String, peers: Vec<String>, cx: &mut Cx) {
         let member = MemberId(1);
         self.local.become_member(Membership {
             cluster_id,
@@ -114,8 +114,8 @@ impl Cluster {
     fn join_again(&mut self, cx: &mut Cx) {
         if self.local.is_settled()
             || self.is_metadata_lost()
-            || !self.local.cluster_is_there(&self.network.peers)
-            || self.replicas.hosts().is_none_or(|host| host.key(GroupId::META).is_some())
+            || !self.local.has_connected_peer(&self.network.peers)
+            || self.replicas.hosts().is_none_or(|host| host.key(RaftGroupId::META).is_some())
         {
             return;
         }
@@ -138,39 +138,39 @@ impl Cluster {
     /// Begins a new boot if this one was already declared ended.
     pub(crate) fn boot_registered(&mut self, boot: BootId, reply: MetaReply) {
         if boot == self.local.boot() && matches!(reply, MetaReply::Refused { .. }) {
-            return self.network.tell_self(ToSelf::BootIsOver(boot));
+            return self.network.send_to_self(ToSelf::BootIsOver(boot));
         }
         self.freshness.hurry();
     }
 
     /// On every member: continues joining, and registers the boot. On the leader of group 0: admits expected members,
     /// and declares silent boots ended. Returns true on that leader if the check was due.
-    pub(crate) fn care_for_members(&mut self, cx: &mut Cx) -> bool {
-        if cx.now < self.joining.next_care {
+    pub(crate) fn maintain_membership(&mut self, cx: &mut Cx) -> bool {
+        if cx.now < self.joining.next_maintenance {
             return false;
         }
-        self.joining.next_care = cx.now + CARE_EVERY;
+        self.joining.next_maintenance = cx.now + MAINTAIN_EVERY;
         self.join_again(cx);
         self.local.settle_in(&mut self.replicas, cx);
         self.register_boot();
-        if !self.leaders.leads(GroupId::META) || !self.lease_fresh(cx) {
+        if !self.leaders.leads(RaftGroupId::META) || !self.lease_fresh(cx) {
             return false;
         }
         self.name_members(cx);
         self.admissions.admit_blank_members(
             self.replicas.metadata(),
             &self.local,
-            &mut self.questions,
+            &mut self.metadata_requests,
             &mut self.network,
             cx,
         );
-        self.admissions.end_silent_boots(self.replicas.metadata(), &mut self.questions, &mut self.network, cx);
+        self.admissions.end_silent_boots(self.replicas.metadata(), &mut self.metadata_requests, &mut self.network, cx);
         true
     }
 
     pub(crate) fn begin_new_run(&mut self, cx: &mut Cx) {
         self.local.begin_boot(BootId(cx.rng.next_u64()));
-        self.questions.forget(&self.leaders);
+        self.metadata_requests.forget(&self.leaders);
         // Requests that the old boot sent to the metadata may be lost, so they must be made again.
         self.admissions.forget_requests();
         self.joining.boot_asked = None;

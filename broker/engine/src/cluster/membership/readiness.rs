@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::{impossible, invariant};
 
 use crate::cluster::Cluster;
 use crate::cluster::replicas::Replicas;
-use crate::cluster::replicas::catching_up::CatchUpReport;
+use crate::cluster::replicas::catch_up_progress::CatchUpReport;
 use crate::cx::Cx;
-use crate::seam::Severity;
+use crate::io::Severity;
 
 #[derive(Default)]
 pub(crate) struct Readiness {
     /// For each replica found at the start, the commit index that it must apply before the member is ready.
-    ready_at: BTreeMap<GroupId, u64>,
+    ready_at: BTreeMap<RaftGroupId, u64>,
     was_ready: bool,
     pub(crate) catch_up: CatchUpReport,
 }
@@ -36,7 +36,7 @@ impl Readiness {
         self.ready_at.extend(commits);
     }
 
-    pub(crate) fn wait_no_more_for(&mut self, group: GroupId) {
+    pub(crate) fn wait_no_more_for(&mut self, group: RaftGroupId) {
         self.ready_at.remove(&group);
     }
 }

@@ -1,17 +1,17 @@
 //! How far this member has applied the metadata, and the lease that proves its copy fresh.
 
-use holdfast_queue::ids::{BootId, GroupId, MemberId};
+use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
 
 use crate::cluster::Cluster;
-use crate::cluster::metadata::leases::Holder;
+use crate::cluster::metadata::leases::LeaseHolder;
 use crate::cluster::network::Network;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;
 use crate::cx::Cx;
-use crate::seam::Severity;
+use crate::io::Severity;
 
 pub(crate) struct Freshness {
-    lease: Holder,
+    lease: LeaseHolder,
     applied: u64,
     /// Whether the leader of group 0 has yet to be told of `applied`.
     is_unreported: bool,
@@ -21,7 +21,7 @@ pub(crate) struct Freshness {
 
 impl Freshness {
     pub(crate) fn new(boot: BootId) -> Self {
-        Self { lease: Holder::of(boot), applied: 0, is_unreported: false, replay_until: None }
+        Self { lease: LeaseHolder::of(boot), applied: 0, is_unreported: false, replay_until: None }
     }
 
     /// The index up to which this member has applied group 0.
@@ -29,7 +29,7 @@ impl Freshness {
         self.applied
     }
 
-    pub(crate) fn lease(&self) -> &Holder {
+    pub(crate) fn lease(&self) -> &LeaseHolder {
         &self.lease
     }
 
@@ -52,16 +52,17 @@ impl Freshness {
 
     /// Tells whether confirms and deliveries of the group may be sent to clients. They may not while the group is
     /// fenced ([`crate::cluster::metadata::leases`]), because the group may have to continue from a single copy.
-    pub(crate) fn lease_fresh_for(&self, group: GroupId, cx: &Cx) -> bool {
+    pub(crate) fn lease_fresh_for(&self, group: RaftGroupId, cx: &Cx) -> bool {
         self.lease.fresh_for(group, cx.now, self.applied)
     }
 
     /// Called when a start from disk replays the log of group 0. The replay ends at the present commit index.
     pub(crate) fn replays_metadata(&mut self, replicas: &Replicas) {
-        self.replay_until = replicas.hosts().and_then(|host| host.status(GroupId::META)).map(|status| status.commit);
+        self.replay_until =
+            replicas.hosts().and_then(|host| host.status(RaftGroupId::META)).map(|status| status.commit);
     }
 
-    pub(crate) fn note_applied(&mut self, index: u64) {
+    pub(crate) fn record_applied(&mut self, index: u64) {
         self.applied = self.applied.max(index);
         self.is_unreported = true;
     }
@@ -82,14 +83,14 @@ impl Freshness {
     /// Like [`Freshness::ends_replay`], with the index that the replica has applied. The last entries may have no
     /// effects, and are then not reported.
     pub(crate) fn is_replayed(&mut self, replicas: &Replicas) -> bool {
-        let applied = replicas.hosts().map_or(0, |host| host.applied(GroupId::META));
+        let applied = replicas.hosts().map_or(0, |host| host.applied(RaftGroupId::META));
         if applied > self.applied {
-            self.note_applied(applied);
+            self.record_applied(applied);
         }
         self.ends_replay(applied)
     }
 
-    pub(crate) fn lease_granted(&mut self, round: u64, commit: u64, fenced: Vec<GroupId>) {
+    pub(crate) fn lease_granted(&mut self, round: u64, commit: u64, fenced: Vec<RaftGroupId>) {
         self.lease.granted(round, commit, fenced);
     }
 }
@@ -102,7 +103,7 @@ impl Cluster {
         }
         self.release_early_meta_effects(cx);
         let index = self.freshness.applied;
-        if let Some((leader, _)) = self.leaders.announced(GroupId::META)
+        if let Some((leader, _)) = self.leaders.announced(RaftGroupId::META)
             && leader != self.me()
         {
             self.network.send(leader, PeerMessage::MetaApplied { index }, cx);
@@ -114,7 +115,7 @@ impl Cluster {
         if self.metadata().is_none() {
             return; // A lease is of no use without a sound replica of the metadata.
         }
-        if let Some((leader, _)) = self.leaders.announced(GroupId::META)
+        if let Some((leader, _)) = self.leaders.announced(RaftGroupId::META)
             && let Some(round) = self.freshness.lease.due(now)
         {
             self.network.send_or_take(leader, PeerMessage::LeaseRequest { round, applied, boot }, cx);
@@ -127,7 +128,7 @@ impl Cluster {
         if self.metadata().is_none() {
             return; // A lease is of no use without a sound replica of the metadata.
         }
-        if self.leaders.leads(GroupId::META) {
+        if self.leaders.leads(RaftGroupId::META) {
             self.meta_leader.prove_leases(&mut self.replicas, &mut self.network, cx);
         }
         if let Some(gap) = self.freshness.lease.gap_that_ended(now, applied) {
@@ -141,7 +142,7 @@ impl Cluster {
 }
 
 pub(crate) fn lease_probe(from: MemberId, round: u64, replicas: &Replicas, network: &mut Network, cx: &mut Cx) {
-    let term = replicas.hosts().and_then(|host| host.status(GroupId::META)).map(|status| status.term);
+    let term = replicas.hosts().and_then(|host| host.status(RaftGroupId::META)).map(|status| status.term);
     if let Some(term) = term {
         network.send_or_take(from, PeerMessage::LeaseProbeAck { round, term }, cx);
     }

@@ -20,7 +20,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_queue::ids::{BootId, GroupId, MemberId};
+use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
 use holdfast_queue::planted_bug;
 use holdfast_queue::time::{Duration, Instant};
 
@@ -47,34 +47,34 @@ pub(crate) fn first_round(boot: BootId) -> u64 {
 
 /// The leases of this member.
 #[derive(Debug, Default)]
-pub(crate) struct Holder {
+pub(crate) struct LeaseHolder {
     round: u64,
     /// When each unanswered request was sent, by its number.
     sent: BTreeMap<u64, Instant>,
     /// The leases that may still count. The newest one may name an index that is not applied here yet, and an older one
     /// counts until then.
-    granted: Vec<Granted>,
+    granted: Vec<GrantedLease>,
     next_request: Instant,
-    /// When [`Holder::gap_that_ended`] last found a lease that counts.
+    /// When [`LeaseHolder::gap_that_ended`] last found a lease that counts.
     last_fresh: Option<Instant>,
 }
 
 #[derive(Debug)]
-struct Granted {
+struct GrantedLease {
     until: Instant,
     /// The index of group 0 that must be applied here before the lease counts.
     commit: u64,
     /// The lease does not count for these groups. Ascending.
-    fenced: Vec<GroupId>,
+    fenced: Vec<RaftGroupId>,
 }
 
-impl Granted {
+impl GrantedLease {
     fn counts(&self, now: Instant, applied: u64) -> bool {
         now < self.until && applied >= self.commit
     }
 }
 
-impl Holder {
+impl LeaseHolder {
     pub(crate) fn of(boot: BootId) -> Self {
         Self { round: first_round(boot), ..Self::default() }
     }
@@ -99,14 +99,14 @@ impl Holder {
     }
 
     /// Records the lease for the request of `round`. `commit` is the leader's commit index, and `fenced` is ascending.
-    pub(crate) fn granted(&mut self, round: u64, commit: u64, fenced: Vec<GroupId>) {
+    pub(crate) fn granted(&mut self, round: u64, commit: u64, fenced: Vec<RaftGroupId>) {
         let Some(sent) = self.sent.remove(&round) else { return };
         planted_bug!(LeaseOverstayed => let sent = sent + LEASE);
         planted_bug!(LeaseALittleLong => let sent = sent + MARGIN);
         planted_bug!(LeaseBeforeApplied => let commit = 0);
         planted_bug!(FenceIgnored => let fenced = Vec::new());
         self.granted.retain(|lease| lease.until > sent);
-        self.granted.push(Granted { until: sent + LEASE, commit, fenced });
+        self.granted.push(GrantedLease { until: sent + LEASE, commit, fenced });
     }
 
     /// Ends all leases, because an empty replica of group 0 replaces the present one. The new replica lacks changes
@@ -135,7 +135,7 @@ impl Holder {
         (gap >= NOTICED).then_some(gap)
     }
 
-    pub(crate) fn fresh_for(&self, group: GroupId, now: Instant, applied: u64) -> bool {
+    pub(crate) fn fresh_for(&self, group: RaftGroupId, now: Instant, applied: u64) -> bool {
         planted_bug!(ConfirmedWithoutLease if !self.fresh(now, applied) => return true);
         self.granted.iter().any(|lease| lease.counts(now, applied) && lease.fenced.binary_search(&group).is_err())
     }
@@ -149,14 +149,14 @@ impl Holder {
 
 /// The leases that this member grants as the leader of group 0.
 #[derive(Debug, Default)]
-pub(crate) struct Granter {
+pub(crate) struct LeaseGranter {
     term: u64,
     /// Until this time, every member may have a lease from an earlier leader.
     inherited_until: Instant,
     last_round: u64,
     /// The rounds that are not proven yet, the oldest first. On slow links, a round may begin before the last one is
     /// proven.
-    rounds: VecDeque<Proof>,
+    rounds: VecDeque<ProbeRound>,
     /// Requests that wait for the next round.
     queued: Vec<(MemberId, u64)>,
     holders: BTreeMap<MemberId, Grants>,
@@ -170,7 +170,7 @@ pub(crate) struct Granter {
 
 /// A round of proof, in which the leader asks all voters whether they still follow it.
 #[derive(Debug)]
-struct Proof {
+struct ProbeRound {
     round: u64,
     sent: Instant,
     /// Whether a majority of the voters was heard when the round began.
@@ -201,7 +201,7 @@ impl Grants {
     }
 }
 
-impl Granter {
+impl LeaseGranter {
     pub(crate) fn of(boot: BootId) -> Self {
         Self { last_round: first_round(boot), ..Self::default() }
     }
@@ -255,7 +255,7 @@ impl Granter {
         self.rounds.retain(|proof| now.since(proof.sent) < LEASE);
         self.last_round += 1;
         let (round, requests) = (self.last_round, std::mem::take(&mut self.queued));
-        self.rounds.push_back(Proof { round, sent: now, in_touch, requests, acks: BTreeSet::new() });
+        self.rounds.push_back(ProbeRound { round, sent: now, in_touch, requests, acks: BTreeSet::new() });
         Some(round)
     }
 
@@ -290,7 +290,7 @@ impl Granter {
         for proof in self.rounds.iter_mut().filter(|proof| proof.round <= round) {
             proof.acks.insert(from);
         }
-        let is_proven = |proof: &mut Proof| {
+        let is_proven = |proof: &mut ProbeRound| {
             planted_bug!(LeaseUnproven => return true);
             let agrees =
                 |half: &Vec<MemberId>| half.iter().filter(|voter| proof.acks.contains(voter)).count() > half.len() / 2;
@@ -329,7 +329,7 @@ mod tests {
 
     #[test]
     fn a_lease_counts_from_its_request_once_its_commit_is_applied() {
-        let mut holder = Holder::default();
+        let mut holder = LeaseHolder::default();
         let sent = Instant(1_000_000);
         let round = holder.due(sent).expect("due at once");
         holder.granted(round, 7, Vec::new());
@@ -343,7 +343,7 @@ mod tests {
 
     #[test]
     fn a_lease_ends_with_the_replica_it_was_granted_to() {
-        let mut holder = Holder::default();
+        let mut holder = LeaseHolder::default();
         let first = holder.due(Instant(1_000_000)).expect("due at once");
         holder.granted(first, 7, Vec::new());
         let now = Instant(1_600_000);
@@ -356,7 +356,7 @@ mod tests {
 
     #[test]
     fn a_fresh_view_since_a_time_needs_a_lease_requested_later() {
-        let mut holder = Holder::default();
+        let mut holder = LeaseHolder::default();
         let first = holder.due(Instant(1_000_000)).expect("due at once");
         holder.granted(first, 7, Vec::new());
         let (since, now) = (Instant(1_100_000), Instant(1_600_000));
@@ -369,15 +369,15 @@ mod tests {
 
     #[test]
     fn a_fenced_group_is_served_until_all_earlier_leases_expire() {
-        let mut holder = Holder::default();
-        let (fenced, other) = (GroupId(4), GroupId(5));
-        let ask = |holder: &mut Holder, at: u64, fences: &[GroupId]| {
+        let mut holder = LeaseHolder::default();
+        let (fenced, other) = (RaftGroupId(4), RaftGroupId(5));
+        let ask = |holder: &mut LeaseHolder, at: u64, fences: &[RaftGroupId]| {
             let round = holder.due(Instant(at)).expect("due");
             holder.granted(round, 7, fences.to_vec());
         };
         ask(&mut holder, 1_000_000, &[]);
-        ask(&mut holder, 2_000_000, &[GroupId(2), fenced]);
-        let serves = |holder: &Holder, group, at| holder.fresh_for(group, Instant(at), 7);
+        ask(&mut holder, 2_000_000, &[RaftGroupId(2), fenced]);
+        let serves = |holder: &LeaseHolder, group, at| holder.fresh_for(group, Instant(at), 7);
         assert!(serves(&holder, fenced, 3_999_999), "the first one still counts");
         assert!(!serves(&holder, fenced, 4_000_000) && serves(&holder, other, 4_000_000));
         assert!(!holder.fresh_for(other, Instant(4_000_000), 6), "not before it is applied");
@@ -387,7 +387,7 @@ mod tests {
 
     #[test]
     fn a_lease_needs_a_majority_that_answered_after_the_request() {
-        let mut granter = Granter::default();
+        let mut granter = LeaseGranter::default();
         let now = Instant(0);
         granter.lead(4, now);
         granter.request(MemberId(2), 1, 10);
@@ -407,7 +407,7 @@ mod tests {
     /// metadata had a thin link.
     #[test]
     fn leases_are_granted_although_answers_take_longer_than_a_round() {
-        let mut granter = Granter::default();
+        let mut granter = LeaseGranter::default();
         granter.lead(4, Instant(0));
         let later = |millis: u64| Instant(0) + Duration::from_millis(millis);
         // Each answer takes 700 ms, and a member requests a lease every 500 ms.
@@ -430,7 +430,7 @@ mod tests {
 
     #[test]
     fn an_answer_does_not_count_for_later_lease_rounds() {
-        let mut granter = Granter::default();
+        let mut granter = LeaseGranter::default();
         granter.lead(4, Instant(0));
         let mut ask = |from: u64, millis: u64| {
             granter.request(MemberId(from), 1, 10);
@@ -450,7 +450,7 @@ mod tests {
     #[test]
     fn answers_to_an_earlier_boot_grant_no_lease() {
         for before in [7, 900] {
-            let mut granter = Granter::of(BootId(200));
+            let mut granter = LeaseGranter::of(BootId(200));
             granter.lead(4, Instant(0));
             granter.request(MemberId(1), 1, 10);
             let round = granter.begin_round(Instant(0), true).expect("a request waits");
@@ -459,7 +459,7 @@ mod tests {
             let answers = [answer(1, round), answer(2, before), answer(3, before), answer(3, round)];
             assert_eq!(answers, [0, 0, 0, 1], "of round {before}");
         }
-        let mut holder = Holder::of(BootId(200));
+        let mut holder = LeaseHolder::of(BootId(200));
         assert_eq!(holder.due(Instant(0)), Some(101));
         holder.granted(6, 7, Vec::new());
         assert!(!holder.fresh(Instant(0), 7));
@@ -467,15 +467,15 @@ mod tests {
 
     #[test]
     fn a_metadata_leader_is_too_slow_without_answers_for_a_second() {
-        let mut granter = Granter::default();
+        let mut granter = LeaseGranter::default();
         let at = |tenths: u64| Instant(0) + Duration::from_millis(tenths * 100);
         granter.lead(4, at(0));
-        let ask = |granter: &mut Granter, tenths: u64, in_touch: bool| {
+        let ask = |granter: &mut LeaseGranter, tenths: u64, in_touch: bool| {
             granter.request(MemberId(2), tenths, 10);
             let round = granter.begin_round(at(tenths), in_touch).expect("it is due");
             (round, granter.is_too_slow(None, at(tenths)))
         };
-        let answer = |granter: &mut Granter, round, tenths| {
+        let answer = |granter: &mut LeaseGranter, round, tenths| {
             let mut say = |voter| granter.acknowledged(MemberId(voter), round, 4, &[VOTERS.to_vec()], 10, at(tenths));
             [1, 3].map(|voter| say(voter).len())
         };
@@ -503,7 +503,7 @@ mod tests {
     /// metadata. A busy queue notices slow links earlier than the metadata do.
     #[test]
     fn a_leader_too_slow_for_a_queue_is_too_slow_for_the_metadata() {
-        let mut granter = Granter::default();
+        let mut granter = LeaseGranter::default();
         let at = |tenths: u64| Instant(0) + Duration::from_millis(tenths * 100);
         granter.lead(4, at(0));
         assert!(granter.is_too_slow(Some(at(10)), at(11)));
@@ -514,8 +514,8 @@ mod tests {
 
     #[test]
     fn a_gap_between_leases_is_reported_once_when_it_ends() {
-        let mut holder = Holder::default();
-        let grant = |holder: &mut Holder, at: u64| {
+        let mut holder = LeaseHolder::default();
+        let grant = |holder: &mut LeaseHolder, at: u64| {
             let round = holder.due(Instant(at)).expect("due");
             holder.granted(round, 7, Vec::new());
         };
@@ -537,7 +537,7 @@ mod tests {
     fn a_joint_membership_grants_leases_by_both_majorities() {
         let halves = [[1, 2, 3], [1, 4, 5]].map(|half| half.map(MemberId).to_vec());
         let granted = |halves: &[Vec<MemberId>], acks: &[u64]| {
-            let mut granter = Granter::default();
+            let mut granter = LeaseGranter::default();
             granter.lead(4, Instant(0));
             granter.request(MemberId(1), 1, 10);
             let round = granter.begin_round(Instant(0), true).expect("a request waits");
@@ -552,12 +552,12 @@ mod tests {
 
     #[test]
     fn a_change_is_visible_when_every_lease_holder_applied_it() {
-        let mut granter = Granter::default();
+        let mut granter = LeaseGranter::default();
         granter.lead(1, Instant(0));
         for (member, applied) in [(1, 5), (2, 5), (3, 4)] {
             granter.report_applied(MemberId(member), applied);
         }
-        let visible = |granter: &Granter, now| granter.visible_everywhere(5, VOTERS.into_iter(), now);
+        let visible = |granter: &LeaseGranter, now| granter.visible_everywhere(5, VOTERS.into_iter(), now);
         assert!(!visible(&granter, Instant(0)), "a predecessor may have granted member 3 a lease");
         assert!(visible(&granter, Instant(3_100_000)));
         granter.request(MemberId(3), 1, 4);
@@ -573,7 +573,7 @@ mod tests {
 
     #[test]
     fn the_lease_of_a_removed_member_still_delays_changes() {
-        let mut granter = Granter::default();
+        let mut granter = LeaseGranter::default();
         granter.lead(1, Instant(0));
         let now = Instant(4_000_000);
         assert!(grant(&mut granter, 4, 4, now));
@@ -582,7 +582,7 @@ mod tests {
     }
 
     /// Returns whether member 3 gets a lease at `now`.
-    fn grant(granter: &mut Granter, applied: u64, commit: u64, now: Instant) -> bool {
+    fn grant(granter: &mut LeaseGranter, applied: u64, commit: u64, now: Instant) -> bool {
         granter.request(MemberId(3), 1, applied);
         let Some(round) = granter.begin_round(now, true) else { return false };
         granter.acknowledged(MemberId(1), round, 1, &[VOTERS.to_vec()], commit, now);
@@ -591,7 +591,7 @@ mod tests {
 
     #[test]
     fn a_member_that_applies_nothing_delays_changes_for_one_lease() {
-        let mut granter = Granter::default();
+        let mut granter = LeaseGranter::default();
         granter.lead(1, Instant(0));
         for member in [1, 2] {
             granter.report_applied(MemberId(member), 100);

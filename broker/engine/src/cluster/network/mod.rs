@@ -2,54 +2,54 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `backlog` | envelopes that wait for a later round |
+//! | `inbound_backlog` | envelopes that wait for a later round |
 //! | `peers` | `Peers`: peer connections, suspicion, relays |
-//! | `dialling`, `links` | which addresses are dialled; hellos, heartbeats and refusals |
-//! | `hello`, `peer_message`, `to_self` | the peer protocol; the messages of this member to itself |
-//! | `short_frames` | compression; packs that are not sent, because their receiver has built them too |
-//! | `second_process`, `doubt` | `SecondProcesses`: ignores a copy of a member; how it is told from a restart |
+//! | `peer_dialer`, `peer_connections` | which addresses are dialled; hellos, heartbeats and refusals |
+//! | `handshake`, `peer_message`, `loopback` | the peer protocol; the messages of this member to itself |
+//! | `frame_compression` | compression; packs that are not sent, because their receiver has built them too |
+//! | `duplicate_fencing`, `duplicate_detection` | `DuplicateProcesses`: ignores a copy of a member; how it is told from a restart |
 
-mod backlog;
-mod dialling;
-mod doubt;
-pub(crate) mod hello;
-mod links;
+mod duplicate_detection;
+pub(crate) mod duplicate_fencing;
+pub(crate) mod frame_compression;
+pub(crate) mod handshake;
+mod inbound_backlog;
+pub(crate) mod loopback;
+mod peer_connections;
+mod peer_dialer;
 pub(crate) mod peer_message;
 pub(crate) mod peers;
-pub(crate) mod second_process;
-pub(crate) mod short_frames;
-pub(crate) mod to_self;
 
 use std::collections::VecDeque;
 
 use holdfast_queue::codec::Pieces;
 use holdfast_queue::ids::MemberId;
-use holdfast_queue::meta::{MemberInfo, MetaMachine, Standing};
+use holdfast_queue::meta::{MemberInfo, MemberLifecycle, MetaMachine};
 
+use crate::cluster::network::frame_compression::FrameCompressor;
+use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::network::peers::{Lane, Peers};
-use crate::cluster::network::short_frames::ShortFrames;
-use crate::cluster::network::to_self::ToSelf;
 use crate::cluster::replicas::workers::Shape;
 use crate::cx::Cx;
 
 /// All that is needed to send a message to any member.
 pub(crate) struct Network {
-    pub(crate) backlog: backlog::Backlog,
+    pub(crate) backlog: inbound_backlog::InboundBacklog,
     /// The sender of all messages: this member's id, or 0 while it belongs to no cluster.
     me: MemberId,
     pub(crate) peers: Peers,
-    pub(crate) short_frames: ShortFrames,
+    pub(crate) short_frames: FrameCompressor,
     to_self: VecDeque<ToSelf>,
 }
 
 impl Network {
     pub(super) fn new(me: MemberId) -> Self {
         Self {
-            backlog: backlog::Backlog::default(),
+            backlog: inbound_backlog::InboundBacklog::default(),
             me,
             peers: Peers::default(),
-            short_frames: ShortFrames::default(),
+            short_frames: FrameCompressor::default(),
             to_self: VecDeque::new(),
         }
     }
@@ -63,7 +63,7 @@ impl Network {
     }
 
     /// Queues a message that `Member` hands to another of its parts.
-    pub(crate) fn tell_self(&mut self, message: ToSelf) {
+    pub(crate) fn send_to_self(&mut self, message: ToSelf) {
         self.to_self.push_back(message);
     }
 
@@ -84,7 +84,7 @@ impl Network {
     pub(super) fn expect_members(&mut self, metadata: Option<&MetaMachine>, cx: &Cx) {
         let (me, now) = (self.me(), cx.now);
         let is_other = |(member, info): &(MemberId, &MemberInfo)| {
-            *member != me && !matches!(info.standing, Standing::Replaced { .. })
+            *member != me && !matches!(info.lifecycle, MemberLifecycle::Replaced { .. })
         };
         let others = metadata.into_iter().flat_map(|meta| meta.members()).filter(is_other);
         let others: Vec<(MemberId, String)> = others.map(|(member, info)| (member, info.name.clone())).collect();

@@ -6,29 +6,29 @@
 
 use bytes::Bytes;
 use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
-use holdfast_queue::ids::{BootId, ConsumerId, GroupId, Incarnation, MemberId, QueueId};
+use holdfast_queue::ids::{BootId, ConsumerId, Incarnation, MemberId, QueueId, RaftGroupId};
 use holdfast_queue::meta::MetaEffect;
-use holdfast_queue::queue::{QueueEffect, Room};
+use holdfast_queue::queue::{QueueCapacity, QueueEffect};
 
 use crate::amqp::reply_address::ReplyAddress;
 use crate::api::alarms::Alarms;
-use crate::cluster::causes::Causes;
-use crate::cluster::network::hello::{DiskProgress, Hello, incarnation, put_incarnation};
+use crate::cluster::alarm_causes::Causes;
+use crate::cluster::network::handshake::{DiskProgress, Hello, incarnation, put_incarnation};
 use crate::cluster::network::peers::Lane;
-use crate::cluster::time::ClockQuestion;
-use crate::protocol::archive::{Bulletin, Receipt};
-use crate::protocol::barrier::BarrierMessage;
-use crate::protocol::copy_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
-use crate::protocol::dead_letters::RoomWanted;
-use crate::protocol::kafka::KafkaMessage;
-use crate::protocol::points::PointMessage;
-use crate::protocol::quotas::QuotaMessage;
-use crate::protocol::references::{PackMessage, ReferenceMessage};
-use crate::protocol::report::{Question, ReportPart};
-use crate::protocol::shipping::ShipMessage;
-use crate::protocol::streams::ReaderMessage;
-use crate::protocol::vitals::VitalsReport;
-use crate::protocol::volumes::VolumeReport;
+use crate::cluster::time::ClockQuery;
+use crate::peer_protocol::archive_shipping::ShipMessage;
+use crate::peer_protocol::archive_status::{BroadcastAck, StatusBroadcast};
+use crate::peer_protocol::backup_barrier::BarrierMessage;
+use crate::peer_protocol::dead_letters::CapacityRequest;
+use crate::peer_protocol::health_samples::HealthSampleReport;
+use crate::peer_protocol::kafka::KafkaMessage;
+use crate::peer_protocol::payload_references::{PackMessage, ReferenceMessage};
+use crate::peer_protocol::quotas::QuotaMessage;
+use crate::peer_protocol::recovery_points::PointMessage;
+use crate::peer_protocol::replica_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
+use crate::peer_protocol::stats_reports::{ReportPart, ReportQuery};
+use crate::peer_protocol::stream_reads::ReaderMessage;
+use crate::peer_protocol::volume_report::VolumeReport;
 
 /// Each member sends a heartbeat to each peer every 150 ms (docs/decisions.md, "One Raft group for each queue").
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,11 +74,11 @@ pub(crate) enum PeerMessage {
     Refused {
         reason: String,
     },
-    /// Repeated while the sender has an alarm. Needs [`holdfast_queue::MachineVersion::HOLDINGS`].
+    /// Repeated while the sender has an alarm. Needs [`holdfast_queue::MachineVersion::MEMORY_USAGE`].
     AlarmCauses(Causes),
     Heartbeat(Heartbeat),
     /// Follows a heartbeat once a second. Needs [`holdfast_queue::MachineVersion::SLOW_MEMBERS`].
-    Vitals(Box<VitalsReport>),
+    HealthSample(Box<HealthSampleReport>),
     /// Follows a heartbeat once a second. Needs [`holdfast_queue::MachineVersion::PLACEMENT_BY_BYTES`].
     Volume(Box<VolumeReport>),
     /// Follows each heartbeat. This message and the next need [`holdfast_queue::MachineVersion::SECOND_PROCESSES`].
@@ -86,11 +86,11 @@ pub(crate) enum PeerMessage {
     /// The receiver is a second process with a member's identity, and must say so in its hellos.
     Denounced,
     /// This message and the next need [`holdfast_queue::MachineVersion::AGREED_TIME`].
-    AskClock(ClockQuestion),
+    AskClock(ClockQuery),
     /// Answers `AskClock` with the sender's wall clock, and with the agreed time if the sender knows it. Both are in
     /// milliseconds since 1970.
     Clock {
-        question: ClockQuestion,
+        question: ClockQuery,
         wall_ms: u64,
         agreed_ms: Option<u64>,
     },
@@ -98,22 +98,22 @@ pub(crate) enum PeerMessage {
     Envelope(Bytes),
     /// A gateway's batch of commands for the group's leader, encoded.
     Commands {
-        group: GroupId,
+        group: RaftGroupId,
         batch: Bytes,
     },
     /// A gateway asks a group's leader for all confirms, answers and deliveries that the gateway may have missed.
     Attach {
-        group: GroupId,
+        group: RaftGroupId,
         boot: BootId,
     },
     /// The answer to `Attach` is complete.
     Attached {
-        group: GroupId,
+        group: RaftGroupId,
         term: u64,
     },
     /// The leaders of these groups and their terms, as far as the sender knows them.
     Leaders {
-        groups: Vec<(GroupId, (MemberId, u64))>,
+        groups: Vec<(RaftGroupId, (MemberId, u64))>,
     },
     /// Messages for a member that the sender cannot reach. The receiver passes them on.
     Relay {
@@ -123,26 +123,26 @@ pub(crate) enum PeerMessage {
     },
     /// The sender does not lead the group. `leader` is the last leader that it knows.
     NotLeading {
-        group: GroupId,
+        group: RaftGroupId,
         leader: Option<MemberId>,
     },
     /// A gateway has missed the deliveries to a consumer after number `after`.
     DeliveriesAfter {
-        group: GroupId,
+        group: RaftGroupId,
         queue: QueueId,
         consumer: ConsumerId,
         after: u64,
     },
     /// Answers `DeliveriesAfter`. Deliveries up to `through` that are not listed were settled or returned to the queue.
     Outstanding {
-        group: GroupId,
+        group: RaftGroupId,
         queue: QueueId,
         consumer: ConsumerId,
         through: u64,
         deliveries: Vec<GatewayEffect>,
     },
     QueueEffect {
-        group: GroupId,
+        group: RaftGroupId,
         effect: GatewayEffect,
     },
     /// The answer to a member's metadata command. The member must first apply group 0 up to `index`.
@@ -169,8 +169,8 @@ pub(crate) enum PeerMessage {
         round: u64,
         commit: u64,
         /// The groups that the lease does not count for, ascending. Empty for members whose build does not know such
-        /// leases ([`crate::cluster::network::hello::Hello::knows_fences`]).
-        fenced: Vec<GroupId>,
+        /// leases ([`crate::cluster::network::handshake::Hello::knows_fences`]).
+        fenced: Vec<RaftGroupId>,
     },
     /// The sender has applied group 0 up to `index`.
     MetaApplied {
@@ -178,23 +178,23 @@ pub(crate) enum PeerMessage {
     },
     /// A group now has fewer voters in sync than its queues require, or has enough again.
     InSync {
-        group: GroupId,
+        group: RaftGroupId,
         term: u64,
         /// The number of voters that answer and are nearly up to date.
         replicas: u32,
     },
     /// From group 0's leader to another group's leader: continue to move the group's replicas. Valid for one second.
     Permit {
-        group: GroupId,
+        group: RaftGroupId,
     },
     /// Answers `Permit` with the state of the move.
-    MoveNote {
-        group: GroupId,
-        note: MoveNote,
+    MoveStatus {
+        group: RaftGroupId,
+        note: MoveStatus,
     },
     /// From group 0's leader to another group's leader: transfer the group's leadership to member `to`.
     Lead {
-        group: GroupId,
+        group: RaftGroupId,
         to: MemberId,
     },
     /// The sender's replica of group 0 with this generation is damaged.
@@ -218,18 +218,18 @@ pub(crate) enum PeerMessage {
     },
     /// These groups do not begin the next incarnations that the receiver had asked for, because they have changed
     /// meanwhile. `nonce` identifies the incarnations.
-    LeftAlone {
+    RecoveryDeclined {
         nonce: u64,
-        groups: Vec<GroupId>,
+        groups: Vec<RaftGroupId>,
     },
     /// Asks the leader of a full queue to say when the queue has room. This message and the next one need
     /// [`holdfast_queue::MachineVersion::WAITING_DEAD_LETTERS`].
-    AskRoom(RoomWanted),
-    /// Answers `AskRoom` of the group `from`.
-    Room {
-        from: GroupId,
+    AskCapacity(CapacityRequest),
+    /// Answers `AskCapacity` of the group `from`.
+    Capacity {
+        from: RaftGroupId,
         queue: QueueId,
-        room: Room,
+        room: QueueCapacity,
     },
     /// As `DirectReply`, and the receiver answers. This message and the next one need
     /// [`holdfast_queue::MachineVersion::CONFIRMED_REPLIES`].
@@ -262,7 +262,7 @@ pub(crate) enum PeerMessage {
     /// [`holdfast_queue::MachineVersion::MANAGEMENT`].
     AskReport {
         number: u64,
-        question: Question,
+        question: ReportQuery,
     },
     /// A part of the answer to `AskReport`.
     Report {
@@ -282,8 +282,8 @@ pub(crate) enum PeerMessage {
     Ship(ShipMessage),
     Stream(ReaderMessage),
     Kafka(Box<KafkaMessage>),
-    ArchiveBulletin(Box<Bulletin>),
-    ArchiveReceipt(Receipt),
+    ArchiveBroadcast(Box<StatusBroadcast>),
+    ArchiveBroadcastAck(BroadcastAck),
     /// Asks the receiver to close a client's connection.
     CloseClient {
         conn: u64,
@@ -292,7 +292,7 @@ pub(crate) enum PeerMessage {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct MoveNote {
+pub(crate) struct MoveStatus {
     pub held: bool,
     /// The present step, or the reason why there is none.
     pub text: String,
@@ -304,7 +304,7 @@ impl PeerMessage {
     pub(crate) fn lane(&self) -> Lane {
         match self {
             Self::Heartbeat(_)
-            | Self::Vitals(_)
+            | Self::HealthSample(_)
             | Self::Volume(_)
             | Self::DiskProgress(_)
             | Self::AlarmCauses(_)
@@ -392,7 +392,7 @@ impl Codec for PeerMessage {
             Self::Hello(hello) => tagged(out, 1, |out| hello.encode(out)),
             Self::Refused { reason } => tagged(out, 2, |out| reason.encode(out)),
             Self::Heartbeat(heartbeat) => tagged(out, 3, |out| heartbeat.encode(out)),
-            Self::Vitals(report) => tagged(out, 29, |out| report.encode(out)),
+            Self::HealthSample(report) => tagged(out, 29, |out| report.encode(out)),
             Self::Volume(report) => tagged(out, 28, |out| report.encode(out)),
             Self::DiskProgress(disk) => tagged(out, 24, |out| {
                 disk.boot.encode(out);
@@ -476,7 +476,7 @@ impl Codec for PeerMessage {
                 replicas.encode(out);
             }),
             Self::Permit { group } => tagged(out, 30, |out| group.encode(out)),
-            Self::MoveNote { group, note } => tagged(out, 31, |out| {
+            Self::MoveStatus { group, note } => tagged(out, 31, |out| {
                 group.encode(out);
                 note.held.encode(out);
                 note.text.encode(out);
@@ -508,11 +508,11 @@ impl Codec for PeerMessage {
                     }
                 });
             }
-            Self::ArchiveBulletin(bulletin) => tagged(out, 110, |out| bulletin.encode(out)),
-            Self::ArchiveReceipt(receipt) => tagged(out, 111, |out| receipt.encode(out)),
+            Self::ArchiveBroadcast(bulletin) => tagged(out, 110, |out| bulletin.encode(out)),
+            Self::ArchiveBroadcastAck(receipt) => tagged(out, 111, |out| receipt.encode(out)),
             Self::Ship(message) => tagged(out, 105, |out| message.encode(out)),
-            Self::AskRoom(wanted) => tagged(out, 60, |out| wanted.encode(out)),
-            Self::Room { from, queue, room } => tagged(out, 61, |out| {
+            Self::AskCapacity(wanted) => tagged(out, 60, |out| wanted.encode(out)),
+            Self::Capacity { from, queue, room } => tagged(out, 61, |out| {
                 from.encode(out);
                 queue.encode(out);
                 room.encode(out);
@@ -544,16 +544,20 @@ impl Codec for PeerMessage {
                 is_last.encode(out);
                 part.encode(out);
             }),
-            Self::DetailedReport { number, is_last, part } if !part.holdings.is_empty() => tagged(out, 130, |out| {
-                number.encode(out);
-                is_last.encode(out);
-                part.holdings.encode(out);
-            }),
-            Self::DetailedReport { number, is_last, part } if part.has_steering() => tagged(out, 132, |out| {
-                number.encode(out);
-                is_last.encode(out);
-                part.encode_with_steering(out);
-            }),
+            Self::DetailedReport { number, is_last, part } if !part.memory_usage.is_empty() => {
+                tagged(out, 130, |out| {
+                    number.encode(out);
+                    is_last.encode(out);
+                    part.memory_usage.encode(out);
+                })
+            }
+            Self::DetailedReport { number, is_last, part } if part.has_message_operations() => {
+                tagged(out, 132, |out| {
+                    number.encode(out);
+                    is_last.encode(out);
+                    part.encode_with_message_operations(out);
+                })
+            }
             Self::AlarmCauses(causes) => tagged(out, 131, |out| causes.encode(out)),
             Self::DetailedReport { number, is_last, part } => tagged(out, 80, |out| {
                 number.encode(out);
@@ -564,7 +568,7 @@ impl Codec for PeerMessage {
                 conn.encode(out);
                 reason.encode(out);
             }),
-            Self::LeftAlone { nonce, groups } => tagged(out, 39, |out| {
+            Self::RecoveryDeclined { nonce, groups } => tagged(out, 39, |out| {
                 nonce.encode(out);
                 groups.encode(out);
             }),
@@ -576,7 +580,7 @@ impl Codec for PeerMessage {
             1 => Self::Hello(Codec::decode(input)?),
             2 => Self::Refused { reason: Codec::decode(input)? },
             3 => Self::Heartbeat(Codec::decode(input)?),
-            29 => Self::Vitals(Codec::decode(input)?),
+            29 => Self::HealthSample(Codec::decode(input)?),
             28 => Self::Volume(Codec::decode(input)?),
             24 => Self::DiskProgress(DiskProgress { boot: Codec::decode(input)?, sequence: Codec::decode(input)? }),
             25 => Self::Denounced,
@@ -617,9 +621,9 @@ impl Codec for PeerMessage {
                 replicas: Codec::decode(input)?,
             },
             30 => Self::Permit { group: Codec::decode(input)? },
-            31 => Self::MoveNote {
+            31 => Self::MoveStatus {
                 group: Codec::decode(input)?,
-                note: MoveNote { held: Codec::decode(input)?, text: Codec::decode(input)? },
+                note: MoveStatus { held: Codec::decode(input)?, text: Codec::decode(input)? },
             },
             32 => Self::Lead { group: Codec::decode(input)?, to: Codec::decode(input)? },
             33 => Self::MetadataDamaged { generation: Codec::decode(input)? },
@@ -642,10 +646,14 @@ impl Codec for PeerMessage {
             210 => Self::Reference(Codec::decode(input)?),
             211 => Self::Pack(Codec::decode(input)?),
             105 => Self::Ship(Codec::decode(input)?),
-            110 => Self::ArchiveBulletin(Codec::decode(input)?),
-            111 => Self::ArchiveReceipt(Codec::decode(input)?),
-            60 => Self::AskRoom(Codec::decode(input)?),
-            61 => Self::Room { from: Codec::decode(input)?, queue: Codec::decode(input)?, room: Codec::decode(input)? },
+            110 => Self::ArchiveBroadcast(Codec::decode(input)?),
+            111 => Self::ArchiveBroadcastAck(Codec::decode(input)?),
+            60 => Self::AskCapacity(Codec::decode(input)?),
+            61 => Self::Capacity {
+                from: Codec::decode(input)?,
+                queue: Codec::decode(input)?,
+                room: Codec::decode(input)?,
+            },
             62 => Self::OfferReply {
                 number: Codec::decode(input)?,
                 address: Codec::decode(input)?,
@@ -664,13 +672,13 @@ impl Codec for PeerMessage {
             130 => Self::DetailedReport {
                 number: Codec::decode(input)?,
                 is_last: Codec::decode(input)?,
-                part: Box::new(ReportPart { holdings: Codec::decode(input)?, ..ReportPart::default() }),
+                part: Box::new(ReportPart { memory_usage: Codec::decode(input)?, ..ReportPart::default() }),
             },
             131 => Self::AlarmCauses(Codec::decode(input)?),
             132 => Self::DetailedReport {
                 number: Codec::decode(input)?,
                 is_last: Codec::decode(input)?,
-                part: Box::new(ReportPart::decode_with_steering(input)?),
+                part: Box::new(ReportPart::decode_with_message_operations(input)?),
             },
             80 => Self::DetailedReport {
                 number: Codec::decode(input)?,
@@ -678,7 +686,7 @@ impl Codec for PeerMessage {
                 part: Box::new(ReportPart::decode_with_details(input)?),
             },
             46 => Self::CloseClient { conn: Codec::decode(input)?, reason: Codec::decode(input)? },
-            39 => Self::LeftAlone { nonce: Codec::decode(input)?, groups: Codec::decode(input)? },
+            39 => Self::RecoveryDeclined { nonce: Codec::decode(input)?, groups: Codec::decode(input)? },
             19 => Self::Outstanding {
                 group: Codec::decode(input)?,
                 queue: Codec::decode(input)?,
@@ -699,7 +707,7 @@ fn tagged(out: &mut Writer, tag: u8, fields: impl FnOnce(&mut Writer)) {
 /// The first byte of a frame that holds only one encoded envelope. No message has this tag.
 pub(crate) const ENVELOPE_FRAME: u8 = 255;
 
-/// The first byte of a [short frame](super::short_frames). No message has this tag either.
+/// The first byte of a [short frame](super::frame_compression). No message has this tag either.
 pub(crate) const SHORT_FRAME: u8 = 254;
 
 /// The tag of [`PeerMessage::Relay`].

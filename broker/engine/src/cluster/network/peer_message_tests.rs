@@ -4,15 +4,17 @@ use holdfast_queue::queue::StreamStart;
 
 use super::*;
 use crate::cx::rng::Rng;
-use crate::figures::{
-    ChannelDeliveries, ChannelPlace, ChannelReport, ClientDetails, ClientReport, ConsumerDetails, ConsumerReport,
-    ExchangeFigures, Growth, MemberCounters, MemberFigures, MessagePaths, PathEnd, QueueFigures, QueueUsage, Rate,
-    RepairReport, Sample, Uses, WaitingMessage, ZoneRisk,
+use crate::peer_protocol::archive_status::CutChange;
+use crate::peer_protocol::health_samples::{Cause, HealthSample, SlowFinding, SpeedStatus};
+use crate::peer_protocol::payload_references::Checksum;
+use crate::peer_protocol::stream_reads::{
+    EndOffsets, Filter, Isolation, RangeRequest, RangeStart, Record, RecordRange, StreamId,
 };
-use crate::protocol::archive::CutChange;
-use crate::protocol::references::Checksum;
-use crate::protocol::streams::{End, Filter, Isolation, Record, StreamId, Stretch, StretchStart, Wanted};
-use crate::protocol::vitals::{Cause, Finding, Fitness, Vitals};
+use crate::stats::{
+    ChannelDeliveries, ChannelPlace, ChannelReport, ClientDetails, ClientReport, ConnectionCounts, ConsumerDetails,
+    ConsumerReport, ExchangeStats, Growth, LeaderQueueStats, MemberCounters, MemberStats, MessagePaths, PathEnd,
+    QueueUsage, Rate, RepairReport, Sample, WaitingMessage, ZoneRisk,
+};
 
 fn report_part() -> ReportPart {
     let consumer = ConsumerReport { tag: "t".into(), queue: "q".into(), no_ack: true, ..ConsumerReport::default() };
@@ -25,12 +27,12 @@ fn report_part() -> ReportPart {
     };
     let client = ClientReport { conn: 8, peer: "a:1".into(), channels: vec![channel], ..ClientReport::default() };
     ReportPart {
-        queues: vec![(QueueId(7), QueueFigures { ready: 4, ..QueueFigures::default() })],
+        queues: vec![(QueueId(7), LeaderQueueStats { ready: 4, ..LeaderQueueStats::default() })],
         clients: vec![client],
-        exchanges: vec![(("/".into(), "x".into()), ExchangeFigures::default())],
+        exchanges: vec![(("/".into(), "x".into()), ExchangeStats::default())],
         history: vec![(60_000, Sample { ready: 5, ..Sample::default() })],
-        uses: vec![Uses { vhost: "/".into(), user: "a".into(), connections: 2, channels: 3 }],
-        members: vec![MemberFigures { behind: vec![("b".into(), 2)], write_us: 9, ..MemberFigures::default() }],
+        uses: vec![ConnectionCounts { vhost: "/".into(), user: "a".into(), connections: 2, channels: 3 }],
+        members: vec![MemberStats { behind: vec![("b".into(), 2)], write_us: 9, ..MemberStats::default() }],
         risks: vec![ZoneRisk { zone: "z".into(), queue: "/q".into(), left: 1, needed: 2 }],
         repairs: vec![RepairReport { queues: vec!["q".into()], why: "w".into(), ..RepairReport::default() }],
         messages: vec![WaitingMessage { body_bytes: 3, expires_in_ms: Some(4), ..WaitingMessage::default() }],
@@ -64,32 +66,37 @@ fn a_plain_report_leaves_the_details_out() {
 
 fn samples() -> Vec<PeerMessage> {
     let consumer = ConsumerId::default();
-    let question = ClockQuestion { boot: BootId(4), asked: holdfast_queue::time::Instant(5) };
-    let stream = StreamId { group: GroupId(3), queue: QueueId(4) };
-    let place = StretchStart {
+    let question = ClockQuery { boot: BootId(4), asked: holdfast_queue::time::Instant(5) };
+    let stream = StreamId { group: RaftGroupId(3), queue: QueueId(4) };
+    let place = RangeStart {
         stream,
         filter: Some(Filter::new(&["b".into(), "a".into()], true)),
         cleaned: 3,
         isolation: Isolation::Uncommitted,
         from: 2,
     };
-    let removed = crate::protocol::streams::Removed { floor: 1, cleaned: 3 };
+    let removed = crate::peer_protocol::stream_reads::Removed { floor: 1, cleaned: 3 };
     let record = Record { offset: 3, arrived_ms: 7, message: Message::default() };
     let mut samples = vec![
-        PeerMessage::AskRoom(RoomWanted { group: GroupId(3), queue: QueueId(4), from: GroupId(5), bytes: 600 }),
-        PeerMessage::Room { from: GroupId(5), queue: QueueId(4), room: Room::UNLIMITED },
+        PeerMessage::AskCapacity(CapacityRequest {
+            group: RaftGroupId(3),
+            queue: QueueId(4),
+            from: RaftGroupId(5),
+            bytes: 600,
+        }),
+        PeerMessage::Capacity { from: RaftGroupId(5), queue: QueueId(4), room: QueueCapacity::UNLIMITED },
         PeerMessage::OfferReply {
             number: 7,
             address: ReplyAddress::parse("amq.rabbitmq.reply-to.1-2-3-4-5").expect("an address"),
             message: Message::default(),
         },
-        PeerMessage::ArchiveBulletin(Box::new(Bulletin {
+        PeerMessage::ArchiveBroadcast(Box::new(StatusBroadcast {
             number: 4,
             backups: Some(vec![Default::default()]),
-            cuts: vec![CutChange { moved: [(GroupId(3), None)].into(), ..CutChange::default() }],
-            ..Bulletin::default()
+            cuts: vec![CutChange { moved: [(RaftGroupId(3), None)].into(), ..CutChange::default() }],
+            ..StatusBroadcast::default()
         })),
-        PeerMessage::ArchiveReceipt(Receipt {
+        PeerMessage::ArchiveBroadcastAck(BroadcastAck {
             term: 2,
             number: 4,
             boot: BootId(5),
@@ -98,21 +105,29 @@ fn samples() -> Vec<PeerMessage> {
             drained: 1,
         }),
         PeerMessage::ReplyTaken { number: 7, is_refused: true },
-        PeerMessage::Stream(ReaderMessage::Watch { stream, end: End { committed: 5, uncommitted: Some(7) }, removed }),
+        PeerMessage::Stream(ReaderMessage::Watch {
+            stream,
+            end: EndOffsets { committed: 5, uncommitted: Some(7) },
+            removed,
+        }),
         PeerMessage::Stream(ReaderMessage::End {
             stream,
-            end: End { committed: 1 << 40, uncommitted: None },
+            end: EndOffsets { committed: 1 << 40, uncommitted: None },
             removed: Default::default(),
         }),
         PeerMessage::Stream(ReaderMessage::Locate { stream, number: 8, start: StreamStart::Time { at_ms: 9 } }),
         PeerMessage::Stream(ReaderMessage::Located {
             number: 8,
             around: 2..4,
-            end: End { committed: 5, uncommitted: Some(7) },
+            end: EndOffsets { committed: 5, uncommitted: Some(7) },
             removed,
         }),
-        PeerMessage::Stream(ReaderMessage::Read(Wanted { place: place.clone(), end: 5, most_bytes: 900 })),
-        PeerMessage::Stream(ReaderMessage::Messages(Stretch { place: place.clone(), to: 5, records: vec![record] })),
+        PeerMessage::Stream(ReaderMessage::Read(RangeRequest { place: place.clone(), end: 5, max_bytes: 900 })),
+        PeerMessage::Stream(ReaderMessage::Messages(RecordRange {
+            place: place.clone(),
+            to: 5,
+            records: vec![record],
+        })),
         PeerMessage::Stream(ReaderMessage::Unreadable(place)),
         PeerMessage::Hello(Hello {
             protocol: 1,
@@ -127,7 +142,7 @@ fn samples() -> Vec<PeerMessage> {
             address: "a:1".into(),
             awaits: vec![u128::MAX - 7, 3],
             knows_fences: true,
-            provenance: crate::cluster::network::hello::Provenance {
+            provenance: crate::cluster::network::handshake::Provenance {
                 disk: Some(DiskProgress { boot: BootId(8), sequence: 70 }),
                 has_moved: true,
                 is_denounced: true,
@@ -135,9 +150,11 @@ fn samples() -> Vec<PeerMessage> {
         }),
         PeerMessage::DiskProgress(DiskProgress { boot: BootId(8), sequence: 70 }),
         PeerMessage::Denounced,
-        PeerMessage::Vitals(Box::new(VitalsReport {
-            vitals: Vitals { late_us: 1, write_us: 2, round_trip_us: Some(3), ..Vitals::default() },
-            fitness: Fitness::Recovering { finding: Finding { cause: Cause::Disk, own_us: 4, peers_us: 5 } },
+        PeerMessage::HealthSample(Box::new(HealthSampleReport {
+            sample: HealthSample { late_us: 1, write_us: 2, round_trip_us: Some(3), ..HealthSample::default() },
+            speed_status: SpeedStatus::Recovering {
+                finding: SlowFinding { cause: Cause::Disk, own_us: 4, peers_us: 5 },
+            },
             relieved_of: Cause::ALL.into(),
         })),
         PeerMessage::Heartbeat(Heartbeat {
@@ -158,12 +175,14 @@ fn samples() -> Vec<PeerMessage> {
             generation: 3,
             peers: vec!["a:1".into()],
         }),
-        PeerMessage::Commands { group: GroupId(300), batch: Bytes::from_static(b"xyz") },
-        PeerMessage::Leaders { groups: vec![(GroupId(1), (MemberId(2), 2)), (GroupId(u64::MAX), (MemberId(1), 1))] },
+        PeerMessage::Commands { group: RaftGroupId(300), batch: Bytes::from_static(b"xyz") },
+        PeerMessage::Leaders {
+            groups: vec![(RaftGroupId(1), (MemberId(2), 2)), (RaftGroupId(u64::MAX), (MemberId(1), 1))],
+        },
         PeerMessage::Relay { from: MemberId(1), to: MemberId(2), messages: Bytes::from_static(b"m") },
-        PeerMessage::DeliveriesAfter { group: GroupId(1), queue: QueueId(2), consumer, after: 3 },
+        PeerMessage::DeliveriesAfter { group: RaftGroupId(1), queue: QueueId(2), consumer, after: 3 },
         PeerMessage::QueueEffect {
-            group: GroupId(4),
+            group: RaftGroupId(4),
             effect: GatewayEffect {
                 effect: QueueEffect::Confirm { boot: BootId(1), seq: 5 },
                 content: Some(Message { body: Bytes::from_static(b"body"), ..Message::default() }),
@@ -171,48 +190,52 @@ fn samples() -> Vec<PeerMessage> {
             },
         },
         PeerMessage::Reference(ReferenceMessage::Miss { consumer, number: 3 }),
-        PeerMessage::Pack(PackMessage::Built { group: GroupId(1), first: 300, checksum: Some(Checksum::of(b"pack")) }),
+        PeerMessage::Pack(PackMessage::Built {
+            group: RaftGroupId(1),
+            first: 300,
+            checksum: Some(Checksum::of(b"pack")),
+        }),
         PeerMessage::LeaseProbeAck { round: 1, term: 2 },
         PeerMessage::LeaseGrant { round: 1, commit: 300, fenced: Vec::new() },
-        PeerMessage::LeaseGrant { round: 1, commit: 300, fenced: vec![GroupId(2), GroupId(u64::MAX)] },
-        PeerMessage::InSync { group: GroupId(4), term: 3, replicas: 2 },
-        PeerMessage::LeftAlone { nonce: u64::MAX, groups: vec![GroupId(4)] },
-        PeerMessage::MoveNote { group: GroupId(9), note: MoveNote { held: true, text: "why".into() } },
+        PeerMessage::LeaseGrant { round: 1, commit: 300, fenced: vec![RaftGroupId(2), RaftGroupId(u64::MAX)] },
+        PeerMessage::InSync { group: RaftGroupId(4), term: 3, replicas: 2 },
+        PeerMessage::RecoveryDeclined { nonce: u64::MAX, groups: vec![RaftGroupId(4)] },
+        PeerMessage::MoveStatus { group: RaftGroupId(9), note: MoveStatus { held: true, text: "why".into() } },
         PeerMessage::MetadataDamaged { generation: 2 },
         PeerMessage::Copies {
             round: 3,
-            copies: vec![CopyReport { group: GroupId(7), damage: Some("torn".into()), ..CopyReport::default() }],
+            copies: vec![CopyReport { group: RaftGroupId(7), damage: Some("torn".into()), ..CopyReport::default() }],
         },
         PeerMessage::Copies {
             round: 4,
-            copies: vec![CopyReport { group: GroupId(7), lacks: 300, ..CopyReport::default() }],
+            copies: vec![CopyReport { group: RaftGroupId(7), lacks: 300, ..CopyReport::default() }],
         },
-        PeerMessage::AskReport { number: 3, question: Question::Queue(QueueId(7)) },
-        PeerMessage::AskReport { number: 3, question: Question::Exchanges },
+        PeerMessage::AskReport { number: 3, question: ReportQuery::Queue(QueueId(7)) },
+        PeerMessage::AskReport { number: 3, question: ReportQuery::Exchanges },
         PeerMessage::AskReport {
             number: 3,
-            question: Question::Reach { queue: QueueId(7), messages: vec![MessageRef { index: 300, sub: 2 }] },
+            question: ReportQuery::Reach { queue: QueueId(7), messages: vec![MessageRef { index: 300, sub: 2 }] },
         },
-        PeerMessage::AskReport { number: 3, question: Question::Paths(PathEnd::Connection { conn: 300 }) },
+        PeerMessage::AskReport { number: 3, question: ReportQuery::Paths(PathEnd::Connection { conn: 300 }) },
         PeerMessage::AskReport {
             number: 3,
-            question: Question::Paths(PathEnd::Queue { vhost: "/".into(), name: "q".into() }),
+            question: ReportQuery::Paths(PathEnd::Queue { vhost: "/".into(), name: "q".into() }),
         },
         PeerMessage::AskReport {
             number: 3,
-            question: Question::Paths(PathEnd::Exchange { vhost: "/".into(), name: "x".into() }),
+            question: ReportQuery::Paths(PathEnd::Exchange { vhost: "/".into(), name: "x".into() }),
         },
-        PeerMessage::AskReport { number: 3, question: Question::History(Some(QueueId(7))) },
+        PeerMessage::AskReport { number: 3, question: ReportQuery::History(Some(QueueId(7))) },
         PeerMessage::Report { number: 3, is_last: true, part: Box::new(report_part()) },
         PeerMessage::DetailedReport { number: 3, is_last: true, part: Box::new(detailed_part()) },
-        PeerMessage::AskReport { number: 3, question: Question::SomeQueues(vec![QueueId(7)]) },
-        PeerMessage::AskReport { number: 3, question: Question::Consumers(QueueId(7)) },
-        PeerMessage::AskReport { number: 3, question: Question::Counters },
+        PeerMessage::AskReport { number: 3, question: ReportQuery::SomeQueues(vec![QueueId(7)]) },
+        PeerMessage::AskReport { number: 3, question: ReportQuery::Consumers(QueueId(7)) },
+        PeerMessage::AskReport { number: 3, question: ReportQuery::Counters },
         PeerMessage::CloseClient { conn: 9, reason: "why".into() },
     ];
-    samples.extend(crate::protocol::shipping::samples().into_iter().map(PeerMessage::Ship));
-    samples.extend(crate::protocol::barrier::samples().into_iter().map(PeerMessage::Barrier));
-    samples.extend(crate::protocol::points::samples().into_iter().map(PeerMessage::Point));
+    samples.extend(crate::peer_protocol::archive_shipping::samples().into_iter().map(PeerMessage::Ship));
+    samples.extend(crate::peer_protocol::backup_barrier::samples().into_iter().map(PeerMessage::Barrier));
+    samples.extend(crate::peer_protocol::recovery_points::samples().into_iter().map(PeerMessage::Point));
     samples
 }
 

@@ -8,9 +8,9 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{MachineVersion, impossible, invariant};
 
 use crate::api::alarms::Alarms;
-use crate::cluster::network::hello::Hello;
+use crate::cluster::network::handshake::Hello;
 use crate::cluster::network::peer_message::PeerMessage;
-use crate::seam::{LinkId, LinkOrigin, Output};
+use crate::io::{LinkId, LinkOrigin, Output};
 
 /// The interval of heartbeats to each peer (docs/decisions.md, "One Raft group for each queue").
 pub(crate) const HEARTBEAT_EVERY: Duration = Duration::from_millis(150);
@@ -23,7 +23,7 @@ pub(crate) const SUSPECT_AFTER_RESET: Duration = Duration::from_millis(150);
 const GREETS_WITHIN: Duration = Duration::from_secs(2);
 /// While a member is reached only through a third one, messages to it may be lost without notice. All messages that are
 /// still needed are then repeated at this interval.
-pub(crate) const RETELL_EVERY: Duration = Duration::from_secs(5);
+pub(crate) const RESEND_EVERY: Duration = Duration::from_secs(5);
 /// A member with an unfinished journal write older than this gets no leaderships. It would first have to write its vote
 /// to the slow disk, and the queue would wait for that.
 pub(crate) const STALLED: Duration = Duration::from_millis(500);
@@ -271,7 +271,7 @@ impl Peers {
     }
 
     /// Records which members `member` hears on its links. `me` is this member.
-    pub(crate) fn said_to_hear(&mut self, member: MemberId, hears: &[MemberId], me: MemberId) {
+    pub(crate) fn record_heard_peers(&mut self, member: MemberId, hears: &[MemberId], me: MemberId) {
         if let Some(peer) = self.peers.get_mut(&member) {
             peer.hears_us = hears.contains(&me);
             peer.hears = hears.to_vec();
@@ -294,7 +294,7 @@ impl Peers {
     }
 
     /// Measures silence from now on, because this process has not read anything for a while.
-    pub(crate) fn forgive_silence(&mut self, now: Instant) {
+    pub(crate) fn reset_silence_timers(&mut self, now: Instant) {
         for peer in self.peers.values_mut().filter(|peer| !peer.suspected) {
             peer.last_heard = now;
             peer.heard_directly = now;
@@ -347,15 +347,15 @@ impl Peers {
     }
 
     /// Returns the members to which everything must be sent again, because relayed messages may get lost. A relayed
-    /// member is due every [`RETELL_EVERY`], and once more when it is reached directly again.
-    pub(crate) fn due_for_retelling(&mut self, now: Instant) -> Vec<MemberId> {
+    /// member is due every [`RESEND_EVERY`], and once more when it is reached directly again.
+    pub(crate) fn due_for_resend(&mut self, now: Instant) -> Vec<MemberId> {
         let is_silent = |member| self.get(member).is_some_and(|peer| now.since(peer.heard_directly) >= SUSPECT_AFTER);
         let is_relayed =
             |member: &MemberId| (!self.is_direct(*member) || is_silent(*member)) && self.way_to(*member).is_some();
         let relayed: Vec<MemberId> = self.peers.keys().copied().filter(is_relayed).collect();
         let is_due = |(member, peer): (&MemberId, &mut Peer)| {
             let is_relayed = relayed.contains(member);
-            let lately = peer.relayed.filter(|since| is_relayed && now.since(*since) < RETELL_EVERY);
+            let lately = peer.relayed.filter(|since| is_relayed && now.since(*since) < RESEND_EVERY);
             let is_due = peer.relayed.is_some() && lately.is_none();
             peer.relayed = lately.or(is_relayed.then_some(now));
             is_due.then_some(*member)
@@ -579,16 +579,16 @@ mod tests {
     fn messages_are_relayed_when_a_direct_link_does_not_deliver() {
         let mut peers = linked(&[2, 3]);
         let (me, two, three) = (MemberId(1), MemberId(2), MemberId(3));
-        peers.said_to_hear(three, &[me, two], me);
+        peers.record_heard_peers(three, &[me, two], me);
         assert_eq!(route(&mut peers), [LinkId(1)]);
-        peers.said_to_hear(two, &[three], me);
+        peers.record_heard_peers(two, &[three], me);
         assert_eq!(route(&mut peers), [LinkId(2)], "member 2 does not hear this one, member 3 reaches it");
-        peers.said_to_hear(three, &[me], me);
+        peers.record_heard_peers(three, &[me], me);
         assert_eq!(route(&mut peers), [LinkId(2)], "it hears member 3, which need not hear it");
-        peers.said_to_hear(two, &[], me);
+        peers.record_heard_peers(two, &[], me);
         assert_eq!(route(&mut peers), [LinkId(1)], "nobody reaches it: it is tried");
-        peers.said_to_hear(three, &[me, two], me);
-        peers.said_to_hear(two, &[me, three], me);
+        peers.record_heard_peers(three, &[me, two], me);
+        peers.record_heard_peers(two, &[me, three], me);
         assert_eq!(route(&mut peers), [LinkId(1)]);
     }
 

@@ -2,35 +2,35 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `hosts`, `workers` | all replicas, spread over workers that can run in parallel |
-//! | `revisited` | payloads that the turns of message groups need again |
+//! | `sharded_hosts`, `workers` | all replicas, spread over workers that can run in parallel |
+//! | `payload_cache` | payloads that the turns of message groups need again |
 //! | `known_leaders` | `KnownLeaders`: who leads each group |
-//! | `catching_up` | reports the progress of replicas that are behind |
-//! | `diverged` | `Diverged`: replicas that have committed entries which their groups lack |
+//! | `catch_up_progress` | reports the progress of replicas that are behind |
+//! | `divergence` | `Diverged`: replicas that have committed entries which their groups lack |
 
-pub(crate) mod catching_up;
-pub(crate) mod diverged;
-pub(crate) mod hosts;
+pub(crate) mod catch_up_progress;
+pub(crate) mod divergence;
 pub(crate) mod known_leaders;
-pub(crate) mod revisited;
+pub(crate) mod payload_cache;
+pub(crate) mod sharded_hosts;
 pub(crate) mod workers;
 
 use std::collections::BTreeSet;
 
 use holdfast_journal::{AnyReader, Location, ReadError};
-use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId, MessageRef};
+use holdfast_queue::ids::{BootId, Incarnation, MemberId, MessageRef, RaftGroupId};
 use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::time::Duration;
 use holdfast_queue::{AnyMachine, impossible, invariant};
-use holdfast_replica::{GroupBirth, GroupStatus, HostConfig, group_key};
+use holdfast_replica::{HostConfig, RaftGroupSpec, RaftGroupStatus, group_key};
 
 use crate::cluster::Cluster;
-use crate::cluster::membership::local::LocalMember;
-use crate::cluster::replicas::hosts::Hosts;
-use crate::cluster::replicas::workers::{Crew, InTurn, Made};
+use crate::cluster::membership::local_identity::LocalMember;
+use crate::cluster::replicas::sharded_hosts::Hosts;
+use crate::cluster::replicas::workers::{SequentialPool, WorkerOutput, WorkerPool};
 use crate::cx::Cx;
-use crate::protocol::groups::{TRANSIENT, incarnation_of, transient_group_of};
-use crate::seam::Severity;
+use crate::io::Severity;
+use crate::peer_protocol::raft_group_ids::{TRANSIENT, incarnation_of, transient_group_of};
 
 /// The hash of the cluster's id in envelopes.
 fn cluster_hash(cluster_id: &str) -> u64 {
@@ -42,22 +42,28 @@ pub(crate) struct Replicas {
     /// `None` while the member belongs to no cluster.
     host: Option<Hosts>,
     reader: AnyReader,
-    crew: Box<dyn Crew + Send>,
+    worker_pool: Box<dyn WorkerPool + Send>,
     /// The groups that lost their majority and continued in a new incarnation, and whose list of replicas in the
     /// metadata has not changed since. Messages from leaders of the earlier incarnation are ignored. Usually empty.
-    begun: BTreeSet<GroupId>,
+    begun: BTreeSet<RaftGroupId>,
     unknown_groups_checked: bool,
 }
 
 impl Replicas {
     /// Where this member's replica has the content of a message.
-    pub(crate) fn stored_at(&self, group: GroupId, message: MessageRef) -> MessageRef {
+    pub(crate) fn stored_at(&self, group: RaftGroupId, message: MessageRef) -> MessageRef {
         let machine = self.hosts().and_then(|host| host.machine(group)?.queue());
         machine.map_or(message, |machine| machine.stored_at(message))
     }
 
     pub(super) fn new(reader: AnyReader) -> Self {
-        Self { host: None, reader, crew: Box::new(InTurn), begun: BTreeSet::new(), unknown_groups_checked: false }
+        Self {
+            host: None,
+            reader,
+            worker_pool: Box::new(SequentialPool),
+            begun: BTreeSet::new(),
+            unknown_groups_checked: false,
+        }
     }
 
     /// `None` while the member belongs to no cluster.
@@ -71,7 +77,7 @@ impl Replicas {
 
     /// This member's copy of the metadata, or `None` if it has none yet.
     pub(crate) fn metadata(&self) -> Option<&MetaMachine> {
-        let machine = self.host.as_ref()?.machine(GroupId::META)?.meta()?;
+        let machine = self.host.as_ref()?.machine(RaftGroupId::META)?.meta()?;
         machine.cluster().map(|_| machine)
     }
 
@@ -79,8 +85,8 @@ impl Replicas {
     pub(crate) fn create_metadata(&mut self, local: &LocalMember, cx: &mut Cx) {
         invariant!(self.host.is_some(), "the replica hosts are started before group 0 is created");
         let me = local.me();
-        let birth = GroupBirth {
-            key: group_key(GroupId::META, local.metadata_incarnation()),
+        let birth = RaftGroupSpec {
+            key: group_key(RaftGroupId::META, local.metadata_incarnation()),
             voters: vec![me],
             learners: Vec::new(),
             leader: Some(me),
@@ -110,8 +116,8 @@ impl Replicas {
     }
 
     pub(crate) fn metadata_voters(&self) -> Vec<MemberId> {
-        let status = self.host.as_ref().and_then(|host| host.status(GroupId::META));
-        let members = |status: GroupStatus| status.voters.iter().map(|voter| voter.member).collect();
+        let status = self.host.as_ref().and_then(|host| host.status(RaftGroupId::META));
+        let members = |status: RaftGroupStatus| status.voters.iter().map(|voter| voter.member).collect();
         status.map(members).unwrap_or_default()
     }
 
@@ -121,11 +127,11 @@ impl Replicas {
     }
 
     /// Called when a group is deleted.
-    pub(crate) fn forget_incarnation(&mut self, group: GroupId) {
+    pub(crate) fn forget_incarnation(&mut self, group: RaftGroupId) {
         self.begun.remove(&group);
     }
 
-    pub(crate) fn note_incarnation(&mut self, group: GroupId) {
+    pub(crate) fn record_incarnation(&mut self, group: RaftGroupId) {
         if self.metadata().is_some_and(|meta| meta.begun_as(group).is_some()) {
             self.begun.insert(group);
         } else {
@@ -135,25 +141,25 @@ impl Replicas {
 
     /// Tells whether the group lost its majority and continued in a new incarnation, and its list of replicas in the
     /// metadata has not changed since.
-    pub(crate) fn has_new_incarnation(&self, group: GroupId) -> bool {
+    pub(crate) fn has_new_incarnation(&self, group: RaftGroupId) -> bool {
         self.begun.contains(&group)
     }
 
-    pub(crate) fn set_crew(&mut self, crew: Box<dyn Crew + Send>) {
-        self.crew = crew;
+    pub(crate) fn set_worker_pool(&mut self, crew: Box<dyn WorkerPool + Send>) {
+        self.worker_pool = crew;
     }
 
     /// Lets the replicas handle everything that is queued for them.
-    pub(crate) fn work(&mut self) -> Vec<Made> {
-        self.host.as_mut().map_or_else(Vec::new, |host| host.work(&mut *self.crew))
+    pub(crate) fn work(&mut self) -> Vec<WorkerOutput> {
+        self.host.as_mut().map_or_else(Vec::new, |host| host.work(&mut *self.worker_pool))
     }
 
-    pub(crate) fn is_diverged(&self, group: GroupId) -> bool {
+    pub(crate) fn is_diverged(&self, group: RaftGroupId) -> bool {
         self.host.as_ref().is_some_and(|host| host.diverged(group).is_some())
     }
 
     /// The member that has these transient queues, while its boot is in the metadata.
-    pub(crate) fn transient_owner(&self, group: GroupId) -> Option<MemberId> {
+    pub(crate) fn transient_owner(&self, group: RaftGroupId) -> Option<MemberId> {
         if group.0 & TRANSIENT == 0 {
             return None;
         }
@@ -163,18 +169,18 @@ impl Replicas {
 
     /// Returns the incarnation of this member's replica if the group has continued in a later one. The metadata may
     /// also be older than the replica, and the result is then `None`.
-    pub(crate) fn earlier_incarnation(&self, group: GroupId) -> Option<Incarnation> {
+    pub(crate) fn earlier_incarnation(&self, group: RaftGroupId) -> Option<Incarnation> {
         let here = self.host.as_ref()?.key(group).map(incarnation_of)?;
         let present = self.metadata()?.group(group)?.incarnation;
-        (group != GroupId::META && here.counter < present.counter).then_some(here)
+        (group != RaftGroupId::META && here.counter < present.counter).then_some(here)
     }
 
     /// Tells whether the group is known to have begun a later incarnation than that of the replica here.
-    pub(crate) fn is_of_earlier_incarnation(&self, group: GroupId) -> bool {
+    pub(crate) fn is_of_earlier_incarnation(&self, group: RaftGroupId) -> bool {
         self.earlier_incarnation(group).is_some()
     }
 
-    pub(crate) fn statuses(&self) -> Vec<(GroupId, GroupStatus)> {
+    pub(crate) fn statuses(&self) -> Vec<(RaftGroupId, RaftGroupStatus)> {
         let Some(host) = self.host.as_ref() else { return Vec::new() };
         host.groups().filter_map(|group| Some((group, host.status(group)?))).collect()
     }
@@ -182,7 +188,7 @@ impl Replicas {
     /// Reports a payload that cannot be read, so that it is repaired. Does nothing if the payload has moved since.
     pub(crate) fn payload_lost(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         index: u64,
         location: Location,
         error: &ReadError,
@@ -196,7 +202,7 @@ impl Replicas {
     }
 
     /// Called when group 0's leader asks this member to hand the leadership of a group to another member.
-    pub(crate) fn take_lead(&mut self, group: GroupId, to: MemberId) {
+    pub(crate) fn take_lead(&mut self, group: RaftGroupId, to: MemberId) {
         if let Some(host) = self.host.as_mut() {
             // The transfer is refused if the member is far behind or does not answer. The coordinator notices this.
             let _ = host.transfer_leader(group, to);
@@ -238,12 +244,12 @@ impl Cluster {
         let (Some(meta), Some(host)) = (self.metadata(), self.replicas.host.as_ref()) else { return };
         let unknown: Vec<_> = host
             .groups()
-            .filter(|group| *group != GroupId::META && meta.group(*group).is_none())
+            .filter(|group| *group != RaftGroupId::META && meta.group(*group).is_none())
             .filter_map(|group| host.key(group))
             .collect();
         self.replicas.unknown_groups_checked = true;
         for key in unknown {
-            if self.keeps_diverged(GroupId(key.group), cx) {
+            if self.keeps_diverged(RaftGroupId(key.group), cx) {
                 continue;
             }
             cx.event(Severity::Info, format!("{key} is not in the metadata any more: destroying its replica"));

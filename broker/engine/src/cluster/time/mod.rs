@@ -4,13 +4,13 @@ pub(crate) mod clocks;
 
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::meta::{MetaMachine, Standing};
+use holdfast_queue::meta::{MemberLifecycle, MetaMachine};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
-use crate::cluster::membership::local::LocalMember;
-use crate::cluster::membership::roster::Roster;
+use crate::cluster::membership::local_identity::LocalMember;
+use crate::cluster::membership::member_list::MemberView;
 use crate::cluster::metadata::freshness::Freshness;
 use crate::cluster::network::Network;
 use crate::cluster::network::peer_message::PeerMessage;
@@ -18,19 +18,19 @@ use crate::cluster::network::peers::Peers;
 use crate::cluster::time::clocks::{CLOCK_TOLERANCE_MS, Clock, Clocks};
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
-use crate::seam::Severity;
+use crate::io::Severity;
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
 /// Asks a member for its clock. The answer repeats the question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ClockQuestion {
+pub(crate) struct ClockQuery {
     pub boot: BootId,
     /// By the monotonic clock of that boot.
     pub asked: Instant,
 }
 
-impl Codec for ClockQuestion {
+impl Codec for ClockQuery {
     fn encode(&self, out: &mut Writer) {
         self.boot.encode(out);
         self.asked.0.encode(out);
@@ -42,14 +42,14 @@ impl Codec for ClockQuestion {
 }
 
 #[derive(Default)]
-pub(crate) struct Timekeeping {
+pub(crate) struct ClockMonitor {
     clocks: Clocks,
-    next_question: Instant,
+    next_query: Instant,
     /// Whether the log says that this member's clock is off.
     is_off: bool,
 }
 
-impl Timekeeping {
+impl ClockMonitor {
     pub(crate) fn clocks(&self) -> &Clocks {
         &self.clocks
     }
@@ -65,15 +65,15 @@ impl Timekeeping {
         self.clocks.agreed_ms(cx.now).filter(|_| self.clocks.are_all_right(cx.own_clock(), cx.now))
     }
 
-    pub(crate) fn clock_asked(&self, from: MemberId, question: ClockQuestion, network: &mut Network, cx: &mut Cx) {
+    pub(crate) fn handle_clock_query(&self, from: MemberId, question: ClockQuery, network: &mut Network, cx: &mut Cx) {
         let (wall_ms, agreed_ms) = (cx.own_clock().time_ms(cx.now), self.clocks.agreed_ms(cx.now));
         network.send(from, PeerMessage::Clock { question, wall_ms, agreed_ms }, cx);
     }
 
-    pub(crate) fn clock_told(
+    pub(crate) fn handle_clock_response(
         &mut self,
         from: MemberId,
-        question: ClockQuestion,
+        question: ClockQuery,
         wall_ms: u64,
         agreed_ms: Option<u64>,
         local: &LocalMember,
@@ -88,7 +88,7 @@ impl Timekeeping {
     /// its own clock.
     fn compare_clocks(&mut self, metadata: Option<&MetaMachine>, peers: &Peers, freshness: &Freshness, cx: &mut Cx) {
         let Some(meta) = metadata.filter(|_| freshness.lease_fresh(cx)) else { return };
-        let counted = meta.members().filter(|(_, info)| !matches!(info.standing, Standing::Replaced { .. }));
+        let counted = meta.members().filter(|(_, info)| !matches!(info.lifecycle, MemberLifecycle::Replaced { .. }));
         let members: Vec<MemberId> = counted.map(|(member, _)| member).collect();
         let is_awaited = |member: &MemberId| {
             peers.is_direct(*member) && can_ask(*member, metadata, peers, cx) && !self.clocks.has_answered(*member)
@@ -126,7 +126,7 @@ impl Timekeeping {
 
     /// How far the clock of each member is ahead, in milliseconds, by the member's name. Members whose clocks are not
     /// known are left out.
-    pub(crate) fn clock_offsets_ms(&self, roster: Roster<'_>, cx: &Cx) -> Vec<(String, i64)> {
+    pub(crate) fn clock_offsets_ms(&self, roster: MemberView<'_>, cx: &Cx) -> Vec<(String, i64)> {
         let own = (roster.me, self.clocks.own_offset_ms(cx.own_clock(), cx.now));
         let all = self.clocks.offsets_ms(cx.own_clock(), cx.now).chain([own]);
         all.filter_map(|(member, offset_ms)| Some((roster.name_of(member)?, offset_ms))).collect()
@@ -151,10 +151,10 @@ fn in_words(offset_ms: i64) -> String {
 impl Cluster {
     pub(crate) fn tick_clocks(&mut self, cx: &mut Cx) {
         self.time.compare_clocks(self.replicas.metadata(), &self.network.peers, &self.freshness, cx);
-        if cx.now < self.time.next_question {
+        if cx.now < self.time.next_query {
             return;
         }
-        self.time.next_question = cx.now + ASK_EVERY;
+        self.time.next_query = cx.now + ASK_EVERY;
         let heard = self.network.peers.iter().filter(|(_, peer)| !peer.suspected).map(|(member, _)| member);
         for member in heard.collect::<Vec<_>>() {
             ask_for_clock(member, self.replicas.metadata(), &self.local, &mut self.network, cx);
@@ -188,6 +188,6 @@ pub(super) fn ask_for_clock(
     cx: &mut Cx,
 ) {
     if can_ask(member, metadata, &network.peers, cx) {
-        network.send(member, PeerMessage::AskClock(ClockQuestion { boot: local.boot(), asked: cx.now }), cx);
+        network.send(member, PeerMessage::AskClock(ClockQuery { boot: local.boot(), asked: cx.now }), cx);
     }
 }

@@ -1,8 +1,8 @@
 //! Evens out the number of groups that each member leads. The metadata determine the better leaders
-//! ([`holdfast_queue::meta::MetaMachine::next_lead`]). This file decides when leaderships move, and which members can
+//! ([`holdfast_queue::meta::MetaMachine::next_leader_move`]). This file decides when leaderships move, and which members can
 //! lead.
 
-use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_queue::ids::{MemberId, RaftGroupId};
 use holdfast_queue::meta::{DiskUsage, MetaCommand, Relocation};
 use holdfast_queue::planted_bug;
 use holdfast_queue::time::Duration;
@@ -10,20 +10,20 @@ use holdfast_queue::time::Duration;
 use super::relocations::CALM_FOR;
 use crate::cluster::Cluster;
 use crate::cluster::network::peers::STALLED;
-use crate::cluster::volumes::disk_usage;
+use crate::cluster::volume_usage::disk_usage;
+use crate::command_waiters::Waiter;
 use crate::cx::Cx;
 use crate::placement::Placer;
-use crate::waiting::Waiter;
 
 impl Placer {
     /// Tells whether a member may get the leadership of a group now.
-    pub(super) fn can_take(&self, group: GroupId, member: MemberId, cluster: &Cluster, cx: &Cx) -> bool {
+    pub(super) fn can_take(&self, group: RaftGroupId, member: MemberId, cluster: &Cluster, cx: &Cx) -> bool {
         let own = (member == cluster.me()).then(|| cluster.replicas.oldest_write_age_ms(cx));
         let write_age_ms = own.or_else(|| cluster.network.peers.get(member).map(|peer| peer.write_age_ms));
         let is_well = write_age_ms.is_some_and(|age_ms| Duration::from_millis(age_ms) < STALLED);
-        let is_slow = cluster.fitness_of(member).finding().is_some();
+        let is_slow = cluster.speed_status_of(member).finding().is_some();
         planted_bug!(BalancedToSlowMember => let is_slow = false);
-        is_well && !is_slow && !self.rebalance.refusals.is_refused(group, member)
+        is_well && !is_slow && !self.rebalance.backoffs.is_refused(group, member)
     }
 
     /// The next group that should get another leader, so that all members lead about the same number. The error is the
@@ -34,18 +34,18 @@ impl Placer {
         }
         // A member that gave up a group, or did not take it over, gets no additional groups.
         let can_take_more =
-            |group, member| self.can_take(group, member, cluster, cx) && !self.rebalance.refusals.names(member);
+            |group, member| self.can_take(group, member, cluster, cx) && !self.rebalance.backoffs.has_member(member);
         let usage = if cluster.volumes.has_large_replicas() { disk_usage(cluster) } else { DiskUsage::default() };
         cluster
             .metadata()
-            .map_or(Ok(None), |meta| meta.next_lead(&can_take_more, &usage))
+            .map_or(Ok(None), |meta| meta.next_leader_move(&can_take_more, &usage))
             .map_err(|blocked| blocked.to_string())
     }
 
     /// Called when every group has its preferred leader. If some members lead too many groups, gives one group another
     /// preferred leader. Returns a description for the report.
-    pub(super) fn even_leaders_out(&mut self, cluster: &mut Cluster, cx: &Cx) -> String {
-        let refused = match self.rebalance.refusals.count() {
+    pub(super) fn balance_leaders(&mut self, cluster: &mut Cluster, cx: &Cx) -> String {
+        let refused = match self.rebalance.backoffs.count() {
             0 => String::new(),
             some => format!(" but {some}, whose leaders gave them up or did not take them"),
         };

@@ -2,17 +2,17 @@
 //! determine the better places ([`holdfast_queue::meta::MetaMachine::next_relocation`]). This file decides when a replica
 //! moves. They move one at a time, since each move copies a queue.
 
-use holdfast_queue::ids::GroupId;
-use holdfast_queue::meta::{GroupInfo, MetaCommand, Relocation};
+use holdfast_queue::ids::RaftGroupId;
+use holdfast_queue::meta::{MetaCommand, RaftGroupMetadata, Relocation};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::api::{MoveReport, MoveState};
 use crate::cluster::Cluster;
-use crate::cluster::membership::roster::Roster;
-use crate::cluster::volumes::disk_usage;
+use crate::cluster::membership::member_list::MemberView;
+use crate::cluster::volume_usage::disk_usage;
+use crate::command_waiters::Waiter;
 use crate::cx::Cx;
 use crate::placement::Placer;
-use crate::waiting::Waiter;
 
 /// All members must have been up for this long before replicas move. When one member restarts or joins, others often
 /// follow.
@@ -28,13 +28,13 @@ const LEADERS_WAIT: Duration = Duration::from_secs(60);
 pub(super) struct Relocations {
     next_look: Instant,
     /// The last group that was moved, and when the metadata were asked to move it.
-    last: Option<(GroupId, Instant)>,
+    last: Option<(RaftGroupId, Instant)>,
     /// The metadata index at which all replicas were spread evenly. The check looks at all groups, so it is not
     /// repeated before the metadata change, unless sizes matter.
     even_at: Option<u64>,
 }
 
-fn planned_move(relocation: &Relocation, roster: Roster<'_>) -> MoveReport {
+fn planned_move(relocation: &Relocation, roster: MemberView<'_>) -> MoveReport {
     let Relocation { group, from, to, why } = relocation;
     let voters = roster.metadata.and_then(|meta| meta.group(*group)).map(|info| info.voters.clone());
     let here: Vec<_> = voters.into_iter().flatten().map(|voter| voter.member).collect();
@@ -75,9 +75,9 @@ impl Placer {
 
     /// The group whose replica is moving, if this coordinator requested the move recently. A blocked move does not
     /// count.
-    pub(super) fn relocating(&self, cluster: &Cluster, cx: &Cx) -> Option<GroupId> {
+    pub(super) fn relocating(&self, cluster: &Cluster, cx: &Cx) -> Option<RaftGroupId> {
         let (group, asked) = self.rebalance.relocations.last?;
-        let settled = cluster.metadata()?.group(group).is_none_or(GroupInfo::is_settled);
+        let settled = cluster.metadata()?.group(group).is_none_or(RaftGroupMetadata::is_settled);
         let held = self.rebalance.moves.get(&group).is_some_and(|known| known.note.held);
         let begins = cx.now.since(asked) < LOOK_EVERY;
         let is_recent = cx.now.since(asked) < LEADERS_WAIT;
@@ -98,7 +98,7 @@ impl Placer {
         // The other members go on during a disk alarm, and so does their balancing.
         match meta.next_relocation(&usage) {
             Ok(Some(next)) if cluster.reports_volumes() && !cluster.alarms.cluster.memory => Ok(Some(next)),
-            _ => Err(format!("member '{}' is low on memory or disk", cluster.roster().name_or_number(*member))),
+            _ => Err(format!("member '{}' is low on memory or disk", cluster.member_view().name_or_number(*member))),
         }
     }
 
@@ -108,7 +108,7 @@ impl Placer {
             Ok(next) => {
                 let how =
                     if next.is_none() { "replicas are spread evenly" } else { "the next replicas are about to move" };
-                (next.iter().map(|one| planned_move(one, cluster.roster())).collect(), how.into())
+                (next.iter().map(|one| planned_move(one, cluster.member_view())).collect(), how.into())
             }
             Err(why) => (Vec::new(), format!("no replica is moved to spread them more evenly: {why}")),
         }

@@ -9,11 +9,11 @@ use holdfast_queue::queue::{LostBatch, QueueMachine};
 use holdfast_recovery::restore::{Failover, LostKind, LostQueue, OpenQueue};
 
 use super::*;
-use crate::delays;
-use crate::limits::{count, expect_declared};
+use crate::delays_and_ack_timeouts;
 use crate::repacking::{expect_repacked, leave_survivors};
 use crate::test_cluster::bind;
 use crate::test_cluster::streams::{Arguments, from};
+use crate::ttl_and_max_length::{count, expect_declared};
 
 type Lost = LostQueue<JournalReader<Files>>;
 
@@ -38,7 +38,8 @@ fn fail_over(primary: &mut Primary, members: usize) -> (Plan, Cluster) {
     let mut cluster = start(&files, members);
     (1..members).for_each(|at| cluster.restart(at, |_| {}));
     let voters = |cluster: &Cluster, group| cluster.member(0).host().unwrap().status(group).unwrap().voters.len();
-    cluster.wait("all members have replicas", |it| [GroupId::META, A].map(|group| voters(it, group)) == [members; 2]);
+    cluster
+        .wait("all members have replicas", |it| [RaftGroupId::META, A].map(|group| voters(it, group)) == [members; 2]);
     cluster.wait("all are ready", |cluster| (0..members).all(|at| cluster.member(at).ready()));
     (promoted, cluster)
 }
@@ -156,12 +157,17 @@ fn it_waits_at_every_kind_of_length_limit_and_keeps_the_order() {
 fn a_ttl_starts_again_and_a_delay_does_not() {
     let mut primary = primary_with(&[("x-message-ttl", FieldValue::I32(10_000))]);
     let mut client = primary.cluster.client(0);
-    delays::declare_exchange(&mut client, &mut primary.cluster, "later", "fanout");
+    delays_and_ack_timeouts::declare_exchange(&mut client, &mut primary.cluster, "later", "fanout");
     client.declare(&mut primary.cluster, "due");
     client.call(&mut primary.cluster, 1, bind("due", "later", ""));
     let (promoted, mut cluster) = fail_over(&mut primary, 1);
     for delay_ms in [10_000, 40_000] {
-        delays::publish(&mut client, &mut primary.cluster, "", &[("x-delay", FieldValue::I32(delay_ms))]);
+        delays_and_ack_timeouts::publish(
+            &mut client,
+            &mut primary.cluster,
+            "",
+            &[("x-delay", FieldValue::I32(delay_ms))],
+        );
     }
     primary.publish("a", ["1"]);
     primary.cluster.run_s(1);

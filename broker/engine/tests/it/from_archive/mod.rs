@@ -7,18 +7,20 @@ mod primary;
 use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
-use holdfast_archive::{Draft, Error, Fault, Promotion, Salt, Target, Turn, names};
+use holdfast_archive::{Error, Fault, OwnershipTransition, PageDraft, Promotion, Salt, Target, object_names};
 use holdfast_engine::Input;
 use holdfast_engine::identity::MemberUuid;
-use holdfast_journal::{Batch, EntryReader, Journal, JournalConfig, Op, Recovered, Scrutiny, inspect_with_reader};
+use holdfast_journal::{
+    Batch, EntryReader, InspectionDepth, Journal, JournalConfig, Op, Recovered, inspect_with_reader,
+};
 use holdfast_queue::Machine;
 use holdfast_queue::codec::message_at;
-use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::ids::{QueueId, RaftGroupId};
 use holdfast_queue::meta::{Component, ExpectedMember, LinkCommand, Pause};
 use holdfast_queue::time::Duration;
 use holdfast_recovery::restore::{
-    ArchiveRestore, Claiming, NewCluster, SourceError, Standby, check_founder, is_finished, metadata_at, queue_names,
-    read_groups,
+    ArchiveRestore, ClaimOutcome, NewCluster, SourceError, Standby, check_bootstrap_member, is_finished, metadata_at,
+    queue_names, read_groups,
 };
 
 use crate::shovels::{HERE, shovel};
@@ -27,8 +29,8 @@ use files::Files;
 use primary::Primary;
 
 /// The groups of the first two queues.
-const A: GroupId = GroupId(1);
-const B: GroupId = GroupId(2);
+const A: RaftGroupId = RaftGroupId(1);
+const B: RaftGroupId = RaftGroupId(2);
 const SEGMENT_BYTES: u64 = 64 << 10;
 
 fn journal(files: &Files) -> (Journal<Files>, Recovered) {
@@ -53,7 +55,7 @@ fn following(primary: &Primary) -> (Files, Standby<Files>) {
     (files, standby)
 }
 
-fn digests(standby: &Standby<Files>) -> BTreeMap<GroupId, u64> {
+fn digests(standby: &Standby<Files>) -> BTreeMap<RaftGroupId, u64> {
     standby.restore.machines().map(|(group, machine)| (group, machine.digest())).collect()
 }
 
@@ -77,7 +79,7 @@ fn new_cluster(members: usize) -> NewCluster {
 
 /// Starts the founder from a finished journal. The other members are down, with blank disks.
 fn start(files: &Files, members: usize) -> Cluster {
-    let (found, reader) = inspect_with_reader(files, Scrutiny::EveryByte).unwrap();
+    let (found, reader) = inspect_with_reader(files, InspectionDepth::EveryByte).unwrap();
     let mut ops = vec![Op::Identity(found.identity.unwrap())];
     for group in found.groups {
         let (key, state, checkpoint) = (group.key, group.hard_state.unwrap(), group.checkpoint.unwrap());
@@ -163,20 +165,20 @@ fn a_standby_equals_its_primary_and_keeps_only_what_the_queues_hold() {
         primary.publish("b", [format!("{round}")]);
         primary.publish("a", vec![large(round); 10]);
         primary.take("a", if round == 0 { 5 } else { 10 });
-        primary.compacted = if round % 7 == 3 { vec![A, GroupId::META] } else { Vec::new() };
+        primary.compacted = if round % 7 == 3 { vec![A, RaftGroupId::META] } else { Vec::new() };
         match round {
             20 => drop(primary.client.declare(&mut primary.cluster, "c")),
             30 => delete(&mut primary, "c"),
             _ => {}
         }
-        primary.page_with(Draft { begins_base: round == 25, ..Draft::default() });
+        primary.page_with(PageDraft { begins_base: round == 25, ..PageDraft::default() });
         if round % 11 == 0 {
             standby = open(&files);
         }
         follow(&mut standby, &primary).unwrap();
         assert_eq!(digests(&standby), primary.digests(), "round {round}");
     }
-    (0..5).for_each(|_| standby.restore.keep_up().unwrap());
+    (0..5).for_each(|_| standby.restore.run_maintenance().unwrap());
     assert!(files.used_bytes() < 8 * SEGMENT_BYTES, "{} bytes of 4.8 MB are left", files.used_bytes());
 
     let before = files.written_bytes();
@@ -233,9 +235,9 @@ fn a_standby_and_its_promotion_go_on_after_a_crash_at_any_moment() {
         let outcome = follow(&mut standby, &primary).and_then(|()| standby.restore.finish(&new_cluster(1), None));
         files.crash_after(None);
         if is_finished(&journal(&files).1) {
-            assert_eq!(check_founder(&files).unwrap().messages, 5);
+            assert_eq!(check_bootstrap_member(&files).unwrap().messages, 5);
         } else {
-            assert!(check_founder(&files).is_err(), "nothing half-read is taken for a founder");
+            assert!(check_bootstrap_member(&files).is_err(), "nothing half-read is taken for a founder");
             // Without the store, it goes on from the point that it has.
             let forced = files.copy();
             let standby = open(&forced);
@@ -263,7 +265,7 @@ fn a_first_reading_goes_on_where_it_was_interrupted() {
         primary.page();
     }
     let files = Files::default();
-    let stop = |bytes| if bytes > 9_000_000 { Err(SourceError::NoRoom) } else { Ok(()) };
+    let stop = |bytes| if bytes > 9_000_000 { Err(SourceError::NoSpace) } else { Ok(()) };
     assert!(open(&files).follow(&primary.archive, stop).is_err());
     let mut standby = open(&files);
     assert_eq!(standby.restore.point(), None);
@@ -300,13 +302,13 @@ fn queues_that_are_behind_or_missing_are_named_and_lose_no_later_dead_letter() {
     reject(&mut primary.cluster);
     primary.client.declare(&mut primary.cluster, "new");
     primary.publish("new", ["lost"]);
-    primary.silent = vec![B, GroupId(3)];
+    primary.silent = vec![B, RaftGroupId(3)];
     primary.page();
 
     let (files, mut standby) = following(&primary);
     let mut claim = |allow| standby.claim(&primary.archive, "c2", "two", Promotion::Failover, allow, Salt([0; 32]));
-    assert_eq!(claim(false).unwrap(), Claiming::NeedsAllowPartial);
-    assert!(matches!(claim(true).unwrap(), Claiming::Claimed(_)));
+    assert_eq!(claim(false).unwrap(), ClaimOutcome::NeedsAllowPartial);
+    assert!(matches!(claim(true).unwrap(), ClaimOutcome::Claimed(_)));
     let restored = standby.restore.finish(&new_cluster(1), Some(Promotion::Failover)).unwrap();
     assert_eq!((restored.behind.join(" "), restored.missing.join(" ")), ("//b //new".into(), "//new".into()));
     let mut cluster = start(&files, 1);
@@ -324,23 +326,25 @@ fn one_standby_claims_the_last_point_and_knows_its_claim_again() {
     let archive = primary.archive.clone();
     let claim =
         |standby: &mut Standby<Files>, id, promotion| standby.claim(&archive, id, id, promotion, false, Salt([0; 32]));
-    assert_eq!(claim(&mut standby, "c2", Promotion::Switchover).unwrap(), Claiming::WaitsForHandOver);
+    assert_eq!(claim(&mut standby, "c2", Promotion::Switchover).unwrap(), ClaimOutcome::WaitsForHandOver);
     primary.publish("a", ["last"]);
-    primary.page_with(Draft { turn: Turn::HandOver, ..Draft::default() });
-    assert_eq!(claim(&mut standby, "c2", Promotion::Failover).unwrap(), Claiming::NotYet, "the primary was faster");
+    primary.page_with(PageDraft { transition: OwnershipTransition::HandOver, ..PageDraft::default() });
+    assert_eq!(claim(&mut standby, "c2", Promotion::Failover).unwrap(), ClaimOutcome::NotYet, "the primary was faster");
     follow(&mut standby, &primary).unwrap();
     // The claim is stored, but neither its answer nor the reading back arrives.
-    primary.cluster.archive.store.fail([None, Some(Fault::AnswerLost), Some(Fault::Unreachable)]);
+    primary.cluster.archive.store.fail([None, Some(Fault::ResponseLost), Some(Fault::Unreachable)]);
     assert!(claim(&mut standby, "c2", Promotion::Switchover).is_err());
     archive.follow(&mut primary.head).unwrap();
     primary.publish("a", ["in the tail"]);
-    primary.page_with(Draft { turn: Turn::Tail { is_last: true }, ..Draft::default() });
+    primary.page_with(PageDraft { transition: OwnershipTransition::Tail { is_last: true }, ..PageDraft::default() });
 
     let mut standby = open(&files);
     follow(&mut standby, &primary).unwrap();
-    let Claiming::Claimed(own) = claim(&mut standby, "c2", Promotion::Switchover).unwrap() else { panic!("its own") };
+    let ClaimOutcome::Claimed(own) = claim(&mut standby, "c2", Promotion::Switchover).unwrap() else {
+        panic!("its own")
+    };
     follow(&mut other, &primary).unwrap();
-    assert_eq!(claim(&mut other, "c3", Promotion::ForcedFailover).unwrap(), Claiming::ByAnother(own));
+    assert_eq!(claim(&mut other, "c3", Promotion::ForcedFailover).unwrap(), ClaimOutcome::ByAnother(own));
     assert_eq!(promoted(&files, standby, ["a"]), [["last"]]);
 }
 
@@ -353,13 +357,13 @@ fn a_standby_begins_again_only_after_a_new_epoch_or_when_retention_has_overtaken
     (0..2).for_each(|_| primary.page());
 
     let store = primary.cluster.archive.store.clone();
-    let lost = store.with_objects(|objects| objects.remove(&names::page(2))).unwrap();
+    let lost = store.with_objects(|objects| objects.remove(&object_names::page(2))).unwrap();
     let outcome = follow(&mut standby, &primary);
     assert!(
-        matches!(&outcome, Err(SourceError::Archive(Error::Missing { name })) if *name == names::page(2)),
+        matches!(&outcome, Err(SourceError::Archive(Error::Missing { name })) if *name == object_names::page(2)),
         "{outcome:?}"
     );
-    store.with_objects(|objects| objects.insert(names::page(2), lost));
+    store.with_objects(|objects| objects.insert(object_names::page(2), lost));
 
     let mut stranger = Primary::new(&[]);
     stranger.author.cluster_id = "another".into();
@@ -368,7 +372,7 @@ fn a_standby_begins_again_only_after_a_new_epoch_or_when_retention_has_overtaken
     assert!(matches!(outcome, Err(SourceError::Archive(Error::Taken { .. }))), "{outcome:?}");
 
     for begins_base in [true, false, true, false] {
-        primary.page_with(Draft { begins_base, keep_from_ms: Some(u64::MAX), ..Draft::default() });
+        primary.page_with(PageDraft { begins_base, keep_from_ms: Some(u64::MAX), ..PageDraft::default() });
     }
     assert!(primary.archive.prune(&primary.head).unwrap() > 0);
     for standby in [&mut standby, &mut open(&files.copy())] {
@@ -399,7 +403,7 @@ fn a_journal_that_lacks_a_message_founds_no_cluster() {
     let (files, standby) = following(&primary);
     let error = standby.restore.finish(&new_cluster(1), None).unwrap_err();
     assert!(matches!(&error, SourceError::Invalid(why) if why.contains("group 1")), "{error}");
-    assert!(check_founder(&files).is_err());
+    assert!(check_bootstrap_member(&files).is_err());
 }
 
 #[test]
@@ -424,7 +428,7 @@ fn confirms_wait_for_a_majority_of_copies_after_a_switchover_but_not_after_a_fai
         cluster.restart(1, |_| {});
         client.wait_confirmed(&mut cluster, 2);
         cluster.wait("no queue lacks copies", |cluster| cluster.member(0).health().lacking_copies.is_none());
-        let metadata = |at: usize| cluster.member(at).host().unwrap().machine(GroupId::META).unwrap().digest();
+        let metadata = |at: usize| cluster.member(at).host().unwrap().machine(RaftGroupId::META).unwrap().digest();
         assert_eq!(metadata(1), metadata(0));
     }
 }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_archive::{Archive, Author, Commit, Cut, Draft, Head, Kind, Lack, LogPosition, Packer, Salt, Shipment};
+use holdfast_archive::{
+    Archive, Author, Commit, Cut, Head, Kind, LogPosition, MissingRange, Packer, PageDraft, Salt, Shipment,
+};
 use holdfast_journal::EntryReader;
-use holdfast_queue::ids::{GroupId, Incarnation};
+use holdfast_queue::ids::{Incarnation, RaftGroupId};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::test_cluster::{Client, Cluster};
@@ -16,11 +18,11 @@ pub struct Primary {
     pub head: Head,
     pub author: Author,
     /// These groups ship nothing.
-    pub silent: Vec<GroupId>,
+    pub silent: Vec<RaftGroupId>,
     /// These groups ship a state instead of entries, as after a gap.
-    pub compacted: Vec<GroupId>,
+    pub compacted: Vec<RaftGroupId>,
     /// These groups ship their states without the payloads.
-    pub faulty: Vec<GroupId>,
+    pub faulty: Vec<RaftGroupId>,
     published: u64,
 }
 
@@ -64,17 +66,17 @@ impl Primary {
         self.client.declare(&mut self.cluster, queue);
     }
 
-    pub fn digests(&self) -> BTreeMap<GroupId, u64> {
+    pub fn digests(&self) -> BTreeMap<RaftGroupId, u64> {
         let host = self.cluster.member(0).host().unwrap();
         host.groups().map(|group| (group, host.machine(group).unwrap().digest())).collect()
     }
 
     /// Writes a page with a point of the present state.
     pub fn page(&mut self) {
-        self.page_with(Draft::default());
+        self.page_with(PageDraft::default());
     }
 
-    pub fn page_with(&mut self, draft: Draft<'_>) {
+    pub fn page_with(&mut self, draft: PageDraft<'_>) {
         let host = self.cluster.member(0).host().unwrap();
         let place = |group| {
             let holdfast_journal::Incarnation { counter, nonce } = host.key(group).unwrap().incarnation;
@@ -82,31 +84,36 @@ impl Primary {
         };
         let cut =
             Cut { time_ms: 1000 * self.head.next_page(), places: host.groups().map(place).collect(), ..Cut::default() };
-        let anew = |(group, place): (&GroupId, &LogPosition)| Lack {
+        let anew = |(group, place): (&RaftGroupId, &LogPosition)| MissingRange {
             group: *group,
             incarnation: place.incarnation,
             after: 0,
             to: place.index,
         };
-        let lacks: Vec<Lack> = match self.author.epoch == self.head.author.epoch {
-            true => self.head.lacks(&cut).collect(),
+        let lacks: Vec<MissingRange> = match self.author.epoch == self.head.author.epoch {
+            true => self.head.missing_ranges(&cut).collect(),
             false => cut.places.iter().map(anew).collect(),
         };
-        let for_base = self.head.base_lacks().map(|lack| (lack, Kind::BaseState));
+        let for_base = self.head.missing_base_states().map(|lack| (lack, Kind::BaseState));
         let wanted = lacks.into_iter().map(|lack| (lack, Kind::State)).chain(for_base);
         let shipments = [self.ship(wanted.filter(|(lack, _)| !self.silent.contains(&lack.group)))];
-        let draft =
-            Draft { author: self.author.clone(), shipments: &shipments, cuts: &[cut], overdue_ms: u64::MAX, ..draft };
+        let draft = PageDraft {
+            author: self.author.clone(),
+            shipments: &shipments,
+            cuts: &[cut],
+            overdue_ms: u64::MAX,
+            ..draft
+        };
         let next = self.head.next(draft).unwrap();
         assert_eq!(self.archive.commit(&next.page, Salt([0; 32])), Ok(Commit::Stored));
         self.head = next.head;
     }
 
-    fn ship(&self, wanted: impl Iterator<Item = (Lack, Kind)>) -> Shipment {
+    fn ship(&self, wanted: impl Iterator<Item = (MissingRange, Kind)>) -> Shipment {
         let (host, disk) = (self.cluster.member(0).host().unwrap(), self.cluster.disk(0));
         let logs = disk.recover().groups;
         let mut packer = Packer::new(self.archive.keys(), self.head.next_page(), Salt([1; 32])).with_part_bytes(4096);
-        for (Lack { group, incarnation, after, .. }, kind) in wanted {
+        for (MissingRange { group, incarnation, after, .. }, kind) in wanted {
             let (log, machine) =
                 (logs.iter().find(|log| log.key.group == group.0).unwrap(), host.machine(group).unwrap());
             if after > 0 && log.compacted <= after && !self.compacted.contains(&group) {

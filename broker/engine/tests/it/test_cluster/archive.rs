@@ -59,7 +59,7 @@ pub fn archive_settings() -> ArchiveSettings {
 impl Cluster {
     /// As [`Cluster::ready`], with an archive.
     pub fn archiving(count: usize, settings: ArchiveSettings) -> Cluster {
-        Cluster::blank_archiving(vec![MachineVersion::NEWEST; count], Budgets::default(), Some(settings)).founded()
+        Cluster::blank_archiving(vec![MachineVersion::NEWEST; count], Budgets::default(), Some(settings)).bootstrapped()
     }
 
     /// Opens the archive, for a test to read.

@@ -2,7 +2,7 @@
 
 use holdfast_archive::{Head, Piece, Reader, Target};
 use holdfast_engine::admin::{ArchiveState, ArchiveStatus};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Duration;
 use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
 
@@ -14,7 +14,7 @@ impl Cluster {
     }
 
     pub fn coordinator(&self) -> usize {
-        self.leader_of(GroupId::META).expect("the metadata are led")
+        self.leader_of(RaftGroupId::META).expect("the metadata are led")
     }
 
     pub fn archive_status(&self, at: usize) -> ArchiveStatus {
@@ -52,7 +52,7 @@ impl Cluster {
     }
 
     /// The number of messages in a group's queue at an exact point, settled or not; `None` if it has no queue.
-    pub fn archived_messages(&self, group: GroupId, target: &Target) -> Option<u64> {
+    pub fn archived_messages(&self, group: RaftGroupId, target: &Target) -> Option<u64> {
         let (archive, mut machine) = (self.archive(), None);
         let plan = archive.plan(&self.head(), target, false).expect("an exact point");
         plan.places.get(&group)?;

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use holdfast_engine::Input;
 use holdfast_journal::{
-    Batch, Checkpoint, CheckpointStored, EntryReader, GroupKey, HardState, Location, Op, ReadError, Recovered,
-    RecoveredEntry, RecoveredGroup, Upkeep, Written, WrittenRecord,
+    Batch, Checkpoint, CheckpointStored, EntryReader, HardState, Location, MaintenanceReport, Op, RaftGroupKey,
+    ReadError, Recovered, RecoveredEntry, RecoveredGroup, Written, WrittenRecord,
 };
 
 /// The payloads, and the records that refer to them. The offset of a location is an index into the payloads.
@@ -28,7 +28,7 @@ struct Contents {
     read_bytes: u64,
     checkpoint_bytes: usize,
     identity: Option<Bytes>,
-    groups: BTreeMap<GroupKey, RecoveredGroup>,
+    groups: BTreeMap<RaftGroupKey, RecoveredGroup>,
     /// The batches that wait, if the disk is stopped.
     stalled: Option<Vec<Batch>>,
 }
@@ -72,7 +72,7 @@ impl MemoryDisk {
     }
 
     /// Makes all payloads with this text unreadable. Returns the records that refer to them.
-    pub fn rot(&self, text: &str) -> Vec<(GroupKey, u64)> {
+    pub fn rot(&self, text: &str) -> Vec<(RaftGroupKey, u64)> {
         let mut contents = self.0.lock().expect("no panic holds it");
         let contents = &mut *contents;
         let holds_it = |payload: &Bytes| payload.windows(text.len()).any(|part| part == text.as_bytes());
@@ -101,18 +101,18 @@ impl MemoryDisk {
     pub fn write(&self, batch: Batch) -> [Input; 2] {
         let mut contents = self.0.lock().expect("no panic holds it");
         let mut written = Written { batch: batch.id, ..Written::default() };
-        let mut upkeep = Upkeep::default();
+        let mut maintenance = MaintenanceReport::default();
         for op in batch.ops {
-            if let Op::CheckpointAside { key, id, ref machine, .. } = op {
+            if let Op::BackgroundCheckpoint { key, id, ref machine, .. } = op {
                 contents.checkpoint_bytes += machine.len();
-                upkeep.checkpoints.push(CheckpointStored { key, id, stored: true });
+                maintenance.checkpoints.push(CheckpointStored { key, id, stored: true });
             }
             if let Op::ReadBack { key } = op {
-                upkeep.read_back.push((key, contents.group(key).checkpoint.clone()));
+                maintenance.read_back.push((key, contents.group(key).checkpoint.clone()));
             }
             contents.carry_out(op, &mut written);
         }
-        [Input::Written(written), Input::Upkeep(upkeep)]
+        [Input::Written(written), Input::Maintenance(maintenance)]
     }
 
     /// The records that a member finds on the disk when it starts.
@@ -135,7 +135,7 @@ impl Contents {
         location
     }
 
-    fn group(&mut self, key: GroupKey) -> &mut RecoveredGroup {
+    fn group(&mut self, key: RaftGroupKey) -> &mut RecoveredGroup {
         self.groups.entry(key).or_insert_with(|| RecoveredGroup { key, ..RecoveredGroup::default() })
     }
 
@@ -157,7 +157,7 @@ impl Contents {
             Op::HardState { key, term, vote, commit } => {
                 self.group(key).hard_state = Some(HardState { term, vote, commit });
             }
-            Op::CheckpointAside { key, index, term, conf, machine, .. } => {
+            Op::BackgroundCheckpoint { key, index, term, conf, machine, .. } => {
                 self.group(key).checkpoint = Some(Checkpoint { index, term, conf, machine });
             }
             Op::Checkpoint { key, index, term, conf, machine } => {

@@ -9,7 +9,7 @@ use holdfast_queue::ids::BootId;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::HostConfig;
 
-use holdfast_engine::backup::{HoldNews, HoldOrder, MemberEntry, MemberPart, PlaceEntry, StateEntry};
+use holdfast_engine::backup::{HoldCommand, HoldResult, MemberEntry, MemberPart, PlaceEntry, StateEntry};
 
 use super::{Client, Cluster, MemoryDisk, Running, address};
 
@@ -53,12 +53,12 @@ pub fn start(
 impl Cluster {
     /// Carries out an order about a hold, but keeps no files: the member only reports that it holds everything that it
     /// has applied.
-    pub fn hold(&mut self, at: usize, order: HoldOrder) {
-        if let (HoldOrder::Make { .. }, Some(unmade)) = (&order, &mut self.unmade) {
+    pub fn hold(&mut self, at: usize, order: HoldCommand) {
+        if let (HoldCommand::Make { .. }, Some(unmade)) = (&order, &mut self.unmade) {
             return unmade.push((at, order));
         }
         match &order {
-            HoldOrder::Make { barrier, member, places, .. } => {
+            HoldCommand::Make { barrier, member, places, .. } => {
                 let host = self.member(at).host().expect("it is in a cluster");
                 let state = StateEntry { machine_sha256: "sum".into(), queues: Vec::new() };
                 let applied = places.iter().filter(|place| host.applied(place.group) >= place.index);
@@ -67,18 +67,18 @@ impl Cluster {
                 let part = MemberPart { entry, whole };
                 let able = !self.unable_to_hold.contains(&at);
                 let part = if able { Ok(part.to_bytes()) } else { Err("its disk has no room".to_owned()) };
-                self.inputs.push_back((at, Input::Hold(HoldNews::Held { barrier: *barrier })));
-                let read = (at, Input::Hold(HoldNews::Described { barrier: *barrier, part }));
+                self.inputs.push_back((at, Input::Hold(HoldResult::Held { barrier: *barrier })));
+                let read = (at, Input::Hold(HoldResult::Described { barrier: *barrier, part }));
                 match &mut self.held_unread {
                     Some(unread) => unread.push(read),
                     None => self.inputs.push_back(read),
                 }
             }
-            HoldOrder::Store { barrier, .. } => {
-                let stored = HoldNews::Stored { barrier: *barrier, outcome: Ok(()) };
+            HoldCommand::Store { barrier, .. } => {
+                let stored = HoldResult::Stored { barrier: *barrier, outcome: Ok(()) };
                 self.inputs.push_back((at, Input::Hold(stored)));
             }
-            HoldOrder::Release { .. } => {}
+            HoldCommand::Release { .. } => {}
         }
         self.holds.push((at, order));
     }
@@ -117,7 +117,7 @@ impl Cluster {
             self.inputs.push_back((at, input));
             self.settle();
         }
-        self.mend();
+        self.repair();
     }
 
     /// Switches a member's machine off. The other members' links to it stay up until [`Cluster::reset_links`].
@@ -144,7 +144,7 @@ impl Cluster {
         self.inputs.push_back((client.at, Input::ClientWritten { conn: client.conn, total }));
     }
 
-    /// Breaks the links between two members until [`Cluster::mend`].
+    /// Breaks the links between two members until [`Cluster::repair`].
     pub fn cut(&mut self, one: usize, other: usize) {
         self.cuts.extend([(one, other), (other, one)]);
         let cut = |near: usize, far: usize| (near == one && far == other) || (near == other && far == one);
@@ -166,7 +166,7 @@ impl Cluster {
     }
 
     /// Lets all members reach each other again.
-    pub fn mend(&mut self) {
+    pub fn repair(&mut self) {
         self.cuts.clear();
         for at in 0..self.members.len() {
             self.dial(at);

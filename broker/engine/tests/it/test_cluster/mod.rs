@@ -3,16 +3,16 @@
 
 #![allow(dead_code, unused_imports)]
 
+mod amqp_methods;
 mod archive;
 mod archive_points;
+mod bandwidth_limits;
 mod client;
 mod disk;
 mod faults;
 pub mod kafka;
-mod lines;
 mod links;
 pub mod listeners;
-mod methods;
 pub mod recovery;
 mod regions;
 pub mod streams;
@@ -22,22 +22,22 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use holdfast_amqp_codec::FrameDecoder;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, AdminRequest, ExpectedMember, UserCredentials};
-use holdfast_engine::backup::HoldOrder;
+use holdfast_engine::backup::HoldCommand;
 use holdfast_engine::{
-    AdminRequestId, ArchiveSettings, Budgets, Compression, ConnId, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Member,
-    Output, Reading, RemoteOrder,
+    AdminRequestId, ArchiveSettings, Budgets, Compression, ConnId, FRAME_OVERHEAD_BYTES, Input, LinkId, LinkOrigin,
+    Member, Output, PayloadReadJob, RemoteCommand,
 };
 use holdfast_journal::Recovered;
 use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::{Duration, Instant};
 
+pub use amqp_methods::{bind, consume, declare, exchange, publish_frames};
 pub use archive::{TestArchive, archive_settings};
+use bandwidth_limits::Lines;
 pub use client::{Client, short};
 pub use disk::MemoryDisk;
-use lines::Lines;
 pub use links::parameter_name;
-pub use methods::{bind, consume, declare, exchange, publish_frames};
 pub use regions::Regions;
 
 struct Running {
@@ -92,18 +92,18 @@ pub struct Cluster {
     /// Links of running members to a machine that has lost power: each member, and its id of the link. These members
     /// have not noticed yet that the links are broken.
     silent: Vec<(usize, LinkId)>,
-    /// The largest body that clients publish. Frames between members may be larger by [`FRAME_ROOM_BYTES`].
+    /// The largest body that clients publish. Frames between members may be larger by [`FRAME_OVERHEAD_BYTES`].
     pub largest_body: usize,
     /// Members whose disks cannot hold files for a backup.
     pub unable_to_hold: Vec<usize>,
     /// If set, members are slow to read their held files, and their reports wait here.
     pub held_unread: Option<Vec<(usize, Input)>>,
     /// If set, orders to hold files are collected here, and not carried out.
-    pub unmade: Option<Vec<(usize, HoldOrder)>>,
+    pub unmade: Option<Vec<(usize, HoldCommand)>>,
     /// A member whose disk answers no reads now, and the reads that wait for it.
-    pub slow_reader: Option<(usize, Vec<Reading>)>,
+    pub slow_reader: Option<(usize, Vec<PayloadReadJob>)>,
     /// All orders about holds that members have carried out.
-    pub holds: Vec<(usize, HoldOrder)>,
+    pub holds: Vec<(usize, HoldCommand)>,
     /// If set, the jobs for Kafka clients are collected here instead of being run.
     pub kafka_jobs: Option<Vec<holdfast_engine::KafkaJob>>,
     pub archive: TestArchive,
@@ -116,7 +116,7 @@ pub struct Cluster {
     /// The data that paused clients have sent.
     unread: BTreeMap<(usize, ConnId), VecDeque<Bytes>>,
     /// What members have ordered about connections to other brokers, until [`Regions`] carries it out.
-    pub remote_orders: Vec<(usize, RemoteOrder)>,
+    pub remote_orders: Vec<(usize, RemoteCommand)>,
     /// The members whose connections to other regions are still to break.
     killed: Vec<usize>,
 }
@@ -207,15 +207,15 @@ impl Cluster {
     }
 
     pub fn ready_with(count: usize, budgets: Budgets) -> Cluster {
-        Cluster::blank_with(count, budgets).founded()
+        Cluster::blank_with(count, budgets).bootstrapped()
     }
 
     /// As [`Cluster::ready`], with builds that support these machine versions.
     pub fn ready_of(builds: Vec<MachineVersion>) -> Cluster {
-        Cluster::blank_of(builds, Budgets::default()).founded()
+        Cluster::blank_of(builds, Budgets::default()).bootstrapped()
     }
 
-    pub fn founded(mut self) -> Cluster {
+    pub fn bootstrapped(mut self) -> Cluster {
         let (count, cluster) = (self.members.len(), &mut self);
         let reply = cluster.bootstrap("c1");
         assert_eq!(reply, Ok(AdminReply::Done));
@@ -306,7 +306,7 @@ impl Cluster {
     }
 
     /// Moves the leadership of a group to this member.
-    pub fn lead(&mut self, group: GroupId, to: usize) {
+    pub fn lead(&mut self, group: RaftGroupId, to: usize) {
         let leader = self.leader_of(group).expect("led");
         if leader != to {
             let transfer = AdminAction::Transfer { group, to: format!("m{to}") };
@@ -315,7 +315,7 @@ impl Cluster {
         }
     }
 
-    pub fn leader_of(&self, group: GroupId) -> Option<usize> {
+    pub fn leader_of(&self, group: RaftGroupId) -> Option<usize> {
         (0..self.members.len()).find(|at| {
             let alive = self.members[*at].as_ref();
             alive.and_then(|running| running.member.host()).is_some_and(|host| host.is_leading(group))
@@ -399,7 +399,7 @@ impl Cluster {
             }
             Output::LinkSend { link, frame } => {
                 let bytes = frame.into_bytes();
-                let (len, limit) = (bytes.len(), self.largest_body + FRAME_ROOM_BYTES);
+                let (len, limit) = (bytes.len(), self.largest_body + FRAME_OVERHEAD_BYTES);
                 assert!(len <= limit, "m{at} sends a frame of {len} bytes: the node would drop it");
                 if let Some((to, link)) = self.links.get(&(at, link))
                     && !self.losses.iter().any(|(from, other, least)| (*from, *other) == (at, *to) && len >= *least)
@@ -468,7 +468,7 @@ impl Cluster {
         }
     }
 
-    fn read(&mut self, at: usize, reading: Reading) {
+    fn read(&mut self, at: usize, reading: PayloadReadJob) {
         let read = reading.run(&self.disks[at]);
         self.inputs.push_back((at, Input::Read(read)));
     }

@@ -3,13 +3,13 @@
 use holdfast_engine::admin::{AdminAction, AdminError, AdminReply};
 use holdfast_engine::queue_recovery::{QueuePlan, QueueScope};
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
 
 use super::{Client, Cluster};
 
-pub const QUEUE: GroupId = GroupId(1);
+pub const QUEUE: RaftGroupId = RaftGroupId(1);
 
 pub fn set_policy(cluster: &mut Cluster, replicas: i64, promote: &str) {
     let definition = Arguments::from([
@@ -89,9 +89,9 @@ pub fn two_of_three_away(promote: &str) -> TwoAway {
     for at in state.away {
         cluster.kill(at);
     }
-    cluster.wait("the metadata are led", |cluster| cluster.leader_of(GroupId::META).is_some());
+    cluster.wait("the metadata are led", |cluster| cluster.leader_of(RaftGroupId::META).is_some());
     cluster.run(Duration::from_secs(2));
-    cluster.lead(GroupId::META, state.coordinator);
+    cluster.lead(RaftGroupId::META, state.coordinator);
     cluster.run(Duration::from_secs(1));
     state
 }

@@ -9,10 +9,10 @@ use std::ops::{Index, IndexMut};
 
 use bytes::Bytes;
 use holdfast_engine::admin::AdminReply;
-use holdfast_engine::{Input, RemoteId, RemoteNews, RemoteOrder};
+use holdfast_engine::{Input, RemoteCommand, RemoteEvent, RemoteId};
 use holdfast_queue::time::Duration;
-use holdfast_shovel::guard::Standing;
-use holdfast_shovel::status::Trouble;
+use holdfast_shovel::egress_guard::AuthorRole;
+use holdfast_shovel::status::Problem;
 use holdfast_shovel::uri::Uri;
 
 use super::{Client, Cluster};
@@ -38,7 +38,7 @@ pub struct Regions {
     /// `(from, to)`: bytes in this direction wait, on connections that either region has dialled.
     pub stalled: Vec<(usize, usize)>,
     /// Every dial: its region and member, URI and standing.
-    pub dials: Vec<(usize, usize, Uri, Standing)>,
+    pub dials: Vec<(usize, usize, Uri, AuthorRole)>,
 }
 
 impl Index<usize> for Regions {
@@ -56,17 +56,17 @@ impl IndexMut<usize> for Regions {
 }
 
 fn closed(id: RemoteId, cause: &str) -> Input {
-    Input::Remote(RemoteNews::Closed { id, trouble: Trouble { cause: cause.into(), advice: "mend it".into() } })
+    Input::Remote(RemoteEvent::Closed { id, problem: Problem { cause: cause.into(), advice: "mend it".into() } })
 }
 
 impl Regions {
     /// Ready clusters with so many members.
     pub fn ready(sizes: &[usize]) -> Regions {
-        Regions::founded(sizes.iter().map(|size| Cluster::blank(*size)).collect())
+        Regions::bootstrapped(sizes.iter().map(|size| Cluster::blank(*size)).collect())
     }
 
     /// Founds blank clusters.
-    pub fn founded(mut clusters: Vec<Cluster>) -> Regions {
+    pub fn bootstrapped(mut clusters: Vec<Cluster>) -> Regions {
         for (region, cluster) in clusters.iter_mut().enumerate() {
             assert_eq!(cluster.bootstrap(&format!("r{region}")), Ok(AdminReply::Done));
             cluster.wait("all members are ready", |it| (0..it.size()).all(|at| it.member(at).ready()));
@@ -90,7 +90,7 @@ impl Regions {
     }
 
     /// Ends all cuts and stalls.
-    pub fn mend(&mut self) {
+    pub fn repair(&mut self) {
         self.cuts.clear();
         self.stalled.clear();
     }
@@ -153,21 +153,21 @@ impl Regions {
         self.connections.keys().copied().collect::<Vec<_>>().into_iter().fold(any, |any, near| any | self.pass(near))
     }
 
-    fn carry_out(&mut self, region: usize, at: usize, order: RemoteOrder) {
-        let (RemoteOrder::Dial { id, .. }
-        | RemoteOrder::Send { id, .. }
-        | RemoteOrder::Pause { id, .. }
-        | RemoteOrder::Close { id }) = order;
+    fn carry_out(&mut self, region: usize, at: usize, order: RemoteCommand) {
+        let (RemoteCommand::Dial { id, .. }
+        | RemoteCommand::Send { id, .. }
+        | RemoteCommand::Pause { id, .. }
+        | RemoteCommand::Close { id }) = order;
         match (order, self.connections.get_mut(&(region, at, id))) {
-            (RemoteOrder::Dial { uri, standing, .. }, _) => self.dial((region, at, id), *uri, standing),
-            (RemoteOrder::Send { bytes, .. }, Some(connection)) => connection.unsent.push_back(bytes),
-            (RemoteOrder::Pause { paused, .. }, Some(connection)) => connection.is_paused = paused,
-            (RemoteOrder::Close { .. }, Some(connection)) => connection.is_closed = true,
+            (RemoteCommand::Dial { uri, standing, .. }, _) => self.dial((region, at, id), *uri, standing),
+            (RemoteCommand::Send { bytes, .. }, Some(connection)) => connection.unsent.push_back(bytes),
+            (RemoteCommand::Pause { paused, .. }, Some(connection)) => connection.is_paused = paused,
+            (RemoteCommand::Close { .. }, Some(connection)) => connection.is_closed = true,
             (_, None) => {}
         }
     }
 
-    fn dial(&mut self, (region, at, id): Near, uri: Uri, standing: Standing) {
+    fn dial(&mut self, (region, at, id): Near, uri: Uri, standing: AuthorRole) {
         let host = uri.host.clone().expect("only remote ends are dialled");
         self.dials.push((region, at, uri, standing));
         let members =
@@ -179,7 +179,7 @@ impl Regions {
         let connection =
             Connection { region: other, far, unsent: VecDeque::new(), written: 0, is_paused: false, is_closed: false };
         self.connections.insert((region, at, id), connection);
-        self[region].input(at, Input::Remote(RemoteNews::Connected { id, password: None }));
+        self[region].input(at, Input::Remote(RemoteEvent::Connected { id, password: None }));
     }
 
     /// Passes the bytes of one connection in both directions, or its end. Returns true if there was anything.
@@ -193,14 +193,14 @@ impl Regions {
                 it.written += bytes.len() as u64;
                 it.far.send_bytes(cluster, bytes);
             }
-            news.push(Input::Remote(RemoteNews::Written { id, total: it.written }));
+            news.push(Input::Remote(RemoteEvent::Written { id, total: it.written }));
         } else if can_send && it.is_closed {
             cluster.input(end.0, Input::ClientClosed { conn: end.1 });
             return connections.remove(&near).is_some();
         }
         if !it.is_paused && !stalled.contains(&(it.region, region)) {
             let pieces = cluster.to_clients.remove(&end).unwrap_or_default();
-            news.extend(pieces.into_iter().map(|bytes| Input::Remote(RemoteNews::Bytes { id, bytes })));
+            news.extend(pieces.into_iter().map(|bytes| Input::Remote(RemoteEvent::Bytes { id, bytes })));
             if it.far.is_closed(cluster) {
                 news.push(closed(id, "the other broker has closed the connection"));
                 connections.remove(&near);

@@ -5,25 +5,25 @@ use std::path::PathBuf;
 
 use clap::Args;
 use holdfast_admin::{Encoded, Health, LostProgress, calls};
-use holdfast_archive::{Standing, Target};
+use holdfast_archive::{ArchiveOwnership, Target};
 use holdfast_journal::{JournalReader, RealFileSystem};
 use holdfast_queue::codec::Codec;
 use holdfast_queue::meta::{MetaMachine, QueueInfo};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_recovery::restore::{Failover, LostKind, LostQueue, Selection, listed, metadata_at};
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::in_place::{failover_in, is_tail_whole};
-use super::left_out::LeftOut;
 use super::options::{StoreArgs, failure};
-use super::point::Chosen;
+use super::recovery_point::ChosenPoint;
+use super::restore_in_place::{failover_in, is_tail_complete};
+use super::skipped_messages::SkippedMessages;
 use super::work_dir::WorkDir;
 use super::{point_text, print};
-use crate::backup::loader::STEP_BYTES;
 use crate::backup::restore::Format;
-use crate::members::{ClusterArgs, Members, RETRY_EVERY, small_runtime};
+use crate::backup::restore_client::STEP_BYTES;
+use crate::cluster_client::{ClusterArgs, ClusterClient, RETRY_EVERY, small_runtime};
 
 /// Kubernetes keeps this much of a pod's result.
 const RESULT_BYTES: usize = 4096;
@@ -133,9 +133,9 @@ impl Transfer {
     }
 
     /// Sends what the queue had room for at the last step.
-    async fn step(&mut self, members: &mut Members) -> Result<(), Failure> {
+    async fn step(&mut self, members: &mut ClusterClient) -> Result<(), Failure> {
         let body = self.lost.batch(&self.progress, STEP_BYTES).map_err(failure)?.to_bytes();
-        self.progress = members.ask(|| calls::AppendLost { body: Encoded(body.clone()) }).await?;
+        self.progress = members.call(|| calls::AppendLost { body: Encoded(body.clone()) }).await?;
         Ok(())
     }
 
@@ -170,7 +170,7 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
     check_version(&target)?;
     let (archive, head) = args.store.open(&args.archive, &Target::Latest)?;
     let (promoted, last) = failover_in(&archive, &head, args.allow_partial)?;
-    if let Standing::Claimed { claim, .. } = &head.standing
+    if let ArchiveOwnership::Claimed { claim, .. } = &head.ownership
         && !continues(&target, &claim.successor, &metadata_at(&archive, &promoted).map_err(failure)?)
     {
         let (id, name) = (target.cluster_id.unwrap_or_default(), claim.name.escape_debug());
@@ -186,7 +186,7 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
     let meta = metadata_at(&archive, &last).map_err(failure)?;
     let failover = Failover { archive: &archive, promoted: &promoted, last: &last, meta: &meta };
     let is_wanted = |group| failover.queues().any(|(_, info, of)| of == group && args.wants(info));
-    let chosen = Chosen::new(&last, &meta, is_wanted).accept(args.allow_partial)?;
+    let chosen = ChosenPoint::new(&last, &meta, is_wanted).accept(args.allow_partial)?;
     args.check_names(&failover)?;
     let dirs = [WorkDir::within(args.work_dir.as_deref())?, WorkDir::within(args.work_dir.as_deref())?];
     let lost = failover.lost([dirs[0].journal()?, dirs[1].journal()?], |info| args.wants(info)).map_err(failure)?;
@@ -215,7 +215,7 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
         "messages": lost - pending,
         "appended": appended,
         "lostMessages": {
-            "lost": lost, "pending": pending, "tailIncomplete": !is_tail_whole(&head),
+            "lost": lost, "pending": pending, "tailIncomplete": !is_tail_complete(&head),
             "queueCount": all.len(), "queues": list,
         },
     });
@@ -225,7 +225,7 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
     if all.iter().any(|it| it.has_transactions) && (args.queue.is_some() || args.skip_missing || args.allow_partial) {
         in_words += "\nwith --queue, --skip-missing or --allow-partial, a transaction can return in part";
     }
-    if !is_tail_whole(&head) {
+    if !is_tail_complete(&head) {
         in_words += "\nthe former primary may have more: repeat this once it has archived all";
     }
     print([if args.output == Format::Json { result.to_string() } else { in_words }]);
@@ -241,8 +241,8 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
 /// the successor began.
 fn continues(target: &Health, successor: &str, inherited: &MetaMachine) -> bool {
     // Older clusters recorded no ancestors. But each descendant numbers its members above those of its ancestors.
-    let founder = inherited.last_numbers().0.0 + 1;
-    let may_descend = || target.members.iter().filter_map(|member| member.id).min() > Some(founder);
+    let bootstrap_member = inherited.last_numbers().0.0 + 1;
+    let may_descend = || target.members.iter().filter_map(|member| member.id).min() > Some(bootstrap_member);
     target.cluster_id.iter().chain(&target.ancestors).any(|id| id == successor)
         || (inherited.version() < MachineVersion::ANCESTORS && may_descend())
 }
@@ -251,14 +251,14 @@ fn continues(target: &Health, successor: &str, inherited: &MetaMachine) -> bool 
 async fn plan(
     all: Vec<LostQueue<JournalReader<RealFileSystem>>>,
     args: &LostArgs,
-    members: &mut Members,
-) -> Result<(Vec<Transfer>, LeftOut), Failure> {
-    let (mut transfers, mut left_out) = (Vec::new(), LeftOut::default());
+    members: &mut ClusterClient,
+) -> Result<(Vec<Transfer>, SkippedMessages), Failure> {
+    let (mut transfers, mut left_out) = (Vec::new(), SkippedMessages::default());
     for mut lost in all {
         let (selection, mut earlier) = (args.selection(&lost), Vec::new());
         for each in Selection::EACH.into_iter().filter(|it| lost.has_had_transactions || Some(*it) == selection) {
-            let body = lost.question(each).to_bytes();
-            earlier.push((each, members.ask(|| calls::AppendLost { body: Encoded(body.clone()) }).await?));
+            let body = lost.progress_query(each).to_bytes();
+            earlier.push((each, members.call(|| calls::AppendLost { body: Encoded(body.clone()) }).await?));
         }
         let name = format!("'{}' in vhost '{}'", lost.name.escape_debug(), lost.vhost.escape_debug());
         if matches!(selection, None | Some(Selection::Transactional))
@@ -288,7 +288,7 @@ fn check_version(target: &Health) -> Result<(), Failure> {
 }
 
 /// The queues take turns, so that a full one does not hold up the others.
-async fn append(all: &mut [Transfer], members: &mut Members) -> Result<(), Failure> {
+async fn append(all: &mut [Transfer], members: &mut ClusterClient) -> Result<(), Failure> {
     let mut last_progress = Instant::now();
     while all.iter().any(Transfer::is_open) {
         let mut has_progress = false;
@@ -303,7 +303,7 @@ async fn append(all: &mut [Transfer], members: &mut Members) -> Result<(), Failu
         }
         let full: Vec<String> = all.iter().filter(|it| it.is_open()).map(Transfer::name).collect();
         let problem = format!("waiting at the length limit of {}", listed(&full));
-        if last_progress.elapsed() >= members.attempts.patience {
+        if last_progress.elapsed() >= members.attempts.timeout {
             return Err(Failure::new(ExitKind::Temporary, problem, "consume messages or raise the limit, and repeat"));
         }
         members.attempts.failed(&problem);

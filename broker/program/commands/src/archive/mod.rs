@@ -3,25 +3,25 @@
 //! | file | holds |
 //! |---|---|
 //! | `options` | the options that name a store and a point |
-//! | `point` | what a restore says about its point, and when it refuses one |
-//! | `listing` | `archive list` and `archive verify`, which read only the store |
-//! | `writer` | `archive backup`, `release` and `hand-over`, which ask the cluster that writes the archive |
-//! | `demotion` | `archive check-demotion`: may a former primary drop its data? |
+//! | `recovery_point` | what a restore says about its point, and when it refuses one |
+//! | `list_verify` | `archive list` and `archive verify`, which read only the store |
+//! | `backup_and_handover` | `archive backup`, `release` and `hand-over`, which ask the cluster that writes the archive |
+//! | `check_demotion` | `archive check-demotion`: may a former primary drop its data? |
 //! | `standby` | `standby status`, `promote` and `cancel` |
-//! | `in_place` | `restore queue` and `restore vhost` with `--archive` |
-//! | `lost_messages`, `left_out` | `restore lost-messages`; what it appends only on request |
+//! | `restore_in_place` | `restore queue` and `restore vhost` with `--archive` |
+//! | `lost_messages`, `skipped_messages` | `restore lost-messages`; what it appends only on request |
 //! | `work_dir` | where they keep what they have read |
 
-mod demotion;
-pub(crate) mod in_place;
-mod left_out;
-mod listing;
+mod backup_and_handover;
+mod check_demotion;
+mod list_verify;
 pub(crate) mod lost_messages;
 pub(crate) mod options;
-pub(crate) mod point;
+pub(crate) mod recovery_point;
+pub(crate) mod restore_in_place;
+mod skipped_messages;
 pub mod standby;
 mod work_dir;
-mod writer;
 
 use std::fmt::Display;
 use std::io::Write;
@@ -29,40 +29,40 @@ use std::io::Write;
 use clap::Subcommand;
 use holdfast_admin::{ArchivePoint, NamedQueues};
 use holdfast_archive::time_text;
-use holdfast_server::failure::Failure;
+use holdfast_server::fatal_error::Failure;
 
-use crate::members::small_runtime;
+use crate::cluster_client::small_runtime;
 
 /// The subcommands of `archive`.
 #[derive(Debug, Subcommand)]
 pub enum ArchiveCommand {
     /// Show the point-in-time recovery window, gaps and backups, and which standby has taken over.
-    List(listing::ListArgs),
+    List(list_verify::ListArgs),
     /// Read every object that the archive keeps, and name those that are damaged or missing.
-    Verify(listing::ListArgs),
+    Verify(list_verify::ListArgs),
     /// Back up a running cluster to its archive, and wait until that completes. The backup is kept until it is
     /// released.
-    Backup(writer::BackupArgs),
+    Backup(backup_and_handover::BackupArgs),
     /// Let the retention of a running cluster remove a backup from its archive.
-    Release(writer::ReleaseArgs),
+    Release(backup_and_handover::ReleaseArgs),
     /// Make a running cluster close its clients and store a last point, so that a standby takes over without a loss.
-    HandOver(writer::HandOverArgs),
+    HandOver(backup_and_handover::HandOverArgs),
     /// Check that a former primary can drop its data and follow its successor. It only reads the two archives.
-    CheckDemotion(demotion::CheckArgs),
+    CheckDemotion(check_demotion::CheckArgs),
 }
 
 /// Runs the command.
 ///
 /// # Errors
-/// See [`holdfast_server::failure::ExitKind`].
+/// See [`holdfast_server::fatal_error::ExitKind`].
 pub fn archive(command: &ArchiveCommand) -> Result<(), Failure> {
     match command {
-        ArchiveCommand::List(args) => listing::list(args),
-        ArchiveCommand::Verify(args) => listing::verify(args),
-        ArchiveCommand::Backup(args) => small_runtime()?.block_on(writer::backup(args)),
-        ArchiveCommand::Release(args) => small_runtime()?.block_on(writer::release(args)),
-        ArchiveCommand::CheckDemotion(args) => demotion::check(args),
-        ArchiveCommand::HandOver(args) => small_runtime()?.block_on(writer::hand_over(args)),
+        ArchiveCommand::List(args) => list_verify::list(args),
+        ArchiveCommand::Verify(args) => list_verify::verify(args),
+        ArchiveCommand::Backup(args) => small_runtime()?.block_on(backup_and_handover::backup(args)),
+        ArchiveCommand::Release(args) => small_runtime()?.block_on(backup_and_handover::release(args)),
+        ArchiveCommand::CheckDemotion(args) => check_demotion::check(args),
+        ArchiveCommand::HandOver(args) => small_runtime()?.block_on(backup_and_handover::hand_over(args)),
     }
 }
 

@@ -4,19 +4,19 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use holdfast_archive::{Archive, Error, Head, Keys, Mark, Plan, Salvaged, Standing, Target, time_text};
+use holdfast_archive::{Archive, ArchiveOwnership, Error, Head, Keys, Plan, PointRef, Salvaged, Target, time_text};
 use holdfast_recovery::restore::SourceError;
-use holdfast_server::backup::from_archive::failure_of;
+use holdfast_server::backup::restore_from_archive::failure_of;
 use holdfast_server::clock::wall_ms;
-use holdfast_server::failure::{ExitKind, Failure};
-use holdfast_store::{AddressingStyle, Credentials, Encryption, Patience, Settings, SettingsError};
+use holdfast_server::fatal_error::{ExitKind, Failure};
+use holdfast_store::{AddressingStyle, Credentials, Encryption, ReadRetry, Settings, SettingsError};
 use jiff::Timestamp;
 
 /// How long after a time the store may still lack its point, although the cluster runs.
 const STORED_WITHIN_MS: u64 = 30_000;
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A restore or a verification makes tens of thousands of requests, and must not end for one of them.
-pub const PATIENCE: Patience = Patience {
+pub const TIMEOUT: ReadRetry = ReadRetry {
     limit: Duration::from_secs(300),
     report: |error| eprintln!("{error}; trying again for up to 5 minutes"),
 };
@@ -78,7 +78,7 @@ impl StoreArgs {
 
     /// Opens an archive with a head from which `target` can be restored. It blocks.
     pub fn open(&self, url: &str, target: &Target) -> Result<(Archive, Head), Failure> {
-        let (archive, found) = self.salvage(url, Some(PATIENCE))?;
+        let (archive, found) = self.salvage(url, Some(TIMEOUT))?;
         let (last, damage) = (found.head.last(), found.damage.clone());
         let head: Head = found.head_for(target).map_err(|damage| ends_early(damage, last))?;
         if let Some(damage) = damage {
@@ -88,9 +88,9 @@ impl StoreArgs {
     }
 
     /// Opens an archive that has pages, as far as they can be read. It blocks.
-    pub fn salvage(&self, url: &str, patience: Option<Patience>) -> Result<(Archive, Salvaged), Failure> {
+    pub fn salvage(&self, url: &str, timeout: Option<ReadRetry>) -> Result<(Archive, Salvaged), Failure> {
         let keys = self.encryption(None).map_or(Ok(Keys::default()), |it| it.read()).map_err(unusable)?;
-        let archive = Archive::new(self.settings(url)?.open_with(patience).map_err(unusable)?, keys);
+        let archive = Archive::new(self.settings(url)?.open_with(timeout).map_err(unusable)?, keys);
         match archive.salvage().map_err(failure)? {
             found if found.head.page > 0 => Ok((archive, found)),
             _ => Err(Failure::new(
@@ -102,7 +102,7 @@ impl StoreArgs {
     }
 
     /// The same options for another command.
-    pub fn words(&self) -> Vec<String> {
+    pub fn to_arguments(&self) -> Vec<String> {
         let path = |path: &Option<PathBuf>| path.clone().map(|path| absolute(path).display().to_string());
         let values = [
             ("--region", self.region.clone()),
@@ -177,11 +177,11 @@ impl TargetArgs {
             ));
         }
         let mut is_told = false;
-        while !is_stored(head) && head.standing == Standing::Open && wall_ms() < time_ms + STORED_WITHIN_MS {
+        while !is_stored(head) && head.ownership == ArchiveOwnership::Open && wall_ms() < time_ms + STORED_WITHIN_MS {
             if !std::mem::replace(&mut is_told, true) {
                 eprintln!("waiting until the archive has {}", time_text(time_ms));
             }
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
             archive.follow(head).map_err(failure)?;
         }
         Ok(())
@@ -209,7 +209,7 @@ pub(crate) fn parse_time(text: &str) -> Result<u64, InvalidTime> {
 }
 
 /// What a command ends with if it needs the pages after the point `last`, which cannot be read.
-pub fn ends_early(damage: Error, last: Option<Mark>) -> Failure {
+pub fn ends_early(damage: Error, last: Option<PointRef>) -> Failure {
     let is_lost: bool = matches!(damage, Error::Damaged { .. } | Error::Missing { .. });
     let mut failure: Failure = failure(damage);
     if is_lost {

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use holdfast_admin::{
-    ApplySourceRequest, Bootstrap, Credentials, ExpectedMember, Promotion, SourceOrder, SourceProgress, SourceStage,
-    SourceTrouble, Until, calls,
+    ApplySourceRequest, Bootstrap, Credentials, ExpectedMember, Promotion, SourceOrder, SourceProblem, SourceProgress,
+    SourceStage, Until, calls,
 };
 use holdfast_archive::time_text;
 use holdfast_queue::meta;
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::{print, queues_text, reported_point_text};
-use crate::backup::push::AccessArgs;
 use crate::backup::restore::{Format, parse_member};
-use crate::members::{Members, small_runtime};
+use crate::backup::restore_push::AccessArgs;
+use crate::cluster_client::{ClusterClient, small_runtime};
 
 /// A promoted member answers only for a moment before its process ends.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The subcommands of `standby`.
 #[derive(Debug, Subcommand)]
@@ -86,9 +86,9 @@ pub fn standby(command: &StandbyCommand) -> Result<(), Failure> {
         StandbyCommand::Status(args) | StandbyCommand::Cancel(args) => &args.standby,
         StandbyCommand::Promote(args) => &args.standby,
     };
-    let mut member = Members::new(std::slice::from_ref(&standby.to), &standby.access)?;
+    let mut member = ClusterClient::new(std::slice::from_ref(&standby.to), &standby.access)?;
     let progress = small_runtime()?.block_on(async {
-        let progress = member.ask(|| calls::GetSource {}).await?;
+        let progress = member.call(|| calls::GetSource {}).await?;
         let follows = progress.order.as_ref().is_some_and(|order| order.until == Until::Promoted);
         if !follows && progress.promotion.is_none() {
             let remedy = "give the member with `source.standby: true` in its configuration and an empty directory";
@@ -105,19 +105,19 @@ pub fn standby(command: &StandbyCommand) -> Result<(), Failure> {
     })?;
     match standby.output {
         Format::Json => print([json!(progress)]),
-        Format::Text => print(in_words(&progress)),
+        Format::Text => print(as_text(&progress)),
     }
     Ok(())
 }
 
-async fn promote(args: &PromoteArgs, member: &mut Members) -> Result<SourceProgress, Failure> {
+async fn promote(args: &PromoteArgs, member: &mut ClusterClient) -> Result<SourceProgress, Failure> {
     let body = request(args);
-    let mut progress = member.ask(|| calls::ApplySource { body: body.clone() }).await?;
+    let mut progress = member.call(|| calls::ApplySource { body: body.clone() }).await?;
     let (mut since, mut bytes_read) = (Instant::now(), progress.bytes_read);
     while progress.stage != SourceStage::Done {
         let why = progress.message.clone().unwrap_or("it is founding the cluster".into());
         let refused = |remedy| Failure::new(ExitKind::Data, format!("the standby is not promoted: {why}"), remedy);
-        if progress.trouble == Some(SourceTrouble::NeedsAllowPartial) {
+        if progress.trouble == Some(SourceProblem::NeedsAllowPartial) {
             cancel(member).await?;
             return Err(refused("add --allow-partial to accept that"));
         }
@@ -129,19 +129,19 @@ async fn promote(args: &PromoteArgs, member: &mut Members) -> Result<SourceProgr
         } else if progress.bytes_read != bytes_read {
             (since, bytes_read) = (Instant::now(), progress.bytes_read);
         }
-        if since.elapsed() >= member.attempts.patience {
+        if since.elapsed() >= member.attempts.timeout {
             let remedy = "it keeps trying until `standby cancel`; run the command again to wait longer";
             return Err(Failure::new(ExitKind::Temporary, format!("the standby is not promoted yet: {why}"), remedy));
         }
-        sleep(LOOK_EVERY).await;
-        progress = member.ask(|| calls::GetSource {}).await?;
+        sleep(POLL_INTERVAL).await;
+        progress = member.call(|| calls::GetSource {}).await?;
     }
     Ok(progress)
 }
 
-async fn cancel(member: &mut Members) -> Result<SourceProgress, Failure> {
+async fn cancel(member: &mut ClusterClient) -> Result<SourceProgress, Failure> {
     let body = SourceOrder { until: Until::Promoted, allow_partial: false, cancel_promotion: true };
-    member.ask(|| calls::ReadSource { body: body.clone() }).await
+    member.call(|| calls::ReadSource { body: body.clone() }).await
 }
 
 fn request(args: &PromoteArgs) -> ApplySourceRequest {
@@ -167,7 +167,7 @@ fn request(args: &PromoteArgs) -> ApplySourceRequest {
     ApplySourceRequest { bootstrap, promotion: Some(promotion), name, allow_partial }
 }
 
-fn in_words(progress: &SourceProgress) -> Vec<String> {
+fn as_text(progress: &SourceProgress) -> Vec<String> {
     let point = reported_point_text(progress.point);
     let source = progress.source_cluster_id.as_deref().unwrap_or("the archive");
     let mut lines = match progress.stage {

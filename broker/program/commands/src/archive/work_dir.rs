@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use holdfast_journal::{Journal, JournalConfig, RealFileSystem};
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use rustix::fs::{FlockOperation, flock};
 
 const PREFIX: &str = "holdfast-restore-";

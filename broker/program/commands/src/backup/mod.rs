@@ -1,11 +1,11 @@
 //! Commands that verify a backup, or restore from one.
 
-mod from_copies;
-pub(crate) mod in_place;
-pub(crate) mod loader;
-mod origin;
-pub(crate) mod push;
 pub mod restore;
-pub(crate) mod stream_loader;
-pub(crate) mod streams;
+pub(crate) mod restore_client;
+mod restore_from_files;
+pub(crate) mod restore_in_place;
+pub(crate) mod restore_push;
+mod source_options;
+pub(crate) mod stream_restore;
+pub(crate) mod stream_selection;
 pub(crate) mod verify;

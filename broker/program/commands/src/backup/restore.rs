@@ -11,24 +11,24 @@ use holdfast_engine::identity::MemberUuid;
 use holdfast_journal::RealFileSystem;
 use holdfast_queue::meta::ExpectedMember;
 use holdfast_recovery::restore::{HoldCopy, NewCluster, Restored, metadata_at};
-use holdfast_server::backup::from_archive;
-use holdfast_server::backup::hold_dirs::{hold_in, member_of, sha256_hex};
-use holdfast_server::backup::restored_journal::{RestoreRecord, prepare, put_in_place, refuse_used, tidy};
+use holdfast_server::backup::hold_copies::{hold_in, member_of, sha256_hex};
+use holdfast_server::backup::restore_from_archive;
+use holdfast_server::backup::restored_journal::{RestoreRecord, clean_up, install, prepare, refuse_used};
 use holdfast_server::clock::{random_u64, random_u128};
 use holdfast_server::config::{host_and_port, without_scheme};
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::storage::data_dir::DataDir;
 use serde_json::json;
 
 use crate::archive::lost_messages::{LostArgs, restore_lost};
 use crate::archive::options::failure;
-use crate::archive::point::{Chosen, described};
-use crate::backup::in_place::{
+use crate::archive::recovery_point::{ChosenPoint, described};
+use crate::backup::restore_in_place::{
     AbandonArgs, QueueArgs, TopicArgs, VhostArgs, abandon, restore_queue, restore_topic, restore_vhost,
 };
-use crate::backup::origin::OriginArgs;
-use crate::backup::push::{PushArgs, push};
-use crate::members::small_runtime;
+use crate::backup::restore_push::{PushArgs, push};
+use crate::backup::source_options::OriginArgs;
+use crate::cluster_client::small_runtime;
 
 /// The subcommands of `restore`.
 #[derive(Debug, Subcommand)]
@@ -175,15 +175,15 @@ fn build_from_archive(url: &str, args: &BuildArgs) -> Result<(), Failure> {
         return Err(Failure::new(ExitKind::Config, problem, "give another --cluster-id"));
     }
     let meta = metadata_at(&archive, &plan).map_err(failure)?;
-    let chosen = Chosen::new(&plan, &meta, |_| true).accept(target.allow_partial)?;
+    let chosen = ChosenPoint::new(&plan, &meta, |_| true).accept(target.allow_partial)?;
     let (dir, new) = new_cluster(args)?;
-    let restored = from_archive::build(dir.path(), &archive, &plan, &new)?;
+    let restored = restore_from_archive::build(dir.path(), &archive, &plan, &new)?;
     let mut result = as_json(&restored, &target.backup_name(&plan), &new);
     let mut summary = summary(&restored, &described(&plan), dir.path());
     chosen.add_to(&mut result, &mut summary);
     match args.output {
         Format::Json => println!("{result:#}"),
-        Format::Text => print!("{summary}\n{}", in_words(&restored, &new)),
+        Format::Text => print!("{summary}\n{}", as_text(&restored, &new)),
     }
     Ok(())
 }
@@ -198,13 +198,13 @@ fn build_from_copies(args: &BuildArgs) -> Result<(), Failure> {
         cluster_id: new.cluster_id.clone(),
     };
     let restored = prepare(dir.path(), &manifest, &copies, &new, &record)?;
-    put_in_place(dir.path())?;
-    tidy(dir.path())?;
+    install(dir.path())?;
+    clean_up(dir.path())?;
     match args.output {
         Format::Json => println!("{:#}", as_json(&restored, &manifest.id, &new)),
         Format::Text => {
             let summary = summary(&restored, &format!("backup {}", manifest.id), dir.path());
-            print!("{summary}, from the copies of {}\n{}", restored.read.join(", "), in_words(&restored, &new));
+            print!("{summary}, from the copies of {}\n{}", restored.read.join(", "), as_text(&restored, &new));
         }
     }
     Ok(())
@@ -240,7 +240,7 @@ fn summary(Restored { queues, messages, message_bytes, .. }: &Restored, source: 
     format!("{queues} queues with {messages} messages ({message_bytes} bytes) of {source} are in {}", dir.display())
 }
 
-fn in_words(restored: &Restored, new: &NewCluster) -> String {
+fn as_text(restored: &Restored, new: &NewCluster) -> String {
     let mut out = String::new();
     for problem in &restored.damaged {
         out.push_str(&format!("not used, since it is damaged: {problem}\n"));

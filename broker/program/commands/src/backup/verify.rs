@@ -5,8 +5,8 @@ use std::path::Path;
 
 use holdfast_engine::backup::{Manifest, MemberEntry};
 use holdfast_recovery::holds::{Problem, verify as verify_hold};
-use holdfast_server::backup::hold_dirs::{hold_in, member_of, read_manifest};
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::backup::hold_copies::{hold_in, member_of, read_manifest};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::json;
 
 /// Compares the copy in `dir` with the manifest, and prints each difference to standard output.

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use holdfast_server::config::archive::{ArchiveConfig, SourceConfig};
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 
 use crate::archive::options::{StoreArgs, unusable};
 
@@ -42,7 +42,7 @@ impl ArchiveArgs {
     pub fn prepare(&self) -> Result<Archives, Failure> {
         let source = self.standby_of.as_deref().map(|url| self.store.settings(url)).transpose()?;
         let own = self.archive.as_deref().map(|url| self.store.settings(url)).transpose()?;
-        let (options, encryption) = (self.store.words(), self.store.encryption(self.active_key.clone()));
+        let (options, encryption) = (self.store.to_arguments(), self.store.encryption(self.active_key.clone()));
         let refused = |problem: String, remedy: &str| Err(Failure::new(ExitKind::Config, problem, remedy));
         if let Some(option) = options.first().filter(|_| own.is_none() && source.is_none()) {
             return refused(format!("{option} is an option of an archive"), "add --archive or --standby-of");

@@ -1,12 +1,12 @@
 //! `holdfast-broker dev`: a cluster on one machine, with a process for each member.
 
-mod addresses;
 mod archives;
-mod dialects;
-mod layout;
+mod client_addresses;
+mod cluster_layout;
+mod example_commands;
 mod member_logs;
+mod protocol_listeners;
 mod supervisor;
-mod tour;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -14,11 +14,11 @@ use std::time::Duration;
 
 use clap::Args;
 use holdfast_server::config::shovels::ShovelsConfig;
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::storage::data_dir::DataDir;
 
 use archives::ArchiveArgs;
-use layout::Layout;
+use cluster_layout::Layout;
 use supervisor::Supervisor;
 
 /// The options of `dev`.
@@ -47,7 +47,7 @@ pub struct DevArgs {
     pub respawn: bool,
     /// Listeners that must start, separated by commas, on ports counted from --port. MQTT and STOMP also start
     /// without it, if their ports are free. Without a login, their clients on loopback are `guest`.
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = dialects::names())]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = protocol_listeners::names())]
     pub listeners: Vec<String>,
     #[command(flatten)]
     archives: ArchiveArgs,

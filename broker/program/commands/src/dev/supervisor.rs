@@ -9,7 +9,7 @@ use holdfast_admin::{
     AdminClient, ArchiveState, Bootstrap, CallError, Credentials, ExpectedMember, ExpectedMembers, HandOverStage,
     Health, MemberState, calls,
 };
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::monitoring::log_output;
 use holdfast_server::security::tls::Certificates;
 use rustix::process::{Pid, Signal, kill_process};
@@ -19,9 +19,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::layout::{Layout, MemberPlan};
+use super::cluster_layout::{Layout, MemberPlan};
 use super::member_logs::MemberLogs;
-use super::{addresses, tour};
+use super::{client_addresses, example_commands};
 
 /// As `println!`, but a closed output does not end the cluster.
 macro_rules! say {
@@ -145,7 +145,7 @@ impl Supervisor {
             if !std::mem::replace(&mut is_told, true) {
                 say!("Holdfast standby {} follows the archive, and serves no clients", self.layout.cluster_id);
                 self.list_members();
-                say!("{}", tour::of_standby(&self.layout));
+                say!("{}", example_commands::of_standby(&self.layout));
             }
             let Some(exit) = self.exits.recv().await else { return Ok(()) };
             let kind = exit.status.as_ref().ok().and_then(ExitStatus::code).and_then(ExitKind::of_code);
@@ -258,12 +258,12 @@ impl Supervisor {
         say!("Holdfast cluster {} is ready: {users}", self.layout.cluster_id);
         self.list_members();
         if let Some(archive) = &self.layout.archives.own {
-            say!("{}", tour::of_archive(&self.layout, &archive.store.url));
+            say!("{}", example_commands::of_archive(&self.layout, &archive.store.url));
         }
     }
 
     fn list_members(&self) {
-        for line in addresses::lines(&self.layout.members) {
+        for line in client_addresses::lines(&self.layout.members) {
             say!("  {line}");
         }
         for (member, pid) in self.layout.members.iter().zip(&self.pids) {
@@ -285,7 +285,7 @@ async fn answers(layout: &Layout, clients: &[AdminClient], until: Instant) -> Re
     let mut first = Health::default();
     for (member, client) in layout.members.iter().zip(clients).rev() {
         first = poll(until, &format!("member {} to answer", member.name), || async {
-            client.ask(calls::GetHealth {}, CALL).await.map_err(|error| error.to_string())
+            client.request(calls::GetHealth {}, CALL).await.map_err(|error| error.to_string())
         })
         .await?;
     }
@@ -301,7 +301,7 @@ async fn bring_up(layout: &Layout, clients: &[AdminClient]) -> Result<Health, Fa
     let mut last = Health::default();
     for (member, client) in layout.members.iter().zip(clients) {
         last = poll(until, &format!("member {} to be ready", member.name), || async {
-            match client.ask(calls::GetHealth {}, CALL).await {
+            match client.request(calls::GetHealth {}, CALL).await {
                 Ok(health) if is_blank && awaits_first_point(&health) => Err("its archive has no point".into()),
                 Ok(health) if health.ready || left_off(&health).is_some() => Ok(health),
                 Ok(health) => Err(format!("its state is {}", json!(health.state))),
@@ -336,7 +336,7 @@ fn left_off(health: &Health) -> Option<String> {
 /// Corrects the addresses in the metadata, if an earlier run had others.
 async fn store_addresses(layout: &Layout, client: &AdminClient) -> Result<(), CallError> {
     let (mut members, mut differs) = (BTreeMap::new(), false);
-    for member in client.ask(calls::GetMembers {}, CALL).await?.members {
+    for member in client.request(calls::GetMembers {}, CALL).await?.members {
         let planned = layout.members.iter().find(|planned| member.name == planned.name);
         let address = planned.map_or_else(|| member.address.clone(), |planned| planned.peer.to_string());
         differs |= address != member.address;
@@ -345,7 +345,7 @@ async fn store_addresses(layout: &Layout, client: &AdminClient) -> Result<(), Ca
     }
     if differs {
         let body = ExpectedMembers { members: members.into_values().collect() };
-        client.ask(calls::PutMembers { body }, CALL).await?;
+        client.request(calls::PutMembers { body }, CALL).await?;
     }
     Ok(())
 }
@@ -365,7 +365,7 @@ async fn bootstrap(layout: &Layout, clients: &[AdminClient], is_blank: bool, unt
         default_min_in_sync_replicas: 0,
     };
     loop {
-        match clients[0].ask(calls::FoundCluster { body: body.clone() }, CALL).await {
+        match clients[0].request(calls::FoundCluster { body: body.clone() }, CALL).await {
             Ok(_) => return Ok(()),
             Err(CallError::Refused { status: 409, error, .. }) if is_blank && layout.archives.own.is_some() => {
                 let remedy =

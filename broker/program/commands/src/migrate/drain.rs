@@ -3,19 +3,19 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use tokio::sync::watch;
 
-use super::cluster::Cluster;
-use super::counts::{Counts, Row};
-use super::findings::{Obstacle, Source};
-use super::guards::{Hold, hold, needs_slow_figures};
-use super::names::{counted, grouped};
+use super::drain_attempt::{DrainAttempt, DrainOptions, Link, Verdict};
+use super::findings::{Blocker, Source};
+use super::formatting::{counted, grouped};
+use super::inventory::add_statistics;
+use super::management_client::Cluster;
+use super::message_counts::{Counts, Row};
+use super::message_loss_checks::{Postponement, needs_slow_stats, reason_to_postpone};
 use super::progress::{Progress, Totals};
-use super::queues::{COUNTED, Queue, by_name};
+use super::queue_info::{COUNTED, Queue, by_name};
 use super::shovels::{EXCHANGES, LEFT_RUNNING, SHOVELS, Shovels, scoped_name_of};
-use super::survey::add_statistics;
-use super::turn::{Link, Pace, Turn, Verdict};
 
 const STEP: Duration = Duration::from_millis(250);
 /// All queues are counted at most this often, and for at most a fifth of the time.
@@ -23,7 +23,7 @@ const COUNT_EVERY: Duration = Duration::from_secs(1);
 /// RabbitMQ's count of a quorum queue is up to five seconds old. A shovel that is deleted stops within that time, too.
 const SETTLE: Duration = Duration::from_secs(6);
 /// Dead letters may arrive in a queue after its turn. One that needs more turns than these has publishers.
-const MOST_TURNS: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 /// When this many shovels of a virtual host have been down for the same cause, its other queues are not tried.
 const ALIKE: usize = 3;
 
@@ -34,8 +34,8 @@ struct Move {
     moved: u64,
     /// Whether its shovel has run for a time that this run did not see.
     has_moved_more: bool,
-    turn: Option<Turn>,
-    turns: u32,
+    attempt: Option<DrainAttempt>,
+    attempts: u32,
     /// No turn begins before this.
     rests_until: Instant,
     /// Since when a guard holds it back.
@@ -53,8 +53,8 @@ impl Move {
             before,
             moved: 0,
             has_moved_more: false,
-            turn: None,
-            turns: 0,
+            attempt: None,
+            attempts: 0,
             rests_until: now,
             held_since: None,
             cause: None,
@@ -63,27 +63,27 @@ impl Move {
     }
 
     fn is_drained(&self) -> bool {
-        self.source.obstacle.is_none()
+        self.source.blocker.is_none()
     }
 
-    fn wants_turn(&self, pace: Pace) -> bool {
-        let may = self.is_drained() && !self.is_given_up && (pace.follows || self.turns < MOST_TURNS);
-        may && self.turn.is_none() && self.source.queue.ready() > 0
+    fn needs_attempt(&self, pace: DrainOptions) -> bool {
+        let may = self.is_drained() && !self.is_given_up && (pace.follows || self.attempts < MAX_ATTEMPTS);
+        may && self.attempt.is_none() && self.source.queue.ready() > 0
     }
 
     fn set_cause(&mut self, cause: Option<String>, progress: &mut Progress) {
         // The counts in the cause of a full queue change all the time.
         let is_new = self.cause.is_none() || self.cause != cause && self.held_since.is_none();
         if let Some(cause) = cause.as_ref().filter(|_| is_new) {
-            progress.tell(&format!("{}: {cause}", self.source.name));
+            progress.print_permanent(&format!("{}: {cause}", self.source.name));
         }
         self.cause = cause;
     }
 
     /// With `--follow` the queue is tried again later.
-    fn give_up(&mut self, cause: String, pace: Pace, progress: &mut Progress) {
+    fn give_up(&mut self, cause: String, pace: DrainOptions, progress: &mut Progress) {
         self.set_cause(Some(cause), progress);
-        self.rests_until = Instant::now() + pace.patience;
+        self.rests_until = Instant::now() + pace.timeout;
         self.is_given_up = !pace.follows;
     }
 }
@@ -91,7 +91,7 @@ impl Move {
 pub struct Drain<'a> {
     old: &'a Cluster,
     shovels: Shovels<'a>,
-    pace: Pace,
+    pace: DrainOptions,
     moves: Vec<Move>,
     progress: Progress,
     /// When the last count of all queues began, and when the next is due.
@@ -100,11 +100,11 @@ pub struct Drain<'a> {
     /// When a shovel was last seen.
     busy_at: Instant,
     /// From then on, RabbitMQ's slow figures include all that was published before this run.
-    figures_at: Instant,
+    stats_at: Instant,
 }
 
 impl<'a> Drain<'a> {
-    pub fn new(old: &'a Cluster, shovels: Shovels<'a>, sources: Vec<Source>, pace: Pace) -> Self {
+    pub fn new(old: &'a Cluster, shovels: Shovels<'a>, sources: Vec<Source>, pace: DrainOptions) -> Self {
         let now = Instant::now();
         let moves = sources.into_iter().map(|source| Move::new(source, now)).collect();
         Self {
@@ -116,7 +116,7 @@ impl<'a> Drain<'a> {
             counted_at: now,
             count_at: now,
             busy_at: now,
-            figures_at: now + SETTLE,
+            stats_at: now + SETTLE,
         }
     }
 
@@ -125,7 +125,7 @@ impl<'a> Drain<'a> {
         let drained = self.drain(&stop).await;
         let was_stopped = *stop.borrow();
         if was_stopped {
-            self.progress.tell("Stopping the shovels");
+            self.progress.print_permanent("Stopping the shovels");
         }
         self.progress.clear();
         let cleaned = self.clean_up().await;
@@ -141,7 +141,7 @@ impl<'a> Drain<'a> {
         self.count_all(false).await?;
         self.take_over().await?;
         if self.pace.follows {
-            self.progress.tell("Draining until Ctrl-C");
+            self.progress.print_permanent("Draining until Ctrl-C");
         }
         let mut failing_since = None;
         while !*stop.borrow() && !self.is_done() {
@@ -150,9 +150,9 @@ impl<'a> Drain<'a> {
                 // A member may restart meanwhile.
                 Err(failure) if failure.kind != ExitKind::Config => {
                     if failing_since.is_none() {
-                        self.progress.tell(&format!("{}; trying again", failure.problem));
+                        self.progress.print_permanent(&format!("{}; trying again", failure.problem));
                     }
-                    if failing_since.get_or_insert_with(Instant::now).elapsed() >= self.pace.patience {
+                    if failing_since.get_or_insert_with(Instant::now).elapsed() >= self.pace.timeout {
                         return Err(failure);
                     }
                 }
@@ -167,13 +167,14 @@ impl<'a> Drain<'a> {
     /// Goes on with the shovels of a run that was killed.
     async fn take_over(&mut self) -> Result<(), Failure> {
         let mut left = self.shovels.links().await?;
-        for it in self.moves.iter_mut().filter(|it| it.source.obstacle.is_none()) {
+        for it in self.moves.iter_mut().filter(|it| it.source.blocker.is_none()) {
             let place = scoped_name_of(&it.source.name);
             // The address or the password may have changed.
             if left.contains_key(&place) && self.shovels.start(&it.source).await?.is_none() {
-                it.turn = left.remove(&place).map(|link| Turn::new(it.source.queue.messages(), link, Instant::now()));
-                (it.turns, it.has_moved_more) = (1, true);
-                self.progress.tell(&format!("{}: taking over the shovel of an earlier run", it.source.name));
+                it.attempt =
+                    left.remove(&place).map(|link| DrainAttempt::new(it.source.queue.messages(), link, Instant::now()));
+                (it.attempts, it.has_moved_more) = (1, true);
+                self.progress.print_permanent(&format!("{}: taking over the shovel of an earlier run", it.source.name));
             }
         }
         for place in left.keys() {
@@ -183,17 +184,20 @@ impl<'a> Drain<'a> {
     }
 
     fn running(&self) -> usize {
-        self.moves.iter().filter(|it| it.turn.is_some()).count()
+        self.moves.iter().filter(|it| it.attempt.is_some()).count()
     }
 
     fn is_done(&self) -> bool {
         let is_settled = self.counted_at >= self.busy_at + SETTLE;
-        !self.pace.follows && is_settled && self.running() == 0 && !self.moves.iter().any(|it| it.wants_turn(self.pace))
+        !self.pace.follows
+            && is_settled
+            && self.running() == 0
+            && !self.moves.iter().any(|it| it.needs_attempt(self.pace))
     }
 
     async fn step(&mut self) -> Result<(), Failure> {
         if self.running() > 0 {
-            self.watch_turns().await?;
+            self.watch_attempts().await?;
             self.busy_at = Instant::now();
         }
         if Instant::now() >= self.count_at {
@@ -201,11 +205,11 @@ impl<'a> Drain<'a> {
         }
         // Those that have waited longest come first.
         let pace = self.pace;
-        let is_due = |it: &Move| it.wants_turn(pace) && it.rests_until <= self.counted_at;
+        let is_due = |it: &Move| it.needs_attempt(pace) && it.rests_until <= self.counted_at;
         let mut due: Vec<usize> = (0..self.moves.len()).filter(|at| is_due(&self.moves[*at])).collect();
         due.sort_by_key(|at| self.moves[*at].rests_until);
         for at in due.into_iter().take(pace.at_once.saturating_sub(self.running())) {
-            self.begin_turn(at).await?;
+            self.begin_attempt(at).await?;
         }
         Ok(())
     }
@@ -218,16 +222,15 @@ impl<'a> Drain<'a> {
         }
         for it in &mut self.moves {
             it.source.queue = queues.remove(&it.source.name).unwrap_or_else(Queue::deleted);
-            if it.turns == 0 {
+            if it.attempts == 0 {
                 it.before = it.source.queue.messages();
             }
         }
         for (name, queue) in queues.into_iter().filter(|(name, _)| self.shovels.vhosts.contains(&name.vhost)) {
             // Clients' own queues come and go.
-            if Obstacle::of(&queue).is_none() && queue.messages() > 0 {
-                let mut it =
-                    Move::new(Source { name, queue, obstacle: Some(Obstacle::New), has_own_keys: false }, began);
-                it.set_cause(Some(Obstacle::New.explanation().to_owned()), &mut self.progress);
+            if Blocker::of(&queue).is_none() && queue.messages() > 0 {
+                let mut it = Move::new(Source { name, queue, blocker: Some(Blocker::New), has_own_keys: false }, began);
+                it.set_cause(Some(Blocker::New.explanation().to_owned()), &mut self.progress);
                 self.moves.push(it);
             }
         }
@@ -235,15 +238,15 @@ impl<'a> Drain<'a> {
         Ok(())
     }
 
-    async fn begin_turn(&mut self, at: usize) -> Result<(), Failure> {
+    async fn begin_attempt(&mut self, at: usize) -> Result<(), Failure> {
         let (pace, it) = (self.pace, &mut self.moves[at]);
         let Some(new) = self.shovels.cluster.find(&it.source.name.path()).await?.map(Queue) else {
             it.give_up("Holdfast has no such queue".to_owned(), pace, &mut self.progress);
             return Ok(());
         };
         let old = it.source.queue.clone();
-        if needs_slow_figures(&old, &new) && self.counted_at < self.figures_at {
-            it.rests_until = self.figures_at;
+        if needs_slow_stats(&old, &new) && self.counted_at < self.stats_at {
+            it.rests_until = self.stats_at;
             return Ok(());
         }
         let statistics = match new.limit("max-length-bytes") {
@@ -251,10 +254,10 @@ impl<'a> Drain<'a> {
             None => old.clone(),
         };
         let now = Instant::now();
-        if let Some(hold) = hold(&old, &statistics, &new, pace.accepts_loss) {
-            let is_hopeless = matches!(hold, Hold::NeedsConsumer(_)) && new.count("consumers") == Some(0)
-                || it.held_since.is_some_and(|since| now - since >= pace.patience);
-            let (Hold::NeedsConsumer(cause) | Hold::Unknown(cause)) = hold;
+        if let Some(hold) = reason_to_postpone(&old, &statistics, &new, pace.accepts_loss) {
+            let is_hopeless = matches!(hold, Postponement::NeedsConsumer(_)) && new.count("consumers") == Some(0)
+                || it.held_since.is_some_and(|since| now - since >= pace.timeout);
+            let (Postponement::NeedsConsumer(cause) | Postponement::Unknown(cause)) = hold;
             it.set_cause(Some(cause), &mut self.progress);
             it.held_since.get_or_insert(now);
             (it.rests_until, it.is_given_up) = (now + COUNT_EVERY, is_hopeless && !pace.follows);
@@ -263,14 +266,17 @@ impl<'a> Drain<'a> {
         (it.held_since, it.cause) = (None, None);
         match self.shovels.start(&it.source).await? {
             Some(reason) => it.give_up(format!("Holdfast refuses its shovel: {reason}"), pace, &mut self.progress),
-            None => (it.turn, it.turns) = (Some(Turn::new(old.ready(), Link::default(), now)), it.turns + 1),
+            None => {
+                (it.attempt, it.attempts) =
+                    (Some(DrainAttempt::new(old.ready(), Link::default(), now)), it.attempts + 1)
+            }
         }
         self.busy_at = now;
         Ok(())
     }
 
-    async fn watch_turns(&mut self) -> Result<(), Failure> {
-        let running: Vec<usize> = (0..self.moves.len()).filter(|at| self.moves[*at].turn.is_some()).collect();
+    async fn watch_attempts(&mut self) -> Result<(), Failure> {
+        let running: Vec<usize> = (0..self.moves.len()).filter(|at| self.moves[*at].attempt.is_some()).collect();
         // The queues are asked first: what has left them by then is pending or forwarded in the links' answer.
         let paths: Vec<String> =
             running.iter().map(|at| format!("{}?{COUNTED}", self.moves[*at].source.name.path())).collect();
@@ -278,16 +284,16 @@ impl<'a> Drain<'a> {
         let mut links = self.shovels.links().await?;
         links.values().try_for_each(|link| self.shovels.check_peer(link))?;
         let (pace, now) = (self.pace, Instant::now());
-        let mut waiting = self.moves.iter().filter(|it| it.wants_turn(pace) && it.rests_until <= now).count();
+        let mut waiting = self.moves.iter().filter(|it| it.needs_attempt(pace) && it.rests_until <= now).count();
         waiting = waiting.saturating_sub(pace.at_once.saturating_sub(running.len()));
         for (at, queue) in running.into_iter().zip(queues) {
             let it = &mut self.moves[at];
             if let Ok(Some(queue)) = queue {
                 it.source.queue = Queue(queue);
             }
-            let Some(turn) = &mut it.turn else { continue };
+            let Some(turn) = &mut it.attempt else { continue };
             it.moved += turn.observe(links.remove(&scoped_name_of(&it.source.name)).unwrap_or_default(), now);
-            let verdict = turn.verdict(it.source.queue.count("messages_ready"), pace.patience, now);
+            let verdict = turn.verdict(it.source.queue.count("messages_ready"), pace.timeout, now);
             let (cause, holds_messages) = (turn.link.cause(), turn.link.pending > 0);
             it.set_cause(cause, &mut self.progress);
             let ends = match &verdict {
@@ -299,21 +305,21 @@ impl<'a> Drain<'a> {
             };
             if ends {
                 waiting = waiting.saturating_sub(1);
-                self.end_turn(at, verdict).await?;
+                self.end_attempt(at, verdict).await?;
             }
         }
         Ok(())
     }
 
-    async fn end_turn(&mut self, at: usize, verdict: Verdict) -> Result<(), Failure> {
+    async fn end_attempt(&mut self, at: usize, verdict: Verdict) -> Result<(), Failure> {
         let (pace, it) = (self.pace, &mut self.moves[at]);
         self.shovels.remove(SHOVELS, &scoped_name_of(&it.source.name)).await?;
-        let Some(turn) = it.turn.take() else { return Ok(()) };
+        let Some(turn) = it.attempt.take() else { return Ok(()) };
         it.has_moved_more |= verdict == Verdict::Overtaken;
         let Verdict::Stuck(cause) = verdict else {
             // With `--follow`, turns end all the time. A stale count can give an empty queue another turn.
             if !pace.follows && turn.moved > 0 {
-                self.progress.tell(&format!("{}: {} moved", it.source.name, counted(turn.moved, "message")));
+                self.progress.print_permanent(&format!("{}: {} moved", it.source.name, counted(turn.moved, "message")));
             }
             let lag = if it.source.queue.kind() == "classic" { Duration::ZERO } else { SETTLE };
             (it.cause, it.rests_until) = (None, Instant::now() + lag);
@@ -323,7 +329,7 @@ impl<'a> Drain<'a> {
         let vhost = it.source.name.vhost.clone();
         let alike = self.moves.iter().filter(|it| it.is_given_up && it.cause.as_ref() == Some(&cause)).count();
         if turn.link.state == "down" && alike >= ALIKE {
-            for other in self.moves.iter_mut().filter(|it| it.wants_turn(pace) && it.source.name.vhost == vhost) {
+            for other in self.moves.iter_mut().filter(|it| it.needs_attempt(pace) && it.source.name.vhost == vhost) {
                 (other.cause, other.is_given_up) = (Some(cause.clone()), true);
             }
         }
@@ -339,7 +345,7 @@ impl<'a> Drain<'a> {
             empty: drained().filter(|it| it.source.queue.count("messages") == Some(0)).count(),
         };
         let line = |it: &Move| {
-            let (turn, name) = (it.turn.as_ref()?, &it.source.name);
+            let (turn, name) = (it.attempt.as_ref()?, &it.source.name);
             let cause = it.cause.as_ref().map(|cause| format!(", {cause}")).unwrap_or_default();
             Some(format!("{name}: {} moved, {} left{cause}", grouped(turn.moved), grouped(it.source.queue.messages())))
         };
@@ -363,9 +369,9 @@ impl<'a> Drain<'a> {
         self.count_all(true).await?;
         let new = by_name(&self.shovels.cluster.get_all("queues?columns=vhost,name,messages").await?);
         let row = |it: Move| {
-            let is_cut = it.turn.is_some_and(|turn| turn.moved < turn.expected || turn.link.pending > 0);
+            let is_cut = it.attempt.is_some_and(|turn| turn.moved < turn.expected || turn.link.pending > 0);
             let has_moved_more = it.has_moved_more || is_cut;
-            let Source { name, queue, obstacle, .. } = it.source;
+            let Source { name, queue, blocker: obstacle, .. } = it.source;
             let cause = match (obstacle, it.cause) {
                 (Some(obstacle), _) => obstacle.explanation().to_owned(),
                 (None, Some(cause)) => cause,
@@ -379,7 +385,7 @@ impl<'a> Drain<'a> {
                 _ => "publishers still write to it; switch them, or use --follow".to_owned(),
             };
             let (left, there) = (queue.count("messages"), new.get(&name).and_then(|new| new.count("messages")));
-            let is_wanted = obstacle.is_none_or(Obstacle::can_be_removed);
+            let is_wanted = obstacle.is_none_or(Blocker::can_be_removed);
             Row { name, before: it.before, moved: it.moved, has_moved_more, left, there, cause, is_wanted }
         };
         Ok(Counts(self.moves.into_iter().map(row).collect()))

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_queue::meta::Pattern;
 use serde_json::Value as Json;
 
-use super::guards::stricter_settings;
-use super::import::Rehearsed;
-use super::names::{Name, counted, items, one_line, shown, text};
+use super::definition_filter::{ImportDecision, Selection, chosen, left_out};
+use super::formatting::{Name, counted, items, one_line, shown, text};
+use super::import_definitions::DryRunOutcome;
+use super::inventory::ClusterInventory;
+use super::message_loss_checks::stricter_settings;
 use super::plugins;
-use super::queues::{Queue, QueueName};
+use super::queue_info::{Queue, QueueName};
 use super::report::{Report, Section};
-use super::selection::{Fate, Selection, chosen, left_out};
 use super::shovels::{self, SourceAddress};
-use super::survey::Survey;
 
 /// The keys of policies that decide whether a message stays in its queue.
 const DROPPING: [&str; 6] =
@@ -25,14 +25,14 @@ pub struct Source {
     pub name: QueueName,
     /// As it was last seen.
     pub queue: Queue,
-    pub obstacle: Option<Obstacle>,
+    pub blocker: Option<Blocker>,
     /// Whether its messages may have other routing keys than its name.
     pub has_own_keys: bool,
 }
 
 /// Why a queue is not drained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum Blocker {
     Stream,
     Exclusive,
     AutoDelete,
@@ -47,13 +47,13 @@ pub enum Obstacle {
     New,
 }
 
-impl Obstacle {
+impl Blocker {
     /// An obstacle that a queue has wherever it is to go.
     pub fn of(queue: &Queue) -> Option<Self> {
         match left_out("queues", &queue.0) {
             _ if queue.kind() == "stream" => Some(Self::Stream),
             _ if queue.is("exclusive") => Some(Self::Exclusive),
-            Some(Fate::OfFederation) => Some(Self::OfFederation),
+            Some(ImportDecision::OfFederation) => Some(Self::OfFederation),
             fate => fate.map(|_| Self::AutoDelete),
         }
     }
@@ -104,23 +104,23 @@ impl Obstacle {
 
 /// `source` is `None` if no messages are moved.
 pub fn of(
-    survey: &Survey,
+    survey: &ClusterInventory,
     selection: &Selection,
-    rehearsed: &Rehearsed,
+    preflighted: &DryRunOutcome,
     source: Option<&SourceAddress>,
     accepts_loss: bool,
 ) -> (Report, Vec<Source>) {
     let mut report = Report::default();
-    add_definitions(survey, selection, rehearsed, &mut report);
+    add_definitions(survey, selection, preflighted, &mut report);
     plugins::add_findings(survey, &mut report);
-    let sources = sources(survey, rehearsed, source.map_or(&survey.user, |source| &source.user), accepts_loss);
+    let sources = sources(survey, preflighted, source.map_or(&survey.user, |source| &source.user), accepts_loss);
     let mut consumers = BTreeMap::new();
     for consumer in items(&survey.consumers).iter().filter(|it| it["consumer_tag"] != shovels::CONSUMER) {
         *consumers.entry(QueueName::of(&consumer["queue"])).or_default() += 1;
     }
-    for Source { name, queue, obstacle, .. } in &sources {
-        match (obstacle, rehearsed.queues.get(name)) {
-            (Some(obstacle @ Obstacle::WouldLose), Some(new)) => {
+    for Source { name, queue, blocker: obstacle, .. } in &sources {
+        match (obstacle, preflighted.queues.get(name)) {
+            (Some(obstacle @ Blocker::WouldLose), Some(new)) => {
                 let remark = with_policy(new, &stricter_settings(queue, new));
                 report.add_with(Section::Undrained, obstacle.explanation(), name.in_report(), &remark);
             }
@@ -141,22 +141,24 @@ pub fn of(
     }
     add_delayed(survey, &mut report);
     if !survey.is_from_holdfast() {
-        add_holding_shovels(survey, rehearsed, &mut report);
+        add_holding_shovels(survey, preflighted, &mut report);
         let text = "All durable queues are replicated, and consumers have no timeout unless an argument or a policy sets \
                     one. The cluster keeps its own name. rabbitmq.conf is not read.";
-        report.note(Section::Differs, text);
+        report.add_general(Section::Differs, text);
     }
     let text = "A moved message keeps its body, properties and routing key, but not the name of its exchange. After a \
                 failure, some may arrive twice.";
-    report.note(Section::Differs, text);
-    report.complete(selection.fates.iter().filter(|(_, fate)| *fate == Fate::Copied).map(|(name, _)| name.clone()));
+    report.add_general(Section::Differs, text);
+    report.complete(
+        selection.fates.iter().filter(|(_, fate)| *fate == ImportDecision::Copied).map(|(name, _)| name.clone()),
+    );
     (report, sources)
 }
 
-fn add_definitions(survey: &Survey, selection: &Selection, rehearsed: &Rehearsed, report: &mut Report) {
+fn add_definitions(survey: &ClusterInventory, selection: &Selection, preflighted: &DryRunOutcome, report: &mut Report) {
     let present = |list| items(&survey.new_definitions[list]).iter().map(move |object| Name::of(list, object));
     let present: BTreeSet<Name> = present("queues").chain(present("exchanges")).collect();
-    for (name, reason) in &rehearsed.refused {
+    for (name, reason) in &preflighted.refused {
         match present.contains(name) {
             true => {
                 report.add(Section::Differs, &format!("Holdfast keeps the one that it has: {reason}"), name.clone())
@@ -164,23 +166,27 @@ fn add_definitions(survey: &Survey, selection: &Selection, rehearsed: &Rehearsed
             false => report.add(Section::Unsupported, reason, name.clone()),
         }
     }
-    for (name, fate) in selection.fates.iter().filter(|(name, _)| !rehearsed.refused.contains_key(name)) {
+    for (name, fate) in selection.fates.iter().filter(|(name, _)| !preflighted.refused.contains_key(name)) {
         let why = match (fate, name.kind) {
-            (Fate::Kept, "users") => "Holdfast has a user of this name, who keeps the password and the tags there.",
-            (Fate::Kept, _) => "Holdfast keeps the one that it has, with other settings.",
-            (Fate::Guest, _) => {
+            (ImportDecision::Kept, "users") => {
+                "Holdfast has a user of this name, who keeps the password and the tags there."
+            }
+            (ImportDecision::Kept, _) => "Holdfast keeps the one that it has, with other settings.",
+            (ImportDecision::Guest, _) => {
                 "Not imported: in Holdfast it could log in from any host. Create it if clients need it."
             }
-            (Fate::Widened, _) => "The user of --to gets all permissions, which the shovels need.",
-            (Fate::OfFederation, "exchanges") => "Not imported: the federation link of another cluster has made it.",
-            (Fate::Copied, "shovels" | "upstreams") => {
+            (ImportDecision::Widened, _) => "The user of --to gets all permissions, which the shovels need.",
+            (ImportDecision::OfFederation, "exchanges") => {
+                "Not imported: the federation link of another cluster has made it."
+            }
+            (ImportDecision::Copied, "shovels" | "upstreams") => {
                 "Links arrive paused. Check their URIs, end them in RabbitMQ, and then run `rabbitmqctl resume_links`."
             }
             _ => continue,
         };
         report.add(Section::Differs, why, name.clone());
     }
-    for warning in items(&rehearsed.warnings) {
+    for warning in items(&preflighted.warnings) {
         let list = if warning["kind"] == "users" { "users" } else { "parameters" };
         if list == "users" || survey.includes(text(warning, "vhost")) {
             report.add(Section::Differs, &one_line(text(warning, "reason")), Name::of(list, warning));
@@ -192,7 +198,7 @@ fn add_definitions(survey: &Survey, selection: &Selection, rehearsed: &Rehearsed
     }
 }
 
-fn sources(survey: &Survey, rehearsed: &Rehearsed, user: &str, accepts_loss: bool) -> Vec<Source> {
+fn sources(survey: &ClusterInventory, preflighted: &DryRunOutcome, user: &str, accepts_loss: bool) -> Vec<Source> {
     // The permissions of a user of a log-in back end are unknown.
     let is_known = items(&survey.definitions["users"]).iter().any(|it| it["name"] == user);
     let permissions = survey.chosen(&survey.definitions["permissions"]).filter(|it| it["user"] == user);
@@ -205,28 +211,28 @@ fn sources(survey: &Survey, rehearsed: &Rehearsed, user: &str, accepts_loss: boo
     };
     let with_own_keys = with_own_keys(survey);
     let source = |(name, queue): (&QueueName, &Queue)| {
-        let obstacle = Obstacle::of(queue).or_else(|| match rehearsed.queues.get(name) {
-            None => match rehearsed.refused.get(&name.in_report()) {
-                Some(reason) if reason.contains("queue limit in vhost") => Some(Obstacle::OverLimit),
-                _ => Some(Obstacle::Refused),
+        let obstacle = Blocker::of(queue).or_else(|| match preflighted.queues.get(name) {
+            None => match preflighted.refused.get(&name.in_report()) {
+                Some(reason) if reason.contains("queue limit in vhost") => Some(Blocker::OverLimit),
+                _ => Some(Blocker::Refused),
             },
             Some(new) if new.is("exclusive") || new.is("auto_delete") || queue.is("durable") && !new.is("durable") => {
-                Some(Obstacle::NotDurable)
+                Some(Blocker::NotDurable)
             }
-            Some(new) if !accepts_loss && !stricter_settings(queue, new).is_empty() => Some(Obstacle::WouldLose),
-            Some(_) => (!may_read(name)).then_some(Obstacle::NotReadable),
+            Some(new) if !accepts_loss && !stricter_settings(queue, new).is_empty() => Some(Blocker::WouldLose),
+            Some(_) => (!may_read(name)).then_some(Blocker::NotReadable),
         });
         // Messages may have come by a binding that is gone. Their keys matter most where they route dead letters.
         let routes_by_key =
             queue.setting("dead-letter-exchange").is_some() && queue.setting("dead-letter-routing-key").is_none();
         let has_own_keys = routes_by_key || with_own_keys.contains(name);
-        Source { name: name.clone(), queue: queue.clone(), obstacle, has_own_keys }
+        Source { name: name.clone(), queue: queue.clone(), blocker: obstacle, has_own_keys }
     };
     survey.queues.iter().map(source).collect()
 }
 
 /// The queues with a binding that lets other routing keys than the queue's name through.
-fn with_own_keys(survey: &Survey) -> BTreeSet<QueueName> {
+fn with_own_keys(survey: &ClusterInventory) -> BTreeSet<QueueName> {
     let direct = chosen(survey, "exchanges").filter(|exchange| exchange["type"] == "direct");
     let direct: BTreeSet<_> = direct.map(|exchange| (text(exchange, "vhost"), text(exchange, "name"))).collect();
     let is_by_name = |binding: &Json| {
@@ -290,17 +296,17 @@ fn with_policy(queue: &Queue, keys: &[&str]) -> String {
 }
 
 /// Only a shovel from an exchange to an exchange drops unroutable messages by default, as all do in RabbitMQ.
-fn add_holding_shovels(survey: &Survey, rehearsed: &Rehearsed, report: &mut Report) {
+fn add_holding_shovels(survey: &ClusterInventory, preflighted: &DryRunOutcome, report: &mut Report) {
     let has_queue = |it: &Json| ["src-queue", "dest-queue"].iter().any(|key| it["value"][*key].is_string());
     let holding = chosen(survey, "parameters").filter(|it| it["component"] == "shovel" && has_queue(it));
-    for name in holding.map(|it| Name::of("parameters", it)).filter(|name| !rehearsed.refused.contains_key(name)) {
+    for name in holding.map(|it| Name::of("parameters", it)).filter(|name| !preflighted.refused.contains_key(name)) {
         let why = "These shovels hold an unroutable message and wait until it has a route, where RabbitMQ drops it. To \
                    drop it, add \"on-unroutable\": \"drop\" to the shovel in Holdfast.";
         report.add(Section::Differs, why, name);
     }
 }
 
-fn add_delayed(survey: &Survey, report: &mut Report) {
+fn add_delayed(survey: &ClusterInventory, report: &mut Report) {
     let waiting = items(&survey.exchanges)
         .iter()
         .filter_map(|it| Some((Name::of("exchanges", it), it["messages_delayed"].as_u64()?)));

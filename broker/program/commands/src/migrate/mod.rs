@@ -3,44 +3,44 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `cluster`, `survey`, `queues`, `names` | the way to a cluster, and what is read from both |
-//! | `selection`, `import` | which definitions come over; their dry run and import |
+//! | `management_client`, `inventory`, `queue_info`, `formatting` | the way to a cluster, and what is read from both |
+//! | `definition_filter`, `import_definitions` | which definitions come over; their dry run and import |
 //! | `findings`, `plugins`, `report` | what the report says, and its text |
-//! | `shovels`, `guards`, `turn`, `drain` | the shovel of a queue; when it may begin; when it ends; the loop over all queues |
-//! | `progress`, `counts` | what is shown meanwhile, and at the end |
+//! | `shovels`, `message_loss_checks`, `drain_attempt`, `drain` | the shovel of a queue; when it may begin; when it ends; the loop over all queues |
+//! | `progress`, `message_counts` | what is shown meanwhile, and at the end |
 
-mod cluster;
-mod counts;
+mod definition_filter;
 mod drain;
+mod drain_attempt;
 mod findings;
-mod guards;
-mod import;
-mod names;
+mod formatting;
+mod import_definitions;
+mod inventory;
+mod management_client;
+mod message_counts;
+mod message_loss_checks;
 mod plugins;
 mod progress;
-mod queues;
+mod queue_info;
 mod report;
-mod selection;
 mod shovels;
-mod survey;
-mod turn;
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-use cluster::{Cluster, Role};
+use definition_filter::Selection;
 use drain::Drain;
-use progress::say;
-use selection::Selection;
+use drain_attempt::DrainOptions;
+use inventory::ClusterInventory;
+use management_client::{Cluster, Role};
+use progress::print_line;
 use shovels::{Shovels, SourceAddress};
-use survey::Survey;
-use turn::Pace;
 
 /// The options of `migrate`. They may hold passwords, so they have no `Debug`.
 #[derive(Args)]
@@ -99,30 +99,30 @@ pub async fn migrate(args: &MigrateArgs) -> Result<bool, Failure> {
     let old =
         Cluster::new(Role::Old, &args.from, args.from_password_file.as_deref(), args.from_ca.as_deref(), &variables)?;
     let new = Cluster::new(Role::New, &args.to, args.to_password_file.as_deref(), args.to_ca.as_deref(), &variables)?;
-    let survey = Survey::read(&old, &new, &args.vhosts).await?;
+    let survey = ClusterInventory::read(&old, &new, &args.vhosts).await?;
     let source = match args.definitions_only {
         true => None,
         false => Some(SourceAddress::new(args.from_amqp.as_deref(), &old.address, &survey.overview)?),
     };
     let selection = Selection::of(&survey);
-    let rehearsed = import::rehearse(&new, &selection.definitions).await?;
-    let (report, sources) = findings::of(&survey, &selection, &rehearsed, source.as_ref(), args.accept_loss);
+    let preflighted = import_definitions::dry_run(&new, &selection.definitions).await?;
+    let (report, sources) = findings::of(&survey, &selection, &preflighted, source.as_ref(), args.accept_loss);
 
-    say(&format!("From  {} at {}", survey.old_title(), old.address));
-    say(&format!("To    {} at {}", survey.new_title(), new.address));
+    print_line(&format!("From  {} at {}", survey.old_title(), old.address));
+    print_line(&format!("To    {} at {}", survey.new_title(), new.address));
     if let Some(source) = &source {
-        say(&format!("Holdfast's shovels connect to {source}"));
+        print_line(&format!("Holdfast's shovels connect to {source}"));
     }
-    say(&report.to_string());
+    print_line(&report.to_string());
     if let Some(source) = &source {
         source.check(&new).await?;
     }
-    let drained = sources.iter().filter(|it| it.obstacle.is_none());
+    let drained = sources.iter().filter(|it| it.blocker.is_none());
     let (queues, messages) =
         drained.fold((0, 0), |(queues, messages), it| (queues + 1, messages + it.queue.messages()));
     let task = match source {
         Some(_) => {
-            let (messages, queues) = (names::counted(messages, "message"), names::counted(queues, "queue"));
+            let (messages, queues) = (formatting::counted(messages, "message"), formatting::counted(queues, "queue"));
             format!("import the definitions and move {messages} of {queues}")
         }
         None => "import the definitions".to_owned(),
@@ -131,18 +131,18 @@ pub async fn migrate(args: &MigrateArgs) -> Result<bool, Failure> {
         return Ok(true);
     }
 
-    let is_imported = import::import(&new, &selection.definitions, &rehearsed).await?;
+    let is_imported = import_definitions::import(&new, &selection.definitions, &preflighted).await?;
     let Some(source) = source else { return Ok(is_imported) };
-    let pace = Pace {
+    let pace = DrainOptions {
         at_once: args.shovels.into(),
-        patience: Duration::from_secs(args.patience.into()),
+        timeout: Duration::from_secs(args.patience.into()),
         follows: args.follow,
         accepts_loss: args.accept_loss,
     };
     let shovels =
         Shovels { cluster: &new, source, is_from_holdfast: survey.is_from_holdfast(), vhosts: survey.vhosts() };
     let outcome = Drain::new(&old, shovels, sources, pace).run(stop_signal()?).await?;
-    say(&outcome.to_string());
+    print_line(&outcome.to_string());
     Ok(is_imported && outcome.is_complete())
 }
 
@@ -155,7 +155,7 @@ fn is_wanted(task: &str) -> bool {
     }
     let is_yes = ["y", "yes"].contains(&answer.trim().to_lowercase().as_str());
     if !is_yes {
-        say(&format!("Nothing was changed. Add --yes to {task}."));
+        print_line(&format!("Nothing was changed. Add --yes to {task}."));
     }
     is_yes
 }
@@ -174,7 +174,7 @@ fn stop_signal() -> Result<watch::Receiver<bool>, Failure> {
                 _ = term.recv() => {}
             }
             if sender.send_replace(true) {
-                say(&format!("\n{}.", shovels::LEFT_RUNNING));
+                print_line(&format!("\n{}.", shovels::LEFT_RUNNING));
                 std::process::exit(1);
             }
         }

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::names::{Name, counted, items, shown, text};
+use super::formatting::{Name, counted, items, shown, text};
+use super::inventory::ClusterInventory;
 use super::report::{Report, Section};
-use super::survey::Survey;
 use crate::rabbitmqctl::plugins::{BUILT_IN, listeners_of};
 
 /// Plugins that Holdfast does not need, without `rabbitmq_`. One that begins with such a name belongs to it.
@@ -24,24 +24,27 @@ const LDAP: &str = "LDAP settings are not migrated. Set authentication.ldap, and
 const HTTP: &str = "The HTTP back end's settings are not migrated. Set authentication.http (docs/http-backend.md).";
 const CACHE: &str = "LDAP logins are cached for a minute, and the HTTP back end has cacheSeconds.";
 const EXTERNAL_USER: &str = "Users that are not in the definitions. Set up their issuer or directory, or create them.";
-const DIALECT: &str = "STOMP and MQTT need spec.listeners. MQTT sessions and retained messages are not moved, and a dot \
+const MQTT_OR_STOMP: &str = "STOMP and MQTT need spec.listeners. MQTT sessions and retained messages are not moved, and a dot \
                        in an MQTT topic does not separate levels.";
 
-fn is_dialect(protocol: &str) -> bool {
+fn is_mqtt_or_stomp(protocol: &str) -> bool {
     ["mqtt", "stomp"].iter().any(|name| protocol.to_lowercase().contains(name))
 }
 
-pub fn add_findings(survey: &Survey, report: &mut Report) {
+pub fn add_findings(survey: &ClusterInventory, report: &mut Report) {
     let lists: Vec<_> = items(&survey.nodes).iter().filter_map(|node| node["enabled_plugins"].as_array()).collect();
     if lists.is_empty() && !survey.is_from_holdfast() {
-        report.note(Section::Unsupported, "RabbitMQ does not list its plugins: see `rabbitmq-plugins list --enabled`.");
+        report.add_general(
+            Section::Unsupported,
+            "RabbitMQ does not list its plugins: see `rabbitmq-plugins list --enabled`.",
+        );
     }
     for plugin in lists.into_iter().flatten().filter_map(|plugin| plugin.as_str()) {
         let short = plugin.strip_prefix("rabbitmq_").unwrap_or(plugin);
         let is_in = |names: &[&str]| names.iter().any(|name| short.starts_with(name));
         let (section, why) = match short {
             _ if is_in(&OF_CLUSTERING) || BUILT_IN.iter().any(|name| plugin.starts_with(name)) => continue,
-            _ if !listeners_of(plugin).is_empty() => (Section::Differs, DIALECT),
+            _ if !listeners_of(plugin).is_empty() => (Section::Differs, MQTT_OR_STOMP),
             _ if is_in(&OF_PROTOCOLS) => (Section::Unsupported, PROTOCOL),
             "auth_backend_oauth2" => (Section::Differs, OAUTH),
             "auth_backend_ldap" => (Section::Differs, LDAP),
@@ -54,7 +57,7 @@ pub fn add_findings(survey: &Survey, report: &mut Report) {
         report.add(section, why, Name::global("plugins", plugin));
     }
     for protocol in items(&survey.overview["listeners"]).iter().map(|listener| text(listener, "protocol")) {
-        let is_served = ["http", "https", "https/prometheus"].contains(&protocol) || is_dialect(protocol);
+        let is_served = ["http", "https", "https/prometheus"].contains(&protocol) || is_mqtt_or_stomp(protocol);
         if !is_served && !SERVED.iter().any(|name| protocol.starts_with(name)) {
             report.add(Section::Unsupported, PROTOCOL, Name::global("listeners", protocol));
         }
@@ -67,7 +70,7 @@ pub fn add_findings(survey: &Survey, report: &mut Report) {
 }
 
 /// Names the clients that could not connect to Holdfast. RabbitMQ 4 speaks AMQP 1.0 without a plugin.
-fn add_clients(survey: &Survey, report: &mut Report) {
+fn add_clients(survey: &ClusterInventory, report: &mut Report) {
     let users: BTreeSet<&str> = items(&survey.definitions["users"]).iter().map(|user| text(user, "name")).collect();
     let mut others = BTreeMap::new();
     for connection in survey.chosen(&survey.connections) {
@@ -78,7 +81,7 @@ fn add_clients(survey: &Survey, report: &mut Report) {
         }
         if protocol == "AMQP 1-0" {
             report.add(Section::Differs, AMQP_1, Name::in_vhost("clients", vhost, user));
-        } else if protocol != "AMQP 0-9-1" && !is_dialect(protocol) {
+        } else if protocol != "AMQP 0-9-1" && !is_mqtt_or_stomp(protocol) {
             *others.entry((vhost, user, protocol)).or_default() += 1;
         }
         if !users.contains(user) {

@@ -4,17 +4,17 @@ use std::collections::VecDeque;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use super::names::grouped;
+use super::formatting::grouped;
 
 const LINE_EVERY: Duration = Duration::from_secs(10);
 /// The rate is the average of this time.
 const RATE_OF: Duration = Duration::from_secs(10);
 const BAR: u64 = 20;
 /// More lines might not fit the terminal, and could not be redrawn then.
-const MOST_LINES: usize = 10;
+const MAX_LINES: usize = 10;
 
 /// Prints a line. A closed output must not end the command while its shovels run.
-pub fn say(text: &str) {
+pub fn print_line(text: &str) {
     write(&format!("{text}\n"));
 }
 
@@ -46,9 +46,9 @@ impl Progress {
     }
 
     /// Prints a line that stays.
-    pub fn tell(&mut self, text: &str) {
+    pub fn print_permanent(&mut self, text: &str) {
         self.clear();
-        say(text);
+        print_line(text);
     }
 
     pub fn clear(&mut self) {
@@ -67,14 +67,14 @@ impl Progress {
         if self.is_terminal {
             let full = (totals.moved * BAR).checked_div(totals.moved + totals.left).unwrap_or(BAR) as usize;
             let mut lines = vec![format!("[{}{}] {summary}", "#".repeat(full), "-".repeat(BAR as usize - full))];
-            lines.extend(running.iter().take(MOST_LINES).map(|line| format!("  {line}")));
+            lines.extend(running.iter().take(MAX_LINES).map(|line| format!("  {line}")));
             self.clear();
             // Long lines are cut, not wrapped, so that their number is known.
             write(&format!("\x1b[?7l{}\n\x1b[?7h", lines.join("\n")));
             self.drawn = lines.len();
         } else if now - self.logged_at >= LINE_EVERY {
             self.logged_at = now;
-            say(&summary);
+            print_line(&summary);
         }
     }
 }

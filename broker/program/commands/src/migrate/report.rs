@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::names::{Name, grouped, shown};
+use super::formatting::{Name, grouped, shown};
 
 const WIDTH: usize = 100;
 
@@ -48,7 +48,7 @@ impl Report {
     }
 
     /// Adds a finding that concerns no object in particular.
-    pub fn note(&mut self, section: Section, text: &str) {
+    pub fn add_general(&mut self, section: Section, text: &str) {
         self.names(section, text);
     }
 
@@ -138,7 +138,7 @@ mod tests {
         let queue = |name: &str| Name::in_vhost("queues", "/", name);
         let mut report = Report::default();
         report.add_with(Section::Undrained, "Streams.", queue("log"), "7 messages");
-        report.note(Section::Differs, &"word ".repeat(20).trim_end().replace("word", "words"));
+        report.add_general(Section::Differs, &"word ".repeat(20).trim_end().replace("word", "words"));
         let bindings = ["a", "b"].map(|name| Name::in_vhost("bindings", "my shop", name));
         report
             .complete([queue("b"), queue("log"), queue("a"), Name::global("users", "app")].into_iter().chain(bindings));

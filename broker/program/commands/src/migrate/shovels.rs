@@ -10,19 +10,19 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 
 use holdfast_admin::percent_encoded;
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_shovel::uri::Uri;
 use http::Method;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use serde_json::{Value as Json, json};
 use url::{Position, Url};
 
-use super::cluster::{Address, Cluster, url};
+use super::drain_attempt::Link;
 use super::findings::Source;
-use super::import;
-use super::names::{items, shown, text};
-use super::queues::QueueName;
-use super::turn::Link;
+use super::formatting::{items, shown, text};
+use super::import_definitions;
+use super::management_client::{Address, Cluster, url};
+use super::queue_info::QueueName;
 
 /// The beginning of the names of shovels and their exchanges.
 pub const PREFIX: &str = "holdfast-migrate.";
@@ -80,7 +80,9 @@ impl SourceAddress {
         let value = self.shovel(&QueueName { vhost: vhost.clone(), name: "q".to_owned() }, None);
         let parameter = json!({ "vhost": vhost, "component": "shovel", "name": CONSUMER, "value": value });
         let definitions = json!({ "vhosts": [{ "name": vhost }], "parameters": [parameter] });
-        let Some(why) = import::rehearse(new, &definitions).await?.refused.into_values().next() else { return Ok(()) };
+        let Some(why) = import_definitions::dry_run(new, &definitions).await?.refused.into_values().next() else {
+            return Ok(());
+        };
         Err(Failure::new(
             ExitKind::Config,
             format!("Holdfast refuses a shovel from {self}: {why}"),
@@ -210,7 +212,7 @@ mod tests {
     use holdfast_shovel::parameters;
 
     use super::*;
-    use crate::migrate::cluster::Role;
+    use crate::migrate::management_client::Role;
 
     fn source(from: &str, written: Option<&str>) -> Result<SourceAddress, Failure> {
         let listeners = [("amqp", 5672), ("amqp/ssl", 5671), ("http", 15672)];

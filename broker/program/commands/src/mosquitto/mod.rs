@@ -2,12 +2,12 @@
 //!
 //! - `password_file`, `acl_file`: read the two files.
 //! - `permissions`: the rules of one user as topic permissions.
-//! - `filters`: one rule as a regular expression.
+//! - `topic_filters`: one rule as a regular expression.
 
 mod acl_file;
-mod filters;
 mod password_file;
 mod permissions;
+mod topic_filters;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -17,7 +17,7 @@ use clap::Args;
 use holdfast_access::MQTT_ONLY_TAG;
 use holdfast_queue::meta::{Permission, TOPICS_EXCHANGE};
 use holdfast_server::config::text_file;
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::{Value, json};
 
 use acl_file::Acl;

@@ -6,7 +6,7 @@ use holdfast_server::security::passwords;
 
 use super::{Remark, Remarks, lines_of};
 
-const MOST_NAME_BYTES: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// The hashes by name. Mosquitto skips a line that it cannot use, and so does this. No remark shows a password.
 pub(super) fn parse(text: &str, remarks: &mut Remarks) -> Result<BTreeMap<String, String>, Remark> {
@@ -16,8 +16,8 @@ pub(super) fn parse(text: &str, remarks: &mut Remarks) -> Result<BTreeMap<String
         let (name, hash) = (name.trim_ascii(), hash.trim_ascii());
         let is_hashed = ["$6$", "$7$", "$argon2"].iter().any(|start| hash.starts_with(start));
         let problem = match passwords::imported(hash, None) {
-            _ if !(1..=MOST_NAME_BYTES).contains(&name.len()) => {
-                format!("it is not NAME:HASH, with a name of at most {MOST_NAME_BYTES} bytes")
+            _ if !(1..=MAX_NAME_BYTES).contains(&name.len()) => {
+                format!("it is not NAME:HASH, with a name of at most {MAX_NAME_BYTES} bytes")
             }
             _ if !is_hashed => format!("the password of {name:?} is not hashed: see mosquitto_passwd -U"),
             Err(why) => format!("the password of {name:?} cannot be used: {why}"),

@@ -6,7 +6,7 @@
 use holdfast_queue::meta::{Pattern, Permission};
 
 use super::acl_file::{Access, Acl, Rule};
-use super::filters::{Filter, with_name};
+use super::topic_filters::{Filter, with_name};
 use super::{Remark, Remarks};
 
 const NOTHING: &str = "^$";

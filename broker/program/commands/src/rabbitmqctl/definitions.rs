@@ -2,16 +2,16 @@
 
 use std::io::Read;
 
-use holdfast_admin::Answer;
+use holdfast_admin::RawResponse;
 use holdfast_server::config::text_file;
 use http::Request;
 use serde_json::Value as Json;
 
-use super::changes::read;
-use super::{Api, Asked, Trouble};
+use super::mutating_commands::read;
+use super::{Api, CommandError, CtlArgs};
 
 /// Carries out the command. Returns what to print.
-pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
+pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
     let file = asked.words().first().copied().unwrap_or("-");
     if asked.command == "import_definitions" {
         import(api, file).await?;
@@ -25,7 +25,7 @@ pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
     Ok(asked.progress(&format!("{}: done", asked.command)))
 }
 
-async fn import(api: &Api, file: &str) -> Result<(), Trouble> {
+async fn import(api: &Api, file: &str) -> Result<(), CommandError> {
     let (name, bytes) = match file {
         "-" => {
             let mut bytes = Vec::new();
@@ -36,21 +36,21 @@ async fn import(api: &Api, file: &str) -> Result<(), Trouble> {
     let text =
         text_file::decode(&bytes.map_err(|error| cannot(name, &error))?).map_err(|error| cannot(name, &error))?;
     if text.trim().is_empty() {
-        return Err(Trouble::usage(format!(
+        return Err(CommandError::usage(format!(
             "{name} is empty: name a file, or write definitions to the standard input"
         )));
     }
     let body = read(&text)?.to_string().into();
-    let Answer { status, body: answer } =
-        api.member.answer(Request::post("/api/definitions"), body, api.patience).await?;
+    let RawResponse { status, body: answer } =
+        api.member.request_raw(Request::post("/api/definitions"), body, api.timeout).await?;
     let parsed = serde_json::from_slice::<Json>(&answer);
     for warning in parsed.iter().filter_map(|it| it["warnings"].as_array()).flatten() {
         eprintln!("Warning: {}", warning["reason"].as_str().unwrap_or_default());
     }
     match parsed {
         _ if (200..300).contains(&status) => Ok(()),
-        Ok(answer) => Err(Trouble::failed(refusal(&answer))),
-        Err(_) => Err(Trouble::failed(String::from_utf8_lossy(&answer))),
+        Ok(answer) => Err(CommandError::failed(refusal(&answer))),
+        Err(_) => Err(CommandError::failed(String::from_utf8_lossy(&answer))),
     }
 }
 
@@ -68,6 +68,6 @@ pub(crate) fn refusal(answer: &Json) -> String {
     format!("these objects were not imported, and all others were:{}", refused.iter().map(line).collect::<String>())
 }
 
-fn cannot(file: &str, error: &dyn std::fmt::Display) -> Trouble {
-    Trouble::failed(format!("{file}: {error}"))
+fn cannot(file: &str, error: &dyn std::fmt::Display) -> CommandError {
+    CommandError::failed(format!("{file}: {error}"))
 }

@@ -4,25 +4,25 @@ use holdfast_server::config::Config;
 use serde_json::{Value as Json, json};
 
 use super::options::Formatter;
-use super::{Api, Asked, Trouble, segment};
+use super::{Api, CommandError, CtlArgs, segment};
 
 /// Carries out the command. Returns what to print.
-pub async fn show(asked: &Asked, api: &Api, config: &Config) -> Result<String, Trouble> {
+pub async fn show(asked: &CtlArgs, api: &Api, config: &Config) -> Result<String, CommandError> {
     if asked.command == "memory_breakdown" {
         return memory(asked, api, &config.member.name).await;
     }
-    let mut settings = serde_json::to_value(config).map_err(|error| Trouble::failed(error.to_string()))?;
+    let mut settings = serde_json::to_value(config).map_err(|error| CommandError::failed(error.to_string()))?;
     hide_passwords(&mut settings);
     Ok(format!("{settings:#}\n"))
 }
 
-async fn memory(asked: &Asked, api: &Api, member: &str) -> Result<String, Trouble> {
+async fn memory(asked: &CtlArgs, api: &Api, member: &str) -> Result<String, CommandError> {
     let unit = if asked.has("unit") { asked.unit.to_lowercase() } else { "gb".to_owned() };
     let (bytes_per_unit, decimals) = match unit.as_str() {
         "bytes" => (1.0, 0),
         "mb" | "megabytes" => (1e6, 4),
         "gb" | "gigabytes" => (1e9, 4),
-        _ => return Err(Trouble::usage(format!("--unit is bytes, mb or gb, not {unit}"))),
+        _ => return Err(CommandError::usage(format!("--unit is bytes, mb or gb, not {unit}"))),
     };
     let parts = api.get(&format!("nodes/{}/memory", segment(member))).await?["memory"].take();
     if asked.formatter == Formatter::Json {

@@ -4,11 +4,11 @@ use http::Method;
 use serde_json::{Value as Json, json};
 
 use super::options::Formatter;
-use super::{Api, Asked, Trouble, changes, segment};
+use super::{Api, CommandError, CtlArgs, mutating_commands, segment};
 
 /// Returns the limits of one virtual host or user in one line, as RabbitMQ prints them. Returns `None` if the limits of
 /// all virtual hosts or users were requested, or another format than a table.
-pub async fn show(asked: &Asked, api: &Api) -> Result<Option<String>, Trouble> {
+pub async fn show(asked: &CtlArgs, api: &Api) -> Result<Option<String>, CommandError> {
     if asked.global || asked.formatter != Formatter::Table {
         return Ok(None);
     }
@@ -41,15 +41,15 @@ pub async fn show(asked: &Asked, api: &Api) -> Result<Option<String>, Trouble> {
 }
 
 /// Sets the limits in `limits`, and removes all other limits of the virtual host, as RabbitMQ does.
-pub async fn set_for_vhost(api: &Api, vhost: &str, limits: &str) -> Result<(), Trouble> {
-    let body = json!({ "value": changes::read(limits)? });
+pub async fn set_for_vhost(api: &Api, vhost: &str, limits: &str) -> Result<(), CommandError> {
+    let body = json!({ "value": mutating_commands::read(limits)? });
     api.call(Method::PUT, &format!("parameters/vhost-limits/{vhost}/limits"), Some(body)).await.map(drop)
 }
 
 /// Sets the limits in `limits`, and keeps all other limits of the user.
-pub async fn set_for_user(api: &Api, user: &str, limits: &str) -> Result<(), Trouble> {
-    let Json::Object(limits) = changes::read(limits)? else {
-        return Err(Trouble::usage(r#"the limits must be an object, such as {"max-connections": 10}"#));
+pub async fn set_for_user(api: &Api, user: &str, limits: &str) -> Result<(), CommandError> {
+    let Json::Object(limits) = mutating_commands::read(limits)? else {
+        return Err(CommandError::usage(r#"the limits must be an object, such as {"max-connections": 10}"#));
     };
     for (name, value) in &limits {
         let path = format!("user-limits/{}/{}", segment(user), segment(name));
@@ -59,7 +59,7 @@ pub async fn set_for_user(api: &Api, user: &str, limits: &str) -> Result<(), Tro
 }
 
 /// Removes one limit of a user, or all of them if `limit` is `all`.
-pub async fn clear_for_user(api: &Api, user: &str, limit: &str) -> Result<(), Trouble> {
+pub async fn clear_for_user(api: &Api, user: &str, limit: &str) -> Result<(), CommandError> {
     let mut names = vec![limit.to_owned()];
     if limit == "all" {
         let found = api.get(&format!("user-limits/{}", segment(user))).await?;

@@ -8,13 +8,13 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
 use super::options::Formatter;
-use super::{Api, Asked, FAILED, RETRY_AFTER, Trouble};
+use super::{Api, CommandError, CtlArgs, FAILED, RETRY_AFTER};
 
 /// How long `await_online_nodes` waits unless `--timeout` is given, as in RabbitMQ.
 const WAIT: Duration = Duration::from_secs(300);
 
 /// Carries out the command. Returns what to print.
-pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
+pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
     match (asked.command.as_str(), asked.words().as_slice()) {
         ("version", []) if asked.formatter == Formatter::Json => {
             return Ok(format!("{}\n", json!({ "result": "ok", "value": RABBITMQ_VERSION })));
@@ -23,9 +23,9 @@ pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
         ("status" | "cluster_status", []) => return status(asked, api).await,
         ("forget_cluster_node", [node]) => return forget(api, node).await.map(|text| asked.progress(&text)),
         ("await_startup" | "start_app" | "wait", _) => await_startup(api).await?,
-        ("await_online_nodes", [count]) => await_online(api, count, asked.patience(WAIT)).await?,
+        ("await_online_nodes", [count]) => await_online(api, count, asked.timeout(WAIT)).await?,
         ("stop_app", []) => stop(api).await?,
-        _ => return Err(Trouble::other_arguments(asked)),
+        _ => return Err(CommandError::other_arguments(asked)),
     }
     Ok(asked.progress(&format!("{}: done", asked.command)))
 }
@@ -38,48 +38,53 @@ fn member_named<'a>(report: &'a Health, node: &str) -> Option<&'a str> {
 }
 
 /// Fails if `--node` names another member. A name that no member has, such as `rabbit`, stands for the local one.
-pub async fn refuse_other_member(asked: &Asked, api: &Api, own_name: &str) -> Result<(), Trouble> {
+pub async fn refuse_other_member(asked: &CtlArgs, api: &Api, own_name: &str) -> Result<(), CommandError> {
     let Some(node) = asked.node.as_ref().filter(|node| *node != own_name) else { return Ok(()) };
     // A member that does not answer is the command's own concern: `start_app` waits for it.
     let health = api.health().await.unwrap_or_default();
     match member_named(&health, node).filter(|name| *name != own_name) {
-        Some(name) => Err(Trouble::usage(format!("this is member {own_name}: run {} on {name} itself", asked.command))),
+        Some(name) => {
+            Err(CommandError::usage(format!("this is member {own_name}: run {} on {name} itself", asked.command)))
+        }
         None => Ok(()),
     }
 }
 
-async fn await_online(api: &Api, count: &str, patience: Duration) -> Result<(), Trouble> {
+async fn await_online(api: &Api, count: &str, timeout: Duration) -> Result<(), CommandError> {
     let wanted = count.parse::<usize>().ok().filter(|count| *count > 0);
-    let wanted = wanted.ok_or_else(|| Trouble::usage(format!("the count must be at least 1, not {count}")))?;
-    let until = Instant::now() + patience;
+    let wanted = wanted.ok_or_else(|| CommandError::usage(format!("the count must be at least 1, not {count}")))?;
+    let until = Instant::now() + timeout;
     loop {
         let is_online = |member: &&KnownMember| member.live && member.ready;
         match api.health().await.map(|health| health.members.iter().filter(is_online).count()) {
             Ok(online) if online >= wanted => return Ok(()),
             _ if Instant::now() < until => sleep(RETRY_AFTER).await,
             online => {
-                return Err(Trouble::failed(format!("timed out while waiting: {} of {wanted} members run", online?)));
+                return Err(CommandError::failed(format!(
+                    "timed out while waiting: {} of {wanted} members run",
+                    online?
+                )));
             }
         }
     }
 }
 
 /// Removes a member, and waits until its replicas have moved. Returns what has happened.
-async fn forget(api: &Api, node: &str) -> Result<String, Trouble> {
+async fn forget(api: &Api, node: &str) -> Result<String, CommandError> {
     let health = api.health().await?;
     let name = member_named(&health, node).unwrap_or(node);
     // A member that an operator has ever called refuses the lowest token.
     let lowest = api.member.clone().with_token(Some(0));
-    match lowest.ask(calls::RemoveMember { name: name.to_owned() }, api.patience).await {
+    match lowest.request(calls::RemoveMember { name: name.to_owned() }, api.timeout).await {
         Err(error) if error.newer_token().is_some() => {
-            return Err(Trouble::failed(
+            return Err(CommandError::failed(
                 "an operator manages this cluster, and would add the member again: lower spec.members of the \
                  MessageQueueCluster. A member that is lost is replaced after spec.health.replaceAfterSeconds",
             ));
         }
         answer => answer?,
     };
-    let until = Instant::now() + api.patience;
+    let until = Instant::now() + api.timeout;
     while let Ok(health) = api.health().await {
         if member_named(&health, name).is_none() {
             return Ok(format!("Member {name} is removed: stop its process"));
@@ -93,8 +98,8 @@ async fn forget(api: &Api, node: &str) -> Result<String, Trouble> {
 }
 
 /// Waits until the member answers, for as long as `--timeout` says.
-async fn await_startup(api: &Api) -> Result<(), Trouble> {
-    let until = Instant::now() + api.patience;
+async fn await_startup(api: &Api) -> Result<(), CommandError> {
+    let until = Instant::now() + api.timeout;
     loop {
         match api.get("overview").await {
             Err(_) if Instant::now() < until => sleep(RETRY_AFTER).await,
@@ -104,20 +109,20 @@ async fn await_startup(api: &Api) -> Result<(), Trouble> {
 }
 
 /// Stops the member's process, and waits until it has ended. Kubernetes starts it again at once.
-async fn stop(api: &Api) -> Result<(), Trouble> {
+async fn stop(api: &Api) -> Result<(), CommandError> {
     let boot = api.health().await?.boot_id;
-    api.member.ask(calls::Restart {}, api.patience).await?;
-    let until = Instant::now() + api.patience;
+    api.member.request(calls::Restart {}, api.timeout).await?;
+    let until = Instant::now() + api.timeout;
     while api.health().await.is_ok_and(|health| health.boot_id == boot) {
         if Instant::now() > until {
-            return Err(Trouble { code: FAILED, message: "the member still runs: see its log".to_owned() });
+            return Err(CommandError { code: FAILED, message: "the member still runs: see its log".to_owned() });
         }
         sleep(RETRY_AFTER).await;
     }
     Ok(())
 }
 
-async fn status(asked: &Asked, api: &Api) -> Result<String, Trouble> {
+async fn status(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
     let mut found = api.get("holdfast/cluster").await?;
     let version = RABBITMQ_VERSION;
     if asked.formatter == Formatter::Json {

@@ -2,7 +2,7 @@
 //! probes, Ansible modules and test suites of client libraries do so. The requests go to the local member with the
 //! certificate from that member's configuration, so no password is needed.
 //!
-//! To add a command, begin with its row in `commands`.
+//! To add a command, begin with its row in `command_table`.
 
 use std::io::Write;
 use std::time::Duration;
@@ -10,31 +10,31 @@ use std::time::Duration;
 use clap::CommandFactory;
 use holdfast_admin::CallError;
 use holdfast_server::config::Config;
-use holdfast_server::failure::Failure;
+use holdfast_server::fatal_error::Failure;
 use tokio::time::{Instant, sleep};
 
 use crate::pre_stop::local_client;
-use crate::single;
-use api::{Api, segment};
-use commands::Kind;
-pub use options::Asked;
+use crate::single_node;
+use api_client::{Api, segment};
+use command_table::Kind;
+pub use options::CtlArgs;
 
-pub(crate) mod api;
-pub(crate) mod changes;
-mod checks;
-mod closing;
-mod commands;
+pub(crate) mod api_client;
+mod close_connections;
+mod command_table;
 pub(crate) mod definitions;
+mod diagnostics;
 mod environment;
 mod limits;
-mod links;
-mod lists;
+mod list_commands;
 mod members;
+pub(crate) mod mutating_commands;
 mod options;
 pub(crate) mod plugins;
+mod shovel_federation;
 mod streams;
 mod super_streams;
-mod tables;
+mod table_output;
 mod upgrade;
 
 /// The exit codes of RabbitMQ's `rabbitmqctl`, which are those of `sysexits.h`.
@@ -73,16 +73,16 @@ impl Tool {
     }
 
     /// Reads the command line. Ends the process if it is wrong, or asks for help.
-    pub fn read_command_line(self) -> Asked {
+    pub fn read_command_line(self) -> CtlArgs {
         let options = || match self {
             // There, `-e` has another meaning.
-            Self::Plugins => Asked::command()
+            Self::Plugins => CtlArgs::command()
                 .mut_arg("if_empty", |option| option.short(None))
                 .mut_arg("implicitly_enabled", |option| option.short('e')),
-            _ => Asked::command(),
+            _ => CtlArgs::command(),
         };
-        let command = |only: Option<&str>| options().name(self.name()).after_help(commands::help(self, only));
-        let asked = Asked::of(&command(None).get_matches()).unwrap_or_else(|error| error.exit());
+        let command = |only: Option<&str>| options().name(self.name()).after_help(command_table::help(self, only));
+        let asked = CtlArgs::of(&command(None).get_matches()).unwrap_or_else(|error| error.exit());
         if asked.command == "help" {
             command(asked.words().first().copied()).get_matches_from([self.name(), "--help"]);
         }
@@ -91,12 +91,12 @@ impl Tool {
 }
 
 /// Why a command failed, with the exit code.
-pub struct Trouble {
+pub struct CommandError {
     code: u8,
     pub(crate) message: String,
 }
 
-impl Trouble {
+impl CommandError {
     fn usage(message: impl Into<String>) -> Self {
         Self { code: USAGE, message: message.into() }
     }
@@ -106,12 +106,12 @@ impl Trouble {
     }
 
     /// For a command line that fits the table of commands, and none of the command's forms.
-    fn other_arguments(asked: &Asked) -> Self {
+    fn other_arguments(asked: &CtlArgs) -> Self {
         Self::usage(format!("{} has other arguments: see --help", asked.command))
     }
 }
 
-impl From<CallError> for Trouble {
+impl From<CallError> for CommandError {
     fn from(error: CallError) -> Self {
         match error {
             CallError::Unreachable(why) => {
@@ -128,14 +128,14 @@ impl From<CallError> for Trouble {
 type LoadConfig<'a> = &'a dyn Fn() -> Result<Config, Failure>;
 
 /// Carries out a command and returns the exit code.
-pub async fn run(tool: Tool, asked: &Asked, config: LoadConfig<'_>) -> u8 {
+pub async fn run(tool: Tool, asked: &CtlArgs, config: LoadConfig<'_>) -> u8 {
     match answer(tool, asked, config).await {
         Ok((code, text)) => {
             // A failed write is no error: the reader of a pipe may end early, as `head` does.
             let _ = std::io::stdout().write_all(text.as_bytes());
             code
         }
-        Err(Trouble { code, message }) => {
+        Err(CommandError { code, message }) => {
             eprintln!("Error: {message}");
             code
         }
@@ -143,17 +143,17 @@ pub async fn run(tool: Tool, asked: &Asked, config: LoadConfig<'_>) -> u8 {
 }
 
 /// Returns the exit code and what to print.
-async fn answer(tool: Tool, asked: &Asked, config: LoadConfig<'_>) -> Result<(u8, String), Trouble> {
-    let command = commands::find(tool, asked)?;
+async fn answer(tool: Tool, asked: &CtlArgs, config: LoadConfig<'_>) -> Result<(u8, String), CommandError> {
+    let command = command_table::find(tool, asked)?;
     match command.kind {
-        Kind::Plugins => return Ok((0, plugins::carry_out(asked)?)),
-        Kind::Hash => return Ok((0, changes::hash_password(asked)?)),
+        Kind::Plugins => return Ok((0, plugins::execute(asked)?)),
+        Kind::Hash => return Ok((0, mutating_commands::hash_password(asked)?)),
         _ => {}
     }
-    let patience = asked.patience(Duration::from_secs(60));
+    let timeout = asked.timeout(Duration::from_secs(60));
     let (config, api) = match asked.command.as_str() {
-        "wait" | "await_startup" => reach_once_started(config, patience).await?,
-        _ => reach(config, patience).await?,
+        "wait" | "await_startup" => reach_once_started(config, timeout).await?,
+        _ => reach(config, timeout).await?,
     };
     let config = &config;
     let own_name = config.member.name.as_str();
@@ -161,37 +161,38 @@ async fn answer(tool: Tool, asked: &Asked, config: LoadConfig<'_>) -> Result<(u8
         members::refuse_other_member(asked, &api, own_name).await?;
     }
     let text = match command.kind {
-        Kind::Check => return checks::check(asked, &api, config).await,
-        Kind::List => lists::show(asked, &api, own_name).await,
-        Kind::Change => changes::make(asked, &api).await,
-        Kind::Close => closing::close(asked, &api, own_name).await,
-        Kind::Definitions => definitions::carry_out(asked, &api).await,
+        Kind::Check => return diagnostics::check(asked, &api, config).await,
+        Kind::List => list_commands::show(asked, &api, own_name).await,
+        Kind::Change => mutating_commands::execute(asked, &api).await,
+        Kind::Close => close_connections::close(asked, &api, own_name).await,
+        Kind::Definitions => definitions::execute(asked, &api).await,
         Kind::Environment => environment::show(asked, &api, config).await,
-        Kind::Links => links::carry_out(asked, &api).await,
-        Kind::StreamChange => streams::carry_out(asked, &api).await,
-        Kind::Members => members::carry_out(asked, &api).await,
-        Kind::SuperStreams => super_streams::carry_out(asked, &api).await,
-        Kind::Upgrade => upgrade::make(asked, &api, config).await,
-        Kind::Plugins | Kind::Hash => Err(Trouble::other_arguments(asked)),
+        Kind::Links => shovel_federation::execute(asked, &api).await,
+        Kind::StreamChange => streams::execute(asked, &api).await,
+        Kind::Members => members::execute(asked, &api).await,
+        Kind::SuperStreams => super_streams::execute(asked, &api).await,
+        Kind::Upgrade => upgrade::execute(asked, &api, config).await,
+        Kind::Plugins | Kind::Hash => Err(CommandError::other_arguments(asked)),
     };
-    if command.takes("vhost") && text.as_ref().is_err_and(|trouble| trouble.message.contains("Not Found")) {
-        let with_option = |trouble: Trouble| Trouble::failed(format!("{}, with -p", trouble.message));
+    if command.takes("vhost") && text.as_ref().is_err_and(|problem| problem.message.contains("Not Found")) {
+        let with_option = |problem: CommandError| CommandError::failed(format!("{}, with -p", problem.message));
         api.need_vhost(&asked.vhost).await.map_err(with_option)?;
     }
     Ok((0, text?))
 }
 
-async fn reach(config: LoadConfig<'_>, patience: Duration) -> Result<(Config, Api), Trouble> {
-    let config = config().map_err(|failure| Trouble { code: failure.kind.code(), message: failure.to_string() })?;
-    single::wait_for_first_start(&config.data_dir, patience).await;
+async fn reach(config: LoadConfig<'_>, timeout: Duration) -> Result<(Config, Api), CommandError> {
+    let config =
+        config().map_err(|failure| CommandError { code: failure.kind.code(), message: failure.to_string() })?;
+    single_node::wait_for_first_start(&config.data_dir, timeout).await;
     let member =
-        local_client(&config).map_err(|failure| Trouble { code: UNAVAILABLE, message: failure.to_string() })?;
-    Ok((config, Api { member, patience }))
+        local_client(&config).map_err(|failure| CommandError { code: UNAVAILABLE, message: failure.to_string() })?;
+    Ok((config, Api { member, timeout }))
 }
 
 /// A single member writes its configuration and certificates at each start, so each attempt reads them again.
-async fn reach_once_started(config: LoadConfig<'_>, patience: Duration) -> Result<(Config, Api), Trouble> {
-    let until = Instant::now() + patience;
+async fn reach_once_started(config: LoadConfig<'_>, timeout: Duration) -> Result<(Config, Api), CommandError> {
+    let until = Instant::now() + timeout;
     loop {
         let attempt = async {
             let (config, api) = reach(config, until.duration_since(Instant::now()).max(RETRY_AFTER)).await?;

@@ -17,7 +17,7 @@ pub enum Formatter {
 /// Manages the cluster that this member belongs to.
 #[derive(Parser, Debug)]
 #[command(version, args_override_self = true)]
-pub struct Asked {
+pub struct CtlArgs {
     /// The member. Commands about a single member are rejected for any but the local one.
     #[arg(short, long)]
     pub(super) node: Option<String>,
@@ -149,7 +149,7 @@ pub struct Asked {
     pub(super) given: Vec<String>,
 }
 
-impl Asked {
+impl CtlArgs {
     pub(super) fn of(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let all = Self::command();
         let is_given =
@@ -170,7 +170,7 @@ impl Asked {
         self.quiet || self.silent
     }
 
-    pub(super) fn patience(&self, unless_given: Duration) -> Duration {
+    pub(super) fn timeout(&self, unless_given: Duration) -> Duration {
         // A year is as good as for ever, and the clock can add it.
         self.timeout.map_or(unless_given, |seconds| Duration::from_secs(seconds.clamp(1, 365 * 24 * 3600)))
     }

@@ -5,7 +5,7 @@ use holdfast_server::RABBITMQ_VERSION;
 use serde_json::json;
 
 use super::options::Formatter;
-use super::{Asked, Trouble};
+use super::{CommandError, CtlArgs};
 
 /// The plugins whose work a member does.
 pub(crate) const BUILT_IN: [&str; 15] = [
@@ -38,27 +38,27 @@ pub(crate) fn listeners_of(plugin: &str) -> &'static [&'static str] {
 }
 
 /// Carries out the command. Returns what to print.
-pub fn carry_out(asked: &Asked) -> Result<String, Trouble> {
+pub fn execute(asked: &CtlArgs) -> Result<String, CommandError> {
     let words = asked.words();
     if asked.command == "list" {
         return list(asked, words.first().copied().unwrap_or(".*"));
     }
     if let Some(listener) = words.iter().find_map(|name| listeners_of(name).first()) {
         let remedy = "name the plugin in /etc/rabbitmq/enabled_plugins";
-        return Err(Trouble::failed(format!(
+        return Err(CommandError::failed(format!(
             "listeners are set at the start: {remedy}, or enable spec.listeners.{listener}"
         )));
     }
     let missing: Vec<&str> = words.iter().copied().filter(|name| !BUILT_IN.contains(name)).collect();
     if !missing.is_empty() {
         let missing = missing.join(", ");
-        return Err(Trouble::failed(format!("Holdfast does not have {missing}: see `rabbitmq-plugins list`")));
+        return Err(CommandError::failed(format!("Holdfast does not have {missing}: see `rabbitmq-plugins list`")));
     }
     Ok(asked.progress(&format!("Built in, and always enabled: {}", words.join(", "))))
 }
 
-fn list(asked: &Asked, pattern: &str) -> Result<String, Trouble> {
-    let pattern = Pattern::bounded(pattern).map_err(|error| Trouble::usage(error.to_string()))?;
+fn list(asked: &CtlArgs, pattern: &str) -> Result<String, CommandError> {
+    let pattern = Pattern::bounded(pattern).map_err(|error| CommandError::usage(error.to_string()))?;
     let names = BUILT_IN.into_iter().filter(|name| pattern.matches(name));
     if asked.formatter == Formatter::Json {
         let plugin = |name| json!({ "name": name, "version": RABBITMQ_VERSION, "enabled": "enabled", "running": true });

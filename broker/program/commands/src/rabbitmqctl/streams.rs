@@ -3,11 +3,11 @@
 use http::Method;
 use serde_json::{Value as Json, json};
 
-use super::{Api, Asked, Trouble, segment};
+use super::{Api, CommandError, CtlArgs, segment};
 use crate::archive::options::parse_time;
 
 /// Carries out the command. Returns what to print.
-pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
+pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
     let path = |stream: &str| format!("holdfast/streams/{}/{}", segment(&asked.vhost), segment(stream));
     let of_name = |stream: &str, name: &str| format!("{}/consumers/{}", path(stream), segment(name));
     let message = match (asked.command.as_str(), &asked.words()[..]) {
@@ -23,15 +23,15 @@ pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
             api.remove(&of_name(stream, name)).await?;
             format!("Stream {stream} has no stored offset of {name} any more")
         }
-        _ => return Err(Trouble::other_arguments(asked)),
+        _ => return Err(CommandError::other_arguments(asked)),
     };
     Ok(asked.progress(&message))
 }
 
-fn body(key: &str, place: &str) -> Result<Json, Trouble> {
+fn body(key: &str, place: &str) -> Result<Json, CommandError> {
     if ["first", "last", "next"].contains(&place) || place.parse::<u64>().is_ok() {
         return Ok(json!({ key: place }));
     }
-    let wrong = |why| Trouble::usage(format!("'{place}' is neither an offset nor first, last or next, and {why}"));
+    let wrong = |why| CommandError::usage(format!("'{place}' is neither an offset nor first, last or next, and {why}"));
     Ok(json!({ format!("{key}_ms"): parse_time(place).map_err(wrong)? }))
 }

@@ -3,12 +3,12 @@
 use holdfast_queue::meta::exchange_by_key;
 use serde_json::{Value as Json, json};
 
-use super::changes::{size_bytes, without_nulls};
-use super::{Api, Asked, Trouble, segment};
+use super::mutating_commands::{size_bytes, without_nulls};
+use super::{Api, CommandError, CtlArgs, segment};
 
 /// Carries out the command. Returns what to print.
-pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
-    let [name] = asked.words()[..] else { return Err(Trouble::other_arguments(asked)) };
+pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
+    let [name] = asked.words()[..] else { return Err(CommandError::other_arguments(asked)) };
     let path = format!("stream/super-streams/{}/{}", segment(&asked.vhost), segment(name));
     if asked.command == "delete_super_stream" {
         api.remove(&path).await?;
@@ -27,12 +27,12 @@ pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
 }
 
 /// The arguments of each partition.
-fn arguments(asked: &Asked) -> Result<Json, Trouble> {
+fn arguments(asked: &CtlArgs) -> Result<Json, CommandError> {
     let size = |option: &str, text: &Option<String>| {
-        let wrong = || Trouble::usage(format!("--{option} must be a size, such as 20gb or 500mb"));
+        let wrong = || CommandError::usage(format!("--{option} must be a size, such as 20gb or 500mb"));
         text.as_deref().map(|text| size_bytes(text).ok_or_else(wrong)).transpose()
     };
-    let wrong_age = || Trouble::usage("--max-age must be a duration of ISO 8601, such as PT10M30S or P5DT8H");
+    let wrong_age = || CommandError::usage("--max-age must be a duration of ISO 8601, such as PT10M30S or P5DT8H");
     let age = asked.max_age.as_deref().map(|text| duration_s(text).ok_or_else(wrong_age)).transpose()?;
     Ok(without_nulls(json!({
         "x-max-age": age.map(|seconds| format!("{seconds}s")),

@@ -6,25 +6,25 @@ use holdfast_server::config::Config;
 use http::Method;
 use tokio::time::Instant;
 
-use super::checks::critical_lines;
-use super::{Api, Asked, RETRY_AFTER, Trouble, UNAVAILABLE};
+use super::diagnostics::critical_lines;
+use super::{Api, CommandError, CtlArgs, RETRY_AFTER, UNAVAILABLE};
 use crate::pre_stop;
 
 /// How long `await_online_quorum_plus_one` waits unless `--timeout` is given.
 const WAIT: Duration = Duration::from_secs(120);
 
 /// Carries out the command. Returns what to print.
-pub async fn make(asked: &Asked, api: &Api, config: &Config) -> Result<String, Trouble> {
+pub async fn execute(asked: &CtlArgs, api: &Api, config: &Config) -> Result<String, CommandError> {
     let node = config.member.name.as_str();
     let banner = match (asked.command.as_str(), asked.arguments.as_slice()) {
         ("await_online_quorum_plus_one" | "await_online_synchronized_mirror", []) => {
-            let patience = asked.patience(WAIT);
-            await_spare_replicas(node, api, patience).await?;
+            let timeout = asked.timeout(WAIT);
+            await_spare_replicas(node, api, timeout).await?;
             format!("Every queue and the metadata keep their majority if node {node} stops")
         }
         ("drain", []) => {
-            let drained = pre_stop::drain(config, api.patience).await;
-            drained.map_err(|failure| Trouble { code: UNAVAILABLE, message: failure.to_string() })?;
+            let drained = pre_stop::drain(config, api.timeout).await;
+            drained.map_err(|failure| CommandError { code: UNAVAILABLE, message: failure.to_string() })?;
             format!("Node {node} leads nothing now. Its clients stay connected until it stops")
         }
         ("revive", []) => {
@@ -35,22 +35,22 @@ pub async fn make(asked: &Asked, api: &Api, config: &Config) -> Result<String, T
             api.call(Method::POST, "rebalance/queues", None).await?;
             "Leaders and replicas are spread evenly all the time: nothing is left to do".to_owned()
         }
-        _ => return Err(Trouble::other_arguments(asked)),
+        _ => return Err(CommandError::other_arguments(asked)),
     };
     Ok(asked.progress(&banner))
 }
 
-async fn await_spare_replicas(node: &str, api: &Api, patience: Duration) -> Result<(), Trouble> {
-    let until = Instant::now() + patience;
+async fn await_spare_replicas(node: &str, api: &Api, timeout: Duration) -> Result<(), CommandError> {
+    let until = Instant::now() + timeout;
     loop {
-        let judged = api.judge("health/checks/node-is-quorum-critical").await;
+        let judged = api.run_health_check("health/checks/node-is-quorum-critical").await;
         let why = match judged {
             Ok((true, _)) => return Ok(()),
             Ok((false, body)) => critical_lines(node, &body).join("\n"),
-            Err(trouble) => trouble.message,
+            Err(problem) => problem.message,
         };
         if Instant::now() >= until {
-            return Err(Trouble { code: UNAVAILABLE, message: format!("time is up:\n{why}") });
+            return Err(CommandError { code: UNAVAILABLE, message: format!("time is up:\n{why}") });
         }
         tokio::time::sleep(RETRY_AFTER).await;
     }

@@ -5,11 +5,11 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
-use holdfast_recovery::recovery::{FoundCopy, GroupPlan, Outcome, Plan, PlanError, QueueSurvey, Role};
+use holdfast_recovery::forced_recovery::{FoundCopy, GroupPlan, Outcome, Plan, PlanError, QueueInventory, Role};
 use holdfast_server::clock::{random_u64, utc};
 use holdfast_server::config::text_file;
-use holdfast_server::failure::{ExitKind, Failure};
-use holdfast_server::recovery::dirs::{OLD_JOURNAL, StoppedDir, Surveyed};
+use holdfast_server::fatal_error::{ExitKind, Failure};
+use holdfast_server::recovery::data_dirs::{DirInventory, OLD_JOURNAL, StoppedDir};
 use holdfast_server::recovery::plan::{HashedPlan, nonce_of};
 use serde_json::{Value, json};
 
@@ -83,7 +83,7 @@ pub fn recover(command: &RecoverCommand) -> Result<bool, Failure> {
             let planned = Planned::make(args, None)?;
             match args.output {
                 Format::Json => println!("{:#}", planned.as_json()),
-                Format::Text => print!("{}", planned.in_words(args)),
+                Format::Text => print!("{}", planned.as_text(args)),
             }
             Ok(!planned.made.plan.is_needed)
         }
@@ -92,7 +92,7 @@ pub fn recover(command: &RecoverCommand) -> Result<bool, Failure> {
             let applied = planned.apply(plan_hash, *nonce)?;
             match args.output {
                 Format::Json => println!("{:#}", applied.as_json(&planned)),
-                Format::Text => print!("{}", applied.in_words(&planned)),
+                Format::Text => print!("{}", applied.as_text(&planned)),
             }
             Ok(true)
         }
@@ -134,9 +134,9 @@ impl Planned {
                 None => blank.push(path.clone()),
             }
         }
-        let mut found: Vec<Surveyed> = dirs.iter().map(|dir| dir.surveyed.clone()).collect();
+        let mut found: Vec<DirInventory> = dirs.iter().map(|dir| dir.surveyed.clone()).collect();
         for path in &args.surveys {
-            found.push(read_survey(path)?);
+            found.push(read_inventory(path)?);
         }
         let made = HashedPlan::make(&found, begun).map_err(no_plan)?;
         let begun_under = found.iter().find_map(|one| Some(one.made_by(&made.begun_as)?.nonce));
@@ -223,7 +223,7 @@ impl Planned {
         plan
     }
 
-    fn in_words(&self, args: &RecoverArgs) -> String {
+    fn as_text(&self, args: &RecoverArgs) -> String {
         let plan = &self.made.plan;
         let mut out = format!("cluster {}, epoch {}\n\ndisks that are here\n", plan.cluster_id, plan.epoch);
         for disk in &plan.disks {
@@ -295,14 +295,14 @@ impl Planned {
     }
 }
 
-fn read_survey(path: &Path) -> Result<Surveyed, Failure> {
-    let trouble = |error: &dyn std::fmt::Display| {
+fn read_inventory(path: &Path) -> Result<DirInventory, Failure> {
+    let failure = |error: &dyn std::fmt::Display| {
         let problem = format!("{} is not what `recover survey` prints: {error}", path.display());
         Failure::new(ExitKind::Data, problem, "make it again with `holdfast-broker recover survey DIR`")
     };
-    let bytes = std::fs::read(path).map_err(|error| trouble(&error))?;
-    let text = text_file::decode(&bytes).map_err(|error| trouble(&error))?;
-    serde_json::from_str(&text).map_err(|error| trouble(&error))
+    let bytes = std::fs::read(path).map_err(|error| failure(&error))?;
+    let text = text_file::decode(&bytes).map_err(|error| failure(&error))?;
+    serde_json::from_str(&text).map_err(|error| failure(&error))
 }
 
 fn no_plan(error: PlanError) -> Failure {
@@ -313,7 +313,7 @@ fn name_of(name: Option<&str>, member: u64) -> String {
     name.map_or_else(|| format!("member {member}"), str::to_owned)
 }
 
-fn messages_of(queue: &QueueSurvey) -> String {
+fn messages_of(queue: &QueueInventory) -> String {
     match queue.unreadable {
         0 => format!("{} messages", queue.messages),
         unreadable => format!("{} messages; {unreadable} more CANNOT BE READ and are lost", queue.messages),
@@ -379,7 +379,7 @@ fn outcome_in_words(group: &GroupPlan, until: &str, member: &dyn Fn(u64) -> Stri
 }
 
 fn group_in_words(group: &GroupPlan, plan: &Plan) -> String {
-    let (names, is_needed, is_metadata_whole) = (&plan.names, plan.is_needed, plan.is_metadata_whole());
+    let (names, is_needed, is_metadata_whole) = (&plan.names, plan.is_needed, plan.is_metadata_intact());
     let queues: Vec<String> = group
         .queues
         .iter()
@@ -400,14 +400,21 @@ fn group_in_words(group: &GroupPlan, plan: &Plan) -> String {
     line(outcome_in_words(group, &until, &member));
     let is_decided = group.group != 0 && group.outcome != Outcome::Deleted && (group.may_lose() || !is_metadata_whole);
     if is_needed && is_decided {
-        line(match (group.needs_a_person(false, is_metadata_whole), group.needs_a_person(true, is_metadata_whole)) {
-            (None, None) => "its policy lets the operator go ahead without a person".into(),
-            (None, Some(_)) => "its policy lets the operator go ahead without a person when members have failed".into(),
-            (Some(_), None) => {
-                "its policy lets the operator go ahead without a person when members were stopped".into()
-            }
-            (Some(why), Some(_)) => format!("a person decides: {why}"),
-        });
+        line(
+            match (
+                group.needs_manual_decision(false, is_metadata_whole),
+                group.needs_manual_decision(true, is_metadata_whole),
+            ) {
+                (None, None) => "its policy lets the operator go ahead without a person".into(),
+                (None, Some(_)) => {
+                    "its policy lets the operator go ahead without a person when members have failed".into()
+                }
+                (Some(_), None) => {
+                    "its policy lets the operator go ahead without a person when members were stopped".into()
+                }
+                (Some(why), Some(_)) => format!("a person decides: {why}"),
+            },
+        );
     }
     if is_needed && group.position.is_some() && group.outcome != Outcome::Deleted {
         line(format!("goes on from the copy of {}, which ends with {until}", member(group.source)));
@@ -461,7 +468,7 @@ impl Applied {
         })
     }
 
-    fn in_words(&self, planned: &Planned) -> String {
+    fn as_text(&self, planned: &Planned) -> String {
         if !planned.made.plan.is_needed {
             return "nothing was done: a majority of every group is here. Start the members.\n".into();
         }

@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use holdfast_admin::{AdminClient, Call, CallError, QueueRecovery, QueueRecoveryPlan, calls};
-use holdfast_engine::queue_recovery::{DamagedQueue, QueueGroupPlan, QueuePlan};
-use holdfast_recovery::recovery::Outcome;
+use holdfast_engine::queue_recovery::{DamagedQueue, QueuePlan, RaftGroupRecoveryPlan};
+use holdfast_recovery::forced_recovery::Outcome;
 use holdfast_server::clock::utc;
-use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::json;
 
-use crate::backup::push::{AccessArgs, admin_address};
+use crate::backup::restore_push::{AccessArgs, admin_address};
 use crate::recovery::cluster::Format;
 
 /// How long the command waits for an answer. A member answers within ten seconds.
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The subcommands of `recover queues`.
 #[derive(Debug, Subcommand)]
@@ -70,7 +70,7 @@ pub fn recover_queues(command: &RecoverQueuesCommand) -> Result<bool, Failure> {
             let answer = runtime.block_on(args.ask(calls::PlanQueueRecovery { body: args.body() }))?;
             match args.output {
                 Format::Json => println!("{:#}", json!(answer)),
-                Format::Text => print!("{}", in_words(&answer)?),
+                Format::Text => print!("{}", as_text(&answer)?),
             }
             Ok(!answer.needed)
         }
@@ -98,7 +98,7 @@ impl QueuesArgs {
             Failure::new(ExitKind::Unavailable, format!("{}: {why}", self.to), "ask another member, or try again")
         };
         let client = AdminClient::of_host(host, port, self.access.tls()?).with_token(self.access.token);
-        client.ask(call, ANSWER_WITHIN).await.map_err(|error| match error {
+        client.request(call, RESPONSE_TIMEOUT).await.map_err(|error| match error {
             CallError::Refused { status, error, hint } if status < 500 => {
                 Failure::new(ExitKind::Config, format!("the cluster refuses: {error}"), hint)
             }
@@ -107,7 +107,7 @@ impl QueuesArgs {
     }
 }
 
-fn in_words(answer: &QueueRecoveryPlan) -> Result<String, Failure> {
+fn as_text(answer: &QueueRecoveryPlan) -> Result<String, Failure> {
     let plan: QueuePlan = serde_json::from_value(answer.plan.clone()).map_err(|error| {
         let problem = format!("the answer does not fit: {error}");
         Failure::new(ExitKind::Data, problem, "use the program of the cluster's version")
@@ -122,9 +122,9 @@ fn in_words(answer: &QueueRecoveryPlan) -> Result<String, Failure> {
         );
     }
     for queue in &plan.damaged {
-        let _ = writeln!(out, "{}\n   it is left as it is; {}", queue.in_words(), DamagedQueue::REMEDY);
+        let _ = writeln!(out, "{}\n   it is left as it is; {}", queue.describe(), DamagedQueue::REMEDY);
     }
-    if plan.groups.iter().any(QueueGroupPlan::may_lose) {
+    if plan.groups.iter().any(RaftGroupRecoveryPlan::may_lose) {
         out.push_str("Kafka transactions, if any, may be torn.\n");
     }
     if plan.groups.is_empty() {
@@ -140,7 +140,7 @@ fn in_words(answer: &QueueRecoveryPlan) -> Result<String, Failure> {
     Ok(out)
 }
 
-fn group_in_words(group: &QueueGroupPlan) -> String {
+fn group_in_words(group: &RaftGroupRecoveryPlan) -> String {
     let queues: Vec<String> = group.queues.iter().map(|queue| format!("{} in {}", queue.name, queue.vhost)).collect();
     let mut out = format!("{}:\n", queues.join(", "));
     let mut line = |text: String| {

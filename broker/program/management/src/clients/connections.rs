@@ -7,7 +7,7 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::routing::get;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{
     ChannelPlace, ChannelReport, ClientReport, ClientsReport, ConsumerActivity, ConsumerReport, ManagementAction,
     PathEnd,
@@ -15,13 +15,13 @@ use holdfast_engine::admin::{
 use holdfast_server::threads::runtimes::long_work;
 use serde_json::{Value as Json, json};
 
-use crate::answers::fields::{Fields, whole};
-use crate::answers::lists::{Asked, Listing, list, long_list, one, turn};
-use crate::answers::refusal::Refusal;
-use crate::answers::tables;
-use crate::requests::caller::Caller;
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::field_selection::{Fields, whole};
+use crate::responses::field_tables;
+use crate::responses::pagination::{Listing, QueryParams, list, long_list, long_list_permit, one};
 use crate::topology::queues::rates_json;
-use crate::{Answer, Management, Shared, done};
+use crate::{ApiResult, Management, Shared, done};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
@@ -38,9 +38,9 @@ pub(crate) fn router() -> Router<Arc<Management>> {
 }
 
 /// A client, with the name of the member that serves it.
-type Known = (String, ClientReport);
-type Channel<'a> = (&'a Known, &'a ChannelReport);
-type Consumer<'a> = (&'a Known, &'a ChannelReport, &'a ConsumerReport);
+type MemberClient = (String, ClientReport);
+type Channel<'a> = (&'a MemberClient, &'a ChannelReport);
+type Consumer<'a> = (&'a MemberClient, &'a ChannelReport, &'a ConsumerReport);
 
 #[derive(Clone, Copy)]
 enum Parts {
@@ -53,7 +53,7 @@ impl Management {
         self.ask(manage::Clients {}).await
     }
 
-    async fn seen_by(&self, caller: &Caller) -> Result<Vec<Known>, Refusal> {
+    async fn seen_by(&self, caller: &Caller) -> Result<Vec<MemberClient>, Refusal> {
         let mut clients = self.clients().await?.clients;
         clients.retain(|(_, client)| caller.is_monitor() || client.user == caller.identity.name);
         Ok(clients)
@@ -63,22 +63,22 @@ impl Management {
     async fn list_connections(
         &self,
         caller: &Caller,
-        asked: &Asked,
+        asked: &QueryParams,
         is_wanted: impl Fn(&ClientReport) -> bool,
-    ) -> Answer {
+    ) -> ApiResult {
         let wanted = async { Ok(self.seen_by(caller).await?.into_iter().filter(|(_, it)| is_wanted(it)).collect()) };
         long_list(asked, wanted, write_connection).await
     }
 
     /// Lists parts of the connections that the caller sees: of those to this virtual host, or of all.
-    async fn list_parts(&self, caller: &Caller, asked: &Asked, vhost: Option<&str>, parts: Parts) -> Answer {
+    async fn list_parts(&self, caller: &Caller, asked: &QueryParams, vhost: Option<&str>, parts: Parts) -> ApiResult {
         let listing = Listing::of(&asked.0)?;
-        let _turn = turn().await;
+        let _turn = long_list_permit().await;
         let mut clients = self.seen_by(caller).await?;
         clients.retain(|(_, client)| vhost.is_none_or(|vhost| client.vhost == vhost));
         long_work(|| match parts {
-            Parts::Channels => listing.answer(&channels_among(&clients).collect::<Vec<_>>(), write_channel),
-            Parts::Consumers => listing.answer(&consumers_among(&clients).collect::<Vec<_>>(), write_consumer),
+            Parts::Channels => listing.respond(&channels_among(&clients).collect::<Vec<_>>(), write_channel),
+            Parts::Consumers => listing.respond(&consumers_among(&clients).collect::<Vec<_>>(), write_consumer),
         })
         .await
     }
@@ -94,7 +94,7 @@ impl Management {
         Ok(consumers.map(|consumer| whole(|out| write_consumer(&consumer, out))).collect())
     }
 
-    async fn named(&self, caller: &Caller, name: &str) -> Result<Known, Refusal> {
+    async fn named(&self, caller: &Caller, name: &str) -> Result<MemberClient, Refusal> {
         let mut clients = self.seen_by(caller).await?.into_iter();
         clients.find(|client| name_of(client) == name).ok_or_else(Refusal::missing)
     }
@@ -103,8 +103,8 @@ impl Management {
     async fn add_paths(
         &self,
         caller: &Caller,
-        asked: &Asked,
-        (member, client): &Known,
+        asked: &QueryParams,
+        (member, client): &MemberClient,
         channels: &mut [Json],
     ) -> Result<(), Refusal> {
         let end = PathEnd::Connection { conn: client.conn };
@@ -124,7 +124,7 @@ pub(crate) fn connection_name(member: &str, peer: &str) -> String {
     format!("{peer} -> {member}")
 }
 
-pub(crate) fn name_of((member, client): &Known) -> String {
+pub(crate) fn name_of((member, client): &MemberClient) -> String {
     connection_name(member, &client.peer)
 }
 
@@ -159,7 +159,7 @@ pub(crate) fn channel_details(member: &str, place: &ChannelPlace) -> Json {
     json
 }
 
-fn write_connection(known: &Known, out: &mut Fields) {
+fn write_connection(known: &MemberClient, out: &mut Fields) {
     let (member, client) = known;
     out.add("name", || name_of(known));
     out.add("node", || member);
@@ -172,7 +172,7 @@ fn write_connection(known: &Known, out: &mut Fields) {
     out.add("type", || "network");
     out.add("state", || if client.blocked { "blocked" } else { "running" });
     out.add("channels", || client.channels.len());
-    out.add_json("client_properties", || tables::to_json(&client.properties));
+    out.add_json("client_properties", || field_tables::to_json(&client.properties));
     out.add("connected_at", || client.connected_ms);
     out.add_json("message_stats", || {
         rates_json([
@@ -210,7 +210,7 @@ pub(crate) fn extend(json: &mut Json, more: Json) {
     }
 }
 
-fn channel_name(known: &Known, channel: &ChannelReport) -> String {
+fn channel_name(known: &MemberClient, channel: &ChannelReport) -> String {
     format!("{} ({})", name_of(known), channel.number)
 }
 
@@ -280,7 +280,9 @@ fn write_consumer(&((member, client), channel, consumer): &Consumer, out: &mut F
             ConsumerActivity::Waiting => "waiting",
         })
     });
-    out.add_json("arguments", || consumer.details.as_ref().and_then(|it| it.arguments.as_ref()).map(tables::to_json));
+    out.add_json("arguments", || {
+        consumer.details.as_ref().and_then(|it| it.arguments.as_ref()).map(field_tables::to_json)
+    });
     out.add_some("offset", || consumer.details.as_ref()?.place?.offset);
     out.add_some("offset_lag", || consumer.details.as_ref()?.place?.lag);
     out.add("exclusive", || consumer.exclusive);
@@ -300,29 +302,44 @@ fn write_consumer(&((member, client), channel, consumer): &Consumer, out: &mut F
     });
 }
 
-fn channels_among(clients: &[Known]) -> impl Iterator<Item = Channel<'_>> {
+fn channels_among(clients: &[MemberClient]) -> impl Iterator<Item = Channel<'_>> {
     clients.iter().flat_map(|known| known.1.channels.iter().map(move |channel| (known, channel)))
 }
 
-fn consumers_among(clients: &[Known]) -> impl Iterator<Item = Consumer<'_>> {
+fn consumers_among(clients: &[MemberClient]) -> impl Iterator<Item = Consumer<'_>> {
     channels_among(clients).flat_map(|(known, channel)| channel.consumers.iter().map(move |it| (known, channel, it)))
 }
 
-async fn connections(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn connections(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     management.list_connections(&caller, &asked, |_| true).await
 }
 
-async fn connections_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+async fn connections_in(
+    State(management): Shared,
+    caller: Caller,
+    Path(vhost): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     caller.sees(&vhost)?;
     management.list_connections(&caller, &asked, |client| client.vhost == vhost).await
 }
 
-async fn connection(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+async fn connection(
+    State(management): Shared,
+    caller: Caller,
+    Path(name): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     let known = management.named(&caller, &name).await?;
     one(whole(|out| write_connection(&known, out)), &asked)
 }
 
-async fn connections_of(State(management): Shared, caller: Caller, Path(user): Path<String>, asked: Asked) -> Answer {
+async fn connections_of(
+    State(management): Shared,
+    caller: Caller,
+    Path(user): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     management.list_connections(&caller, &asked, |client| client.user == user).await
 }
 
@@ -340,7 +357,7 @@ fn reason_of(headers: &HeaderMap) -> String {
     reason.unwrap_or("Closed via management plugin").to_owned()
 }
 
-async fn close(State(management): Shared, caller: Caller, Path(name): Path<String>, headers: HeaderMap) -> Answer {
+async fn close(State(management): Shared, caller: Caller, Path(name): Path<String>, headers: HeaderMap) -> ApiResult {
     let (member, client) = management.named(&caller, &name).await?;
     may_close(&caller, &client.user)?;
     let (conn, reason) = (client.conn, reason_of(&headers));
@@ -354,7 +371,7 @@ async fn close_all_of(
     caller: Caller,
     Path(user): Path<String>,
     headers: HeaderMap,
-) -> Answer {
+) -> ApiResult {
     may_close(&caller, &user)?;
     for (member, client) in management.seen_by(&caller).await?.into_iter().filter(|(_, client)| client.user == user) {
         let (conn, reason) = (client.conn, reason_of(&headers));
@@ -364,16 +381,26 @@ async fn close_all_of(
     done()
 }
 
-async fn channels(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn channels(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     management.list_parts(&caller, &asked, None, Parts::Channels).await
 }
 
-async fn channels_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+async fn channels_in(
+    State(management): Shared,
+    caller: Caller,
+    Path(vhost): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     caller.sees(&vhost)?;
     management.list_parts(&caller, &asked, Some(&vhost), Parts::Channels).await
 }
 
-async fn channels_of(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+async fn channels_of(
+    State(management): Shared,
+    caller: Caller,
+    Path(name): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     let known = management.named(&caller, &name).await?;
     let channels = channels_among(std::slice::from_ref(&known));
     let mut channels: Vec<Json> = channels.map(|channel| whole(|out| write_channel(&channel, out))).collect();
@@ -381,7 +408,7 @@ async fn channels_of(State(management): Shared, caller: Caller, Path(name): Path
     list(channels, &asked)
 }
 
-async fn channel(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+async fn channel(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: QueryParams) -> ApiResult {
     let (connection, _) = name.rsplit_once(" (").ok_or_else(Refusal::missing)?;
     let known = management.named(&caller, connection).await?;
     let found = known.1.channels.iter().find(|channel| channel_name(&known, channel) == name);
@@ -393,11 +420,16 @@ async fn channel(State(management): Shared, caller: Caller, Path(name): Path<Str
     one(json, &asked)
 }
 
-async fn consumers(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn consumers(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     management.list_parts(&caller, &asked, None, Parts::Consumers).await
 }
 
-async fn consumers_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+async fn consumers_in(
+    State(management): Shared,
+    caller: Caller,
+    Path(vhost): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     caller.sees(&vhost)?;
     management.list_parts(&caller, &asked, Some(&vhost), Parts::Consumers).await
 }

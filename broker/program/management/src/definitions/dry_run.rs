@@ -7,34 +7,35 @@ use std::sync::{Arc, Mutex, PoisonError};
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::HeaderMap;
-use holdfast_engine::admin::ask::manage;
-use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, Ask, DryRun, ManagementAction};
+use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, DryRun, ManagementAction, TypedRequest};
 use holdfast_queue::meta::MetaMachine;
 use serde_json::{Value as Json, json};
 
-use crate::answers::lists::Asked;
-use crate::answers::refusal::Refusal;
-use crate::answers::tables;
 use crate::definitions::files;
-use crate::definitions::importing::Import;
-use crate::links::obstacles;
-use crate::requests::caller::Caller;
-use crate::{Answer, Management, Shared, json as answer};
+use crate::definitions::importer::Import;
+use crate::links::shovel_preflight;
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::field_tables;
+use crate::responses::pagination::QueryParams;
+use crate::{ApiResult, Management, Shared, json as answer};
 
 pub(super) async fn check(
     State(real): Shared,
     caller: Caller,
-    asked: Asked,
+    asked: QueryParams,
     headers: HeaderMap,
     body: Bytes,
-) -> Answer {
+) -> ApiResult {
     caller.need_administrator()?;
-    let definitions = files::sent(&headers, body).await?;
+    let definitions = files::from_request(&headers, body).await?;
     let copy = Arc::new(Mutex::new(DryRun(*real.ask(manage::CopyMetadata {}).await?)));
     let management = Arc::new(Management { dry_run: Some(copy.clone()), ..Management::clone(&real) });
     let imported = Import::new(&management, &caller, &asked, &headers)?.run(&definitions).await?;
     let mut copy = copy.lock().unwrap_or_else(PoisonError::into_inner);
-    let (queues, warnings) = (queues(copy.metadata()), [obstacles::warnings(&mut copy), imported.warnings].concat());
+    let (queues, warnings) =
+        (queues(copy.metadata()), [shovel_preflight::warnings(&mut copy), imported.warnings].concat());
     answer(json!({
         "taken": imported.taken, "not_taken": imported.not_taken, "refused": imported.refused, "queues": queues,
         "warnings": warnings,
@@ -48,18 +49,18 @@ fn queues(meta: &MetaMachine) -> Vec<Json> {
             let policy = meta.policy_of(id);
             json!({
                 "vhost": queue.vhost, "name": queue.name, "durable": queue.durable, "auto_delete": queue.auto_delete,
-                "exclusive": queue.exclusive.is_some(), "arguments": tables::to_json(&queue.arguments),
+                "exclusive": queue.exclusive.is_some(), "arguments": field_tables::to_json(&queue.arguments),
                 "policy": policy.and_then(|policy| policy.user.as_ref()),
-                "effective_policy_definition": policy.map_or_else(|| json!({}), |it| tables::to_json(&it.definition)),
+                "effective_policy_definition": policy.map_or_else(|| json!({}), |it| field_tables::to_json(&it.definition)),
             })
         });
     described.collect()
 }
 
 /// The action of an `A`, which was looked at.
-struct Unpacked<A>(AdminAction, PhantomData<fn() -> A>);
+struct InspectedAction<A>(AdminAction, PhantomData<fn() -> A>);
 
-impl<A: Ask> Ask for Unpacked<A> {
+impl<A: TypedRequest> TypedRequest for InspectedAction<A> {
     type Reply = A::Reply;
 
     fn into_action(self) -> AdminAction {
@@ -73,7 +74,11 @@ impl<A: Ask> Ask for Unpacked<A> {
 
 impl Management {
     /// Only requests that are known to change nothing reach the member.
-    pub(crate) async fn ask_in_dry_run<A: Ask>(&self, copy: &Mutex<DryRun>, ask: A) -> Result<A::Reply, Refusal> {
+    pub(crate) async fn ask_in_dry_run<A: TypedRequest>(
+        &self,
+        copy: &Mutex<DryRun>,
+        ask: A,
+    ) -> Result<A::Reply, Refusal> {
         match ask.into_action() {
             action @ AdminAction::Manage(
                 ManagementAction::Access
@@ -82,7 +87,7 @@ impl Management {
                 | ManagementAction::Queues { .. }
                 | ManagementAction::GlobalParameters
                 | ManagementAction::LinkParameters { .. },
-            ) => self.ask_member(Unpacked::<A>(action, PhantomData)).await,
+            ) => self.ask_member(InspectedAction::<A>(action, PhantomData)).await,
             action => {
                 copy.lock().unwrap_or_else(PoisonError::into_inner).change(action)?;
                 Ok(A::reply(AdminReply::Done)?)

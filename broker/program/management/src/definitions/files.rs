@@ -11,9 +11,9 @@ use futures::stream;
 use holdfast_server::config::text_file;
 
 use crate::Management;
-use crate::answers::refusal::Refusal;
-use crate::definitions::importing::Import;
-use crate::definitions::lists::{Definitions, InvalidDefinitions};
+use crate::definitions::importer::Import;
+use crate::definitions::lazy_parser::{Definitions, InvalidDefinitions};
+use crate::responses::errors::Refusal;
 
 /// The field of a form that holds the file. RabbitMQ's own page uses this name.
 const FIELD: &str = "file";
@@ -33,7 +33,7 @@ enum UnusableFile {
 }
 
 /// Returns the definitions in a request: the body, or the file in a form, as `curl -F file=@definitions.json` sends it.
-pub(crate) async fn sent(headers: &HeaderMap, body: Bytes) -> Result<Definitions, Refusal> {
+pub(crate) async fn from_request(headers: &HeaderMap, body: Bytes) -> Result<Definitions, Refusal> {
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
     let unusable = |error: UnusableFile| Refusal::bad(error.to_string());
     let Ok(boundary) = multer::parse_boundary(kind) else { return read(body).await.map_err(unusable) };
@@ -104,14 +104,16 @@ mod tests {
         let utf_16 = std::iter::once(0xfeff).chain(json.encode_utf16()).flat_map(u16::to_le_bytes).collect();
         for file in [json.as_bytes().to_vec(), format!("\u{feff}{json}").into_bytes(), utf_16] {
             let mut headers = HeaderMap::new();
-            let plain = sent(&headers, file.clone().into()).await.expect("definitions");
+            let plain = from_request(&headers, file.clone().into()).await.expect("definitions");
             assert_eq!(plain.batches("queues", 1).next().expect("a queue")[0]["name"], "Zürich");
             headers.insert(CONTENT_TYPE, "multipart/form-data; boundary=b1".parse().expect("a type"));
             let part =
                 |name: &str| format!("--b1\r\ncontent-disposition: form-data; name=\"{name}\"\r\n\r\n").into_bytes();
             let form = [part("redirect"), b"x\r\n".to_vec(), part("file"), file, b"\r\n--b1--\r\n".to_vec()].concat();
-            assert_eq!(sent(&headers, form.into()).await.expect("definitions"), plain);
-            assert!(sent(&headers, [part("other"), b"x\r\n--b1--\r\n".to_vec()].concat().into()).await.is_err());
+            assert_eq!(from_request(&headers, form.into()).await.expect("definitions"), plain);
+            assert!(
+                from_request(&headers, [part("other"), b"x\r\n--b1--\r\n".to_vec()].concat().into()).await.is_err()
+            );
         }
     }
 }

@@ -1,14 +1,14 @@
 //! Definitions: users, virtual hosts, permissions, policies, exchanges, queues and bindings in one JSON document, as
 //! RabbitMQ exports and imports it.
 
-mod devices;
 mod dry_run;
+mod fail_closed;
 pub(crate) mod files;
-mod guest;
-mod importing;
-pub(crate) mod lists;
-mod objects;
-mod restrictions;
+mod guest_user;
+mod importer;
+pub(crate) mod lazy_parser;
+mod mqtt_user_conflicts;
+mod object_parser;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,16 +24,16 @@ use holdfast_server::RABBITMQ_VERSION;
 use holdfast_server::admin::policies::policy as policy_json;
 use serde_json::{Map, Value as Json, json};
 
-use crate::answers::lists::Asked;
-use crate::answers::refusal::Refusal;
-use crate::answers::tables;
-use crate::definitions::importing::Import;
-use crate::requests::caller::Caller;
+use crate::definitions::importer::Import;
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::field_tables;
+use crate::responses::pagination::QueryParams;
 use crate::topology::bindings::binding_json;
 use crate::topology::exchanges::exchange_json;
-use crate::users::access::user_json;
-use crate::users::tenants::{topic_json, vhost_json};
-use crate::{Answer, Management, Shared, json as answer};
+use crate::users::access_control::user_json;
+use crate::users::limits_and_topic_permissions::{topic_json, vhost_json};
+use crate::{ApiResult, Management, Shared, json as answer};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
@@ -42,7 +42,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
         .route("/holdfast/definitions/check", post(dry_run::check))
 }
 
-async fn export(State(management): Shared, caller: Caller) -> Answer {
+async fn export(State(management): Shared, caller: Caller) -> ApiResult {
     caller.need_administrator()?;
     let access = management.access().await?;
     let mut definitions = management.objects(&caller, Vhosts::All).await?;
@@ -64,7 +64,7 @@ async fn export(State(management): Shared, caller: Caller) -> Answer {
     answer(Json::Object(definitions))
 }
 
-async fn export_vhost(State(management): Shared, caller: Caller, Path(vhost): Path<String>) -> Answer {
+async fn export_vhost(State(management): Shared, caller: Caller, Path(vhost): Path<String>) -> ApiResult {
     caller.need_administrator()?;
     let mut definitions = management.objects(&caller, caller.sees(&vhost)?).await?;
     for objects in definitions.values_mut().filter_map(Json::as_array_mut) {
@@ -106,10 +106,10 @@ impl Management {
         let kept = kept.map(|QueueDetail { info, topic_settings, .. }| {
             let mut queue = json!({
                 "name": info.name, "vhost": info.vhost, "durable": info.durable, "auto_delete": info.auto_delete,
-                "arguments": tables::to_json(&info.arguments),
+                "arguments": field_tables::to_json(&info.arguments),
             });
             if !topic_settings.values.is_empty() {
-                queue[crate::streams::config::FIELD] = json!(topic_settings.values);
+                queue[crate::streams::topic_config::FIELD] = json!(topic_settings.values);
             }
             queue
         });
@@ -127,24 +127,30 @@ impl Management {
     }
 }
 
-async fn import(State(management): Shared, caller: Caller, asked: Asked, headers: HeaderMap, body: Bytes) -> Answer {
+async fn import(
+    State(management): Shared,
+    caller: Caller,
+    asked: QueryParams,
+    headers: HeaderMap,
+    body: Bytes,
+) -> ApiResult {
     caller.need_administrator()?;
-    let definitions = files::sent(&headers, body).await?;
+    let definitions = files::from_request(&headers, body).await?;
     let import = Import::new(&management, &caller, &asked, &headers)?;
-    import.run(&definitions).await?.answer()
+    import.run(&definitions).await?.response()
 }
 
 async fn import_vhost(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: Asked,
+    asked: QueryParams,
     headers: HeaderMap,
     body: Bytes,
-) -> Answer {
+) -> ApiResult {
     caller.need_administrator()?;
     caller.sees(&vhost)?;
-    let definitions = files::sent(&headers, body).await?;
+    let definitions = files::from_request(&headers, body).await?;
     let import = Import { vhost: Some(vhost), ..Import::new(&management, &caller, &asked, &headers)? };
-    import.run(&definitions).await?.answer()
+    import.run(&definitions).await?.response()
 }

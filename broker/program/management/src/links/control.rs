@@ -6,12 +6,12 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::{delete, put};
 use holdfast_queue::meta::{Component, LinkCommand, LinkParameter, ParameterName};
-use holdfast_shovel::plan::LinkKind;
+use holdfast_shovel::link_config::LinkKind;
 
-use crate::answers::refusal::Refusal;
 use crate::links::status::id_of;
-use crate::requests::caller::{Administrator, Caller};
-use crate::{Answer, Management, Shared, done};
+use crate::requests::authentication::{Administrator, Caller};
+use crate::responses::errors::Refusal;
+use crate::{ApiResult, Management, Shared, done};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
@@ -29,12 +29,12 @@ impl Management {
         self.link_parameter(name).await?.ok_or_else(Refusal::missing)
     }
 
-    pub(crate) async fn delete_link_parameter(&self, caller: &Caller, name: ParameterName) -> Answer {
+    pub(crate) async fn delete_link_parameter(&self, caller: &Caller, name: ParameterName) -> ApiResult {
         self.changeable(caller, &name).await?;
         self.control(LinkCommand::Delete { name, only_revision: None }).await
     }
 
-    async fn control(&self, command: LinkCommand) -> Answer {
+    async fn control(&self, command: LinkCommand) -> ApiResult {
         self.change_links(command).await?;
         done()
     }
@@ -44,7 +44,7 @@ async fn delete_shovel(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     management.delete_link_parameter(&caller, ParameterName { vhost, component: Component::Shovel, name }).await
 }
 
@@ -52,7 +52,7 @@ async fn restart_shovel(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     let name = ParameterName { vhost, component: Component::Shovel, name };
     management.changeable(&caller, &name).await?;
     management.control(LinkCommand::Restart { name }).await
@@ -61,7 +61,7 @@ async fn restart_shovel(
 type Named = Path<(String, String, String)>;
 
 /// Restarts all links of the same upstream. The node in the path is not needed: an id is the same on every member.
-async fn restart_federation_link(State(management): Shared, caller: Caller, Path((vhost, id, _)): Named) -> Answer {
+async fn restart_federation_link(State(management): Shared, caller: Caller, Path((vhost, id, _)): Named) -> ApiResult {
     caller.makes_policies_in(&vhost)?;
     let mut links = management.links(caller.sees(&vhost)?).await?.into_iter().map(|link| link.name);
     let link = links.find(|link| link.kind != LinkKind::Shovel && id_of(link) == id).ok_or_else(Refusal::missing)?;
@@ -69,11 +69,11 @@ async fn restart_federation_link(State(management): Shared, caller: Caller, Path
     management.control(LinkCommand::Restart { name }).await
 }
 
-async fn pause_all(State(management): Shared, _: Administrator) -> Answer {
+async fn pause_all(State(management): Shared, _: Administrator) -> ApiResult {
     management.control(LinkCommand::Pause { only: None }).await
 }
 
-async fn resume_all(State(management): Shared, _: Administrator) -> Answer {
+async fn resume_all(State(management): Shared, _: Administrator) -> ApiResult {
     management.control(LinkCommand::Resume { only: None }).await
 }
 
@@ -83,13 +83,13 @@ fn pausable(Path((vhost, component, name)): Named) -> Result<ParameterName, Refu
     Ok(ParameterName { vhost, component, name })
 }
 
-async fn pause(State(management): Shared, caller: Caller, named: Named) -> Answer {
+async fn pause(State(management): Shared, caller: Caller, named: Named) -> ApiResult {
     let name = pausable(named)?;
     management.changeable(&caller, &name).await?;
     management.control(LinkCommand::Pause { only: Some(name) }).await
 }
 
-async fn resume(State(management): Shared, caller: Caller, named: Named) -> Answer {
+async fn resume(State(management): Shared, caller: Caller, named: Named) -> ApiResult {
     let name = pausable(named)?;
     // It would run with the rights of its author.
     if !caller.owns(&management.changeable(&caller, &name).await?) {

@@ -1,17 +1,17 @@
 //! The parameters of shovels and federation. Only administrators and the author get a value with its passwords.
 
 use holdfast_access::Identity;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{ManagementAction, Vhosts};
 use holdfast_queue::meta::{Author, Component, LinkCommand, LinkParameter, ParameterName, Pause};
-use holdfast_shovel::guard::Standing;
-use holdfast_shovel::parameters::{self, Invalid};
+use holdfast_shovel::egress_guard::AuthorRole;
+use holdfast_shovel::parameters::{self, InvalidParameter};
 use holdfast_shovel::uri::Uri;
 use serde_json::{Value as Json, json};
 
 use crate::Management;
-use crate::answers::refusal::Refusal;
-use crate::requests::caller::Caller;
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
 
 impl Caller {
     /// A link outlives a login, so only a stored user or the system can be its author.
@@ -40,7 +40,7 @@ pub(crate) fn shown_to(caller: &Caller, name: &ParameterName, parameter: &LinkPa
 }
 
 /// Checks a value, and returns its URIs, each with its key.
-fn uris_of(name: &ParameterName, json: &str) -> Result<Vec<(&'static str, Uri)>, Invalid> {
+fn uris_of(name: &ParameterName, json: &str) -> Result<Vec<(&'static str, Uri)>, InvalidParameter> {
     Ok(match name.component {
         Component::Shovel => {
             let shovel = parameters::shovel(json)?;
@@ -81,7 +81,7 @@ impl Management {
         let author = caller.as_author().ok_or_else(|| Refusal::bad(format!("{name} is refused: {why}")))?;
         let parameter = LinkParameter::new(value.to_string(), author);
         self.check_link(&name, &parameter.json, Some(caller))?;
-        self.check_obstacles(&name, value).await?;
+        self.check_blockers(&name, value).await?;
         self.change_links(LinkCommand::Put { name, parameter }).await
     }
 
@@ -106,10 +106,10 @@ impl Management {
     fn check_link(&self, name: &ParameterName, json: &str, author: Option<&Caller>) -> Result<(), Refusal> {
         let refused = |why: String| Refusal::bad(format!("{name} is refused: {why}"));
         let is_administrator = author.is_none_or(Caller::is_administrator);
-        let standing = if is_administrator { Standing::Administrator } else { Standing::Policymaker };
+        let standing = if is_administrator { AuthorRole::Administrator } else { AuthorRole::Policymaker };
         for (key, uri) in uris_of(name, json).map_err(|invalid| refused(invalid.0))? {
             let allowed = self.guard.check_uri(&uri, standing);
-            allowed.map_err(|trouble| refused(format!("`{key}`: {}: {}", trouble.cause, trouble.advice)))?;
+            allowed.map_err(|problem| refused(format!("`{key}`: {}: {}", problem.cause, problem.advice)))?;
             let vhost = uri.vhost();
             match author.filter(|author| uri.host.is_none() && !author.may_enter(vhost)) {
                 Some(author) if is_administrator && !author.has_vhost(vhost) => {

@@ -5,21 +5,21 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{LinkReport, Vhosts};
 use holdfast_queue::meta::{Component, ParameterName, Pause};
 use holdfast_server::clock::utc;
+use holdfast_shovel::link_config::{BrokerObject, End, LinkKind, LinkName, Plan};
 use holdfast_shovel::parameters::masked;
-use holdfast_shovel::plan::{BrokerObject, End, LinkKind, LinkName, Plan};
-use holdfast_shovel::status::{Side, State as LinkState, Trouble};
+use holdfast_shovel::status::{Problem, Side, State as LinkState};
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 
-use crate::answers::lists::{Asked, long_list, one};
-use crate::answers::refusal::Refusal;
 use crate::links::parameters::parameter_json;
-use crate::requests::caller::Caller;
-use crate::{Answer, Management, Shared};
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::pagination::{QueryParams, long_list, one};
+use crate::{ApiResult, Management, Shared};
 
 /// RabbitMQ's tag for the consumer of a queue's link is this and the upstream's name.
 const CONSUMER_TAG: &str = "federation-link-";
@@ -28,11 +28,14 @@ pub(crate) fn router() -> Router<Arc<Management>> {
     let is_shovel = |link: &LinkReport| link.name.kind == LinkKind::Shovel;
     let is_federation = |link: &LinkReport| link.name.kind != LinkKind::Shovel;
     let listing = |is_listed: fn(&LinkReport) -> bool, describe: fn(&LinkReport) -> Option<Json>| {
-        get(move |State(management): Shared, caller: Caller, vhost: Option<Path<String>>, asked: Asked| async move {
-            let vhosts = vhost.map_or_else(|| Ok(caller.visible()), |Path(vhost)| caller.sees(&vhost))?;
-            let listed = async { Ok(management.links(vhosts).await?.into_iter().filter(is_listed).collect()) };
-            long_list(&asked, listed, |link: &LinkReport, out| out.add_all(&describe(link).unwrap_or_default())).await
-        })
+        get(
+            move |State(management): Shared, caller: Caller, vhost: Option<Path<String>>, asked: QueryParams| async move {
+                let vhosts = vhost.map_or_else(|| Ok(caller.visible()), |Path(vhost)| caller.sees(&vhost))?;
+                let listed = async { Ok(management.links(vhosts).await?.into_iter().filter(is_listed).collect()) };
+                long_list(&asked, listed, |link: &LinkReport, out| out.add_all(&describe(link).unwrap_or_default()))
+                    .await
+            },
+        )
     };
     Router::new()
         .route("/links", listing(|_| true, |link| Some(link_json(link))))
@@ -57,8 +60,8 @@ async fn shovel(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     let vhosts = caller.sees(&vhost)?;
     let name = ParameterName { vhost, component: Component::Shovel, name };
     let parameter = management.link_parameter(&name).await?.ok_or_else(Refusal::missing)?;
@@ -121,21 +124,21 @@ fn place_of(link: &LinkReport, side: Side) -> Option<String> {
 }
 
 /// The present trouble, or the last one of a link that runs.
-fn trouble_of(link: &LinkReport) -> Option<Trouble> {
+fn problem_of(link: &LinkReport) -> Option<Problem> {
     let cause = match link.paused {
-        None => return link.status.trouble.clone(),
+        None => return link.status.problem.clone(),
         Some(Pause::Restore) => "it is paused since a restore, so that it takes no messages from its original",
         Some(Pause::Import) => "it was imported as paused, or restored with its vhost",
         Some(Pause::Hand) => "it was paused by a user",
     };
     let advice = "resume it when it is to run, in the console or with `rabbitmqctl resume_links -p VHOST NAME`";
-    Some(Trouble { cause: cause.into(), advice: advice.into() })
+    Some(Problem { cause: cause.into(), advice: advice.into() })
 }
 
 /// Why the link moves no messages now.
 fn reason_of(link: &LinkReport) -> Option<String> {
-    let trouble = trouble_of(link).filter(|_| link.status.state != LinkState::Running)?;
-    Some(format!("{}: {}", trouble.cause, trouble.advice))
+    let problem = problem_of(link).filter(|_| link.status.state != LinkState::Running)?;
+    Some(format!("{}: {}", problem.cause, problem.advice))
 }
 
 /// RabbitMQ's lists have this field only if there is something to say.
@@ -150,7 +153,7 @@ fn timestamp_of(link: &LinkReport) -> Option<String> {
 fn link_json(link: &LinkReport) -> Json {
     let (name, status) = (&link.name, &link.status);
     let (kind, resource, upstream_resource) = kind_of(name);
-    let (error, advice) = trouble_of(link).map(|it| (it.cause, it.advice)).unzip();
+    let (error, advice) = problem_of(link).map(|it| (it.cause, it.advice)).unzip();
     let state = match status.state {
         LinkState::Starting => "starting",
         LinkState::Running => "running",

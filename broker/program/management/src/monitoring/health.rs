@@ -10,16 +10,16 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use holdfast_amqp_codec::{FieldTable, Method, Properties};
 use holdfast_engine::admin::HandOverStage;
-use holdfast_engine::admin::{Alarm, Vhosts, ask};
-use holdfast_queue::ids::GroupId;
+use holdfast_engine::admin::{Alarm, Vhosts, typed_request};
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_server::network::listen::listener_protocol;
 use serde_json::{Value as Json, json};
 
-use crate::answers::refusal::Refusal;
-use crate::monitoring::expiration;
-use crate::requests::caller::Caller;
-use crate::traffic::amqp::{Amqp, Content, short};
-use crate::{Answer, Management, Shared, json as answer};
+use crate::messages::amqp_session::{AmqpSession, Content, short};
+use crate::monitoring::certificate_expiry;
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::{ApiResult, Management, Shared, json as answer};
 
 /// The queue of the aliveness test. As in RabbitMQ, it is not deleted after the test.
 const TEST_QUEUE: &str = "aliveness-test";
@@ -37,20 +37,20 @@ pub(crate) fn router() -> Router<Arc<Management>> {
         .route("/health/checks/virtual-hosts", get(virtual_hosts))
         .route("/health/checks/protocol-listener/{protocol}", get(protocol_listener))
         .route("/health/checks/port-listener/{port}", get(port_listener))
-        .route("/health/checks/certificate-expiration/{within}/{unit}", get(expiration::check))
+        .route("/health/checks/certificate-expiration/{within}/{unit}", get(certificate_expiry::check))
 }
 
-pub(crate) fn ok() -> Answer {
+pub(crate) fn ok() -> ApiResult {
     answer(json!({ "status": "ok" }))
 }
 
-pub(crate) fn failed(reason: &str, field: &str, value: Json) -> Answer {
+pub(crate) fn failed(reason: &str, field: &str, value: Json) -> ApiResult {
     let mut body = json!({ "status": "failed", "reason": reason });
     body[field] = value;
     Ok((StatusCode::SERVICE_UNAVAILABLE, axum::Json(body)).into_response())
 }
 
-fn judge_alarms(alarms: Vec<Alarm>) -> Answer {
+fn judge_alarms(alarms: Vec<Alarm>) -> ApiResult {
     let mut found = Vec::new();
     for alarm in alarms {
         let resources = [("memory", alarm.memory), ("disk", alarm.disk)];
@@ -60,17 +60,17 @@ fn judge_alarms(alarms: Vec<Alarm>) -> Answer {
     if found.is_empty() { ok() } else { failed("There are alarms in effect", "alarms", json!(found)) }
 }
 
-async fn alarms(State(management): Shared, _: Caller) -> Answer {
+async fn alarms(State(management): Shared, _: Caller) -> ApiResult {
     judge_alarms(management.health().await?.alarms)
 }
 
-async fn local_alarms(State(management): Shared, _: Caller) -> Answer {
+async fn local_alarms(State(management): Shared, _: Caller) -> ApiResult {
     let mut alarms = management.health().await?.alarms;
     alarms.retain(|alarm| alarm.member == management.member);
     judge_alarms(alarms)
 }
 
-async fn is_in_service(State(management): Shared, _: Caller) -> Answer {
+async fn is_in_service(State(management): Shared, _: Caller) -> ApiResult {
     let health = management.health().await?;
     match health.ready && health.quorum {
         true => ok(),
@@ -79,7 +79,7 @@ async fn is_in_service(State(management): Shared, _: Caller) -> Answer {
 }
 
 /// A member of a cluster that is handed over or superseded is in service, but refuses clients.
-async fn serves_clients(State(management): Shared, caller: Caller) -> Answer {
+async fn serves_clients(State(management): Shared, caller: Caller) -> ApiResult {
     let is_closed = management.health().await?.archive.is_some_and(|archive| {
         let is_over = |stage| matches!(stage, HandOverStage::TakenBack | HandOverStage::GivenUp);
         archive.superseded.is_some() || archive.hand_over.is_some_and(|last| !is_over(last.stage))
@@ -91,7 +91,7 @@ async fn serves_clients(State(management): Shared, caller: Caller) -> Answer {
 }
 
 /// As [`is_in_service`] for any member, as far as this one knows it from heartbeats.
-async fn member_is_in_service(State(management): Shared, caller: Caller, Path(name): Path<String>) -> Answer {
+async fn member_is_in_service(State(management): Shared, caller: Caller, Path(name): Path<String>) -> ApiResult {
     if name == management.member {
         return is_in_service(State(management), caller).await;
     }
@@ -105,7 +105,7 @@ async fn member_is_in_service(State(management): Shared, caller: Caller, Path(na
 }
 
 /// All virtual hosts are available while the metadata have a majority, since they are part of the metadata.
-async fn virtual_hosts(State(management): Shared, _: Caller) -> Answer {
+async fn virtual_hosts(State(management): Shared, _: Caller) -> ApiResult {
     match management.health().await?.quorum {
         true => ok(),
         false => failed("the metadata have no majority", "virtual-hosts", json!([])),
@@ -122,12 +122,12 @@ fn needs<'a>(member: &str, voters: impl Iterator<Item = &'a str>, live: &BTreeSe
 
 /// Finds queues that would lose their majority without this member. The metadata count, too: without them, nobody can
 /// log in or declare anything.
-async fn is_quorum_critical(State(management): Shared, _: Caller) -> Answer {
-    let (member, live) = (management.member.as_str(), management.live().await?);
+async fn is_quorum_critical(State(management): Shared, _: Caller) -> ApiResult {
+    let (member, live) = (management.member.as_str(), management.reachable_members().await?);
     let mut critical = Vec::new();
     // The first group is that of the metadata.
-    let groups = management.ask(ask::Groups { limit: 1 }).await?;
-    let metadata = groups.iter().filter(|group| group.id == GroupId::META.0).flat_map(|group| &group.replicas);
+    let groups = management.ask(typed_request::Groups { limit: 1 }).await?;
+    let metadata = groups.iter().filter(|group| group.id == RaftGroupId::META.0).flat_map(|group| &group.replicas);
     if needs(member, metadata.filter(|it| it.voter).map(|it| it.name.as_str()), &live) {
         critical.push(json!({ "name": "metadata of the cluster", "virtual_host": null, "type": "metadata" }));
     }
@@ -141,14 +141,14 @@ async fn is_quorum_critical(State(management): Shared, _: Caller) -> Answer {
     if critical.is_empty() { ok() } else { failed(reason, "queues", json!(critical)) }
 }
 
-async fn protocol_listener(State(management): Shared, _: Caller, Path(protocol): Path<String>) -> Answer {
+async fn protocol_listener(State(management): Shared, _: Caller, Path(protocol): Path<String>) -> ApiResult {
     if management.listeners.iter().any(|(known, _)| *known == listener_protocol(&protocol)) {
         return answer(json!({ "status": "ok", "protocol": protocol }));
     }
     failed("No active listener", "missing", json!(protocol))
 }
 
-async fn port_listener(State(management): Shared, _: Caller, Path(port): Path<String>) -> Answer {
+async fn port_listener(State(management): Shared, _: Caller, Path(port): Path<String>) -> ApiResult {
     let port: u16 = port.parse().map_err(|_| Refusal::bad("Invalid port number"))?;
     if management.listeners.iter().any(|(_, address)| address.port() == port) {
         return answer(json!({ "status": "ok", "port": port }));
@@ -157,9 +157,9 @@ async fn port_listener(State(management): Shared, _: Caller, Path(port): Path<St
 }
 
 /// Publishes a message and gets it back.
-async fn aliveness(State(management): Shared, caller: Caller, Path(vhost): Path<String>) -> Answer {
+async fn aliveness(State(management): Shared, caller: Caller, Path(vhost): Path<String>) -> ApiResult {
     caller.sees(&vhost)?;
-    let mut session = Amqp::open(&management, &caller, &vhost).await?;
+    let mut session = AmqpSession::open(&management, &caller, &vhost).await?;
     let declare = Method::QueueDeclare {
         queue: short(TEST_QUEUE)?,
         passive: false,

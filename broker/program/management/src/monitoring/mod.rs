@@ -1,8 +1,8 @@
 //! The cluster, its members and its archive, and checks for load balancers and monitoring.
 
-pub(crate) mod about;
-pub(crate) mod archive;
-pub(crate) mod cluster;
-pub(crate) mod expiration;
+pub(crate) mod archive_status;
+pub(crate) mod certificate_expiry;
+pub(crate) mod cluster_status;
+pub(crate) mod console_info;
 pub(crate) mod health;
 pub(crate) mod overview;

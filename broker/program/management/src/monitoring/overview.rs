@@ -6,18 +6,18 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::ask::manage;
-use holdfast_engine::admin::{Health, MemberCounters, QueueFigures, Rate, ask};
+use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::{Health, LeaderQueueStats, MemberCounters, Rate, typed_request};
 use holdfast_server::RABBITMQ_VERSION;
 use serde_json::{Map, Value as Json, json};
 
-use crate::answers::fields::whole;
-use crate::answers::lists::{Asked, list, no_objects, one};
-use crate::answers::refusal::Refusal;
 use crate::clients::connections::extend;
-use crate::requests::caller::Caller;
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::field_selection::whole;
+use crate::responses::pagination::{QueryParams, list, no_objects, one};
 use crate::topology::queues::{rates_json, stats_json, write_lengths};
-use crate::{Answer, Management, Shared};
+use crate::{ApiResult, Management, Shared};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
@@ -30,7 +30,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
 
 impl Management {
     pub(crate) async fn health(&self) -> Result<Health, Refusal> {
-        self.ask(ask::Health {}).await
+        self.ask(typed_request::Health {}).await
     }
 
     /// The names and counters of the members that answer.
@@ -47,7 +47,7 @@ impl Management {
     }
 }
 
-async fn overview(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn overview(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     let (totals, counters) =
         tokio::try_join!(management.vhost_totals(caller.visible(), &asked), management.counters())?;
     let counters: Vec<&MemberCounters> = counters.iter().map(|(_, counters)| counters).collect();
@@ -55,8 +55,8 @@ async fn overview(State(management): Shared, caller: Caller, asked: Asked) -> An
     let mut clients = management.clients().await?.clients;
     clients.retain(|(_, client)| caller.is_monitor() || client.user == caller.identity.name);
     let channels = || clients.iter().flat_map(|(_, client)| &client.channels);
-    let mut sum = QueueFigures::default();
-    totals.iter().filter_map(|totals| totals.figures.as_ref()).for_each(|figures| sum += figures);
+    let mut sum = LeaderQueueStats::default();
+    totals.iter().filter_map(|totals| totals.stats.as_ref()).for_each(|reported| sum += reported);
     let mut queue_totals = whole(|out| write_lengths(&sum, out));
     let mut stats = stats_json([&sum].into_iter());
     // The counters cover all virtual hosts, too.
@@ -133,7 +133,7 @@ async fn node_list(management: &Management) -> Result<Vec<Json>, Refusal> {
         tokio::try_join!(management.health(), management.members_report(), management.counters())?;
     let members = health.members.iter().map(|member| {
         let status = report.members.iter().find(|it| it.name == member.name).cloned().unwrap_or_default();
-        let figures = status.figures;
+        let reported = status.stats;
         let alarms = health.alarms.iter().find(|it| it.member == member.name).cloned().unwrap_or_default();
         let mut node = json!({
             "name": member.name,
@@ -144,11 +144,11 @@ async fn node_list(management: &Management) -> Result<Vec<Json>, Refusal> {
             "mem_alarm": alarms.memory,
             "disk_free_alarm": alarms.disk,
             "zone": member.zone,
-            "mem_used": figures.memory_bytes,
-            "mem_limit": figures.memory_limit_bytes,
-            "disk_free": figures.disk_free_bytes,
-            "disk_free_limit": figures.disk_limit_bytes,
-            "sockets_used": figures.connections,
+            "mem_used": reported.memory_bytes,
+            "mem_limit": reported.memory_limit_bytes,
+            "disk_free": reported.disk_free_bytes,
+            "disk_free_limit": reported.disk_limit_bytes,
+            "sockets_used": reported.connections,
         });
         if let Some(since_ms) = status.stale_since_ms {
             node["stale_since_ms"] = json!(since_ms);
@@ -162,12 +162,12 @@ async fn node_list(management: &Management) -> Result<Vec<Json>, Refusal> {
     Ok(members.collect())
 }
 
-async fn nodes(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn nodes(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     caller.need_monitor()?;
     list(node_list(&management).await?, &asked)
 }
 
-async fn node(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+async fn node(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: QueryParams) -> ApiResult {
     caller.need_monitor()?;
     let nodes = node_list(&management).await?;
     one(nodes.into_iter().find(|node| node["name"] == name.as_str()).ok_or_else(Refusal::missing)?, &asked)
@@ -203,11 +203,11 @@ const MEMORY_PARTS: [&str; 25] = [
 ];
 
 /// The memory of a member. Tools expect all of RabbitMQ's parts; what a member uses is in `other_system`.
-async fn memory(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+async fn memory(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: QueryParams) -> ApiResult {
     caller.need_monitor()?;
     let report = management.members_report().await?;
     let member = report.members.iter().find(|member| member.name == name).ok_or_else(Refusal::missing)?;
-    let bytes = member.figures.memory_bytes;
+    let bytes = member.stats.memory_bytes;
     let mut memory: Map<String, Json> = MEMORY_PARTS.iter().map(|part| ((*part).to_owned(), json!(0))).collect();
     memory.insert("reserved_unallocated".into(), json!(0));
     memory.insert("other_system".into(), json!(bytes));

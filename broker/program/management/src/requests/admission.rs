@@ -13,21 +13,21 @@ use axum::http::{HeaderValue, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use holdfast_access::{ObjectKind, Operation};
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_queue::meta::{Component, Permission};
 use tokio::sync::Semaphore;
 
-use crate::answers::refusal::Refusal;
-use crate::requests::bodies::{Bodies, Limit};
-use crate::requests::caller::{Caller, LoggedIn};
-use crate::{Answer, Management};
+use crate::requests::authentication::{Caller, LoggedIn};
+use crate::requests::body_limits::{BodyBudget, Limit};
+use crate::responses::errors::Refusal;
+use crate::{ApiResult, Management};
 
 /// Requests that are carried out at the same time, with or without their connections. More wait.
 const AT_A_TIME: usize = 512;
 
 /// What the caller of a route must be or have. Handlers check this again, and what depends on the body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Need {
+enum RequiredAccess {
     LogIn,
     Administrator,
     /// To see the virtual host of the path.
@@ -44,29 +44,39 @@ enum Need {
 }
 
 /// Returns the rules of a route. `path` is below `/api`.
-fn rules_of(method: &Method, path: &[&str]) -> (Need, Limit) {
+fn rules_of(method: &Method, path: &[&str]) -> (RequiredAccess, Limit) {
     match (method.as_str(), path) {
-        ("POST", ["definitions", ..] | ["holdfast", "definitions", ..]) => (Need::Administrator, Limit::Definitions),
-        ("POST", ["exchanges", _, _, "publish"]) => (Need::Exchange(Operation::Publish), Limit::Message),
-        ("PUT", ["queues", _, _]) => (Need::Queue(Operation::Declare), Limit::Table),
-        ("PUT", ["exchanges", _, _]) => (Need::Exchange(Operation::Declare), Limit::Table),
-        ("POST", ["bindings", ..]) => (Need::Binding, Limit::Table),
-        ("POST", ["holdfast", "exchanges", _, _, "route"]) => (Need::Vhost, Limit::Table),
-        ("POST", ["users", "bulk-delete"] | ["holdfast", "close-connections"]) => (Need::Administrator, Limit::Names),
-        ("POST", ["queues", _, _, "get"] | ["holdfast", "queues", _, _, "move" | "delete-messages"]) => {
-            (Need::Queue(Operation::Consume), Limit::Small)
+        ("POST", ["definitions", ..] | ["holdfast", "definitions", ..]) => {
+            (RequiredAccess::Administrator, Limit::Definitions)
         }
-        (_, ["holdfast", "queues", _, _, "pause" | "resume"]) => (Need::Queue(Operation::Pause), Limit::Small),
-        (_, ["holdfast", "streams", _, _, "consumers", _]) => (Need::Queue(Operation::Consume), Limit::Small),
-        (_, ["holdfast", "streams", _, _, "trim" | "config"]) => (Need::Queue(Operation::Alter), Limit::Small),
-        ("PUT", ["policies", ..]) => (Need::Policies, Limit::Small),
+        ("POST", ["exchanges", _, _, "publish"]) => (RequiredAccess::Exchange(Operation::Publish), Limit::Message),
+        ("PUT", ["queues", _, _]) => (RequiredAccess::Queue(Operation::Declare), Limit::Table),
+        ("PUT", ["exchanges", _, _]) => (RequiredAccess::Exchange(Operation::Declare), Limit::Table),
+        ("POST", ["bindings", ..]) => (RequiredAccess::Binding, Limit::Table),
+        ("POST", ["holdfast", "exchanges", _, _, "route"]) => (RequiredAccess::Vhost, Limit::Table),
+        ("POST", ["users", "bulk-delete"] | ["holdfast", "close-connections"]) => {
+            (RequiredAccess::Administrator, Limit::Names)
+        }
+        ("POST", ["queues", _, _, "get"] | ["holdfast", "queues", _, _, "move" | "delete-messages"]) => {
+            (RequiredAccess::Queue(Operation::Consume), Limit::Small)
+        }
+        (_, ["holdfast", "queues", _, _, "pause" | "resume"]) => {
+            (RequiredAccess::Queue(Operation::Pause), Limit::Small)
+        }
+        (_, ["holdfast", "streams", _, _, "consumers", _]) => (RequiredAccess::Queue(Operation::Consume), Limit::Small),
+        (_, ["holdfast", "streams", _, _, "trim" | "config"]) => {
+            (RequiredAccess::Queue(Operation::Alter), Limit::Small)
+        }
+        ("PUT", ["policies", ..]) => (RequiredAccess::Policies, Limit::Small),
         ("PUT", ["parameters", component, ..]) if Component::from_name(component).is_some() => {
-            (Need::PoliciesOfParameter, Limit::Small)
+            (RequiredAccess::PoliciesOfParameter, Limit::Small)
         }
         ("PUT", ["operator-policies" | "parameters" | "global-parameters" | "cluster-name", ..])
         | (_, ["users" | "vhosts" | "permissions" | "topic-permissions" | "vhost-limits" | "user-limits", ..])
-        | (_, ["holdfast", "authenticate"] | ["queues", _, _, "actions"]) => (Need::Administrator, Limit::Small),
-        _ => (Need::LogIn, Limit::Small),
+        | (_, ["holdfast", "authenticate"] | ["queues", _, _, "actions"]) => {
+            (RequiredAccess::Administrator, Limit::Small)
+        }
+        _ => (RequiredAccess::LogIn, Limit::Small),
     }
 }
 
@@ -74,12 +84,12 @@ fn rules_of(method: &Method, path: &[&str]) -> (Need, Limit) {
 pub(crate) struct Admission {
     management: Arc<Management>,
     running: Arc<Semaphore>,
-    bodies: Bodies,
+    bodies: BodyBudget,
 }
 
 impl Admission {
     pub(crate) fn new(management: Arc<Management>) -> Arc<Self> {
-        Arc::new(Self { management, running: Arc::new(Semaphore::new(AT_A_TIME)), bodies: Bodies::new() })
+        Arc::new(Self { management, running: Arc::new(Semaphore::new(AT_A_TIME)), bodies: BodyBudget::new() })
     }
 }
 
@@ -98,14 +108,14 @@ pub(crate) async fn admit(State(admission): State<Arc<Admission>>, request: Requ
     })
 }
 
-async fn carry_out(admission: Arc<Admission>, request: Request, next: Next) -> Answer {
+async fn carry_out(admission: Arc<Admission>, request: Request, next: Next) -> ApiResult {
     let (mut parts, body) = request.into_parts();
     let path: Vec<&str> = parts.uri.path().split('/').skip(1).collect();
     let (need, limit) = rules_of(&parts.method, &path);
     // The messages of a get are in its answer, so they must stay in their queue if nobody waits for it any more.
     let needs_connection = matches!(path[..], ["queues", _, _, "get"]);
     admission.management.check(need, &mut parts).await?;
-    let running = admission.running.clone().acquire_owned().await.map_err(|_| Refusal::surprise())?;
+    let running = admission.running.clone().acquire_owned().await.map_err(|_| Refusal::unexpected_reply())?;
     let work = async move {
         let _running = running;
         let (body, _room) = admission.bodies.read(body, limit).await?;
@@ -113,32 +123,34 @@ async fn carry_out(admission: Arc<Admission>, request: Request, next: Next) -> A
     };
     match needs_connection {
         true => work.await,
-        false => tokio::spawn(work).await.map_err(|_| Refusal::surprise())?,
+        false => tokio::spawn(work).await.map_err(|_| Refusal::unexpected_reply())?,
     }
 }
 
 impl Management {
-    async fn check(self: &Arc<Self>, need: Need, parts: &mut Parts) -> Result<(), Refusal> {
+    async fn check(self: &Arc<Self>, need: RequiredAccess, parts: &mut Parts) -> Result<(), Refusal> {
         let user = LoggedIn::from_request_parts(parts, self).await?;
         parts.extensions.insert(user.clone());
         match need {
-            Need::LogIn => return Ok(()),
-            Need::Administrator => return user.need_administrator(),
+            RequiredAccess::LogIn => return Ok(()),
+            RequiredAccess::Administrator => return user.need_administrator(),
             _ => {}
         }
         let names = Path::<Vec<String>>::from_request_parts(parts, self).await;
         let Path(names) = names.map_err(|rejection| Refusal::bad(rejection.body_text()))?;
-        let names = &names[usize::from(need == Need::PoliciesOfParameter)..];
-        let [vhost, name, more @ ..] = names else { return Err(Refusal::surprise()) };
+        let names = &names[usize::from(need == RequiredAccess::PoliciesOfParameter)..];
+        let [vhost, name, more @ ..] = names else { return Err(Refusal::unexpected_reply()) };
         let caller = user.in_vhost(self, vhost).await?;
-        if matches!(need, Need::Policies | Need::PoliciesOfParameter) {
+        if matches!(need, RequiredAccess::Policies | RequiredAccess::PoliciesOfParameter) {
             return caller.makes_policies_in(vhost);
         }
         caller.sees(vhost)?;
         match (need, more) {
-            (Need::Queue(operation), _) => self.may(&caller, vhost, operation, ObjectKind::Queue, name).await,
-            (Need::Exchange(operation), _) => self.may(&caller, vhost, operation, ObjectKind::Exchange, name).await,
-            (Need::Binding, [kind, destination]) => {
+            (RequiredAccess::Queue(operation), _) => self.may(&caller, vhost, operation, ObjectKind::Queue, name).await,
+            (RequiredAccess::Exchange(operation), _) => {
+                self.may(&caller, vhost, operation, ObjectKind::Exchange, name).await
+            }
+            (RequiredAccess::Binding, [kind, destination]) => {
                 let kind = if kind == "e" { ObjectKind::Exchange } else { ObjectKind::Queue };
                 self.may(&caller, vhost, Operation::BindTo, kind, destination).await?;
                 self.may(&caller, vhost, Operation::RouteFrom, ObjectKind::Exchange, name).await
@@ -166,7 +178,7 @@ impl Management {
             return Err(Refusal::not_authorised(reason));
         }
         // No object has a longer name, and patterns are not made for longer ones.
-        crate::traffic::amqp::short(name)?;
+        crate::messages::amqp_session::short(name)?;
         let may =
             manage::May { user: caller.identity.clone(), vhost: vhost.into(), operation, kind, name: name.into() };
         if self.ask(may).await? {

@@ -1,10 +1,10 @@
 //! How much memory a JSON text takes once it is parsed. `{"":0}` takes a hundred times its size, so the length of a
 //! text is no limit.
 
-/// A parsed text may take this many times its length, and [`MOST_EXTRA_BYTES`] more. With the text itself and the
+/// A parsed text may take this many times its length, and [`MAX_EXTRA_BYTES`] more. With the text itself and the
 /// parser's buffer, that is five times the length.
 const FACTOR: usize = 3;
-pub(crate) const MOST_EXTRA_BYTES: usize = 4 << 20;
+pub(crate) const MAX_EXTRA_BYTES: usize = 4 << 20;
 
 /// What the parts of a `serde_json::Value` take at most. An object is a B-tree, whose nodes of 640 bytes have room for
 /// eleven fields, and may have five. An array has room for at least four values of 32 bytes, and doubles when it grows.
@@ -38,19 +38,19 @@ pub(crate) fn estimate(json: &[u8]) -> usize {
 
 /// Its text is the end of a sentence.
 #[derive(Debug, thiserror::Error)]
-#[error("has so many small values that they would take {kib} KiB of memory, and may take {most_kib}: send fewer")]
+#[error("has so many small values that they would take {kib} KiB of memory, and may take {max_kib}: send fewer")]
 pub(crate) struct TooManyValues {
     kib: usize,
-    most_kib: usize,
+    max_kib: usize,
 }
 
 /// Returns the [`estimate`], unless the text must not be parsed.
 pub(crate) fn check(json: &[u8]) -> Result<usize, TooManyValues> {
-    let (bytes, most) = (estimate(json), FACTOR * json.len() + MOST_EXTRA_BYTES);
+    let (bytes, most) = (estimate(json), FACTOR * json.len() + MAX_EXTRA_BYTES);
     if bytes <= most {
         return Ok(bytes);
     }
-    Err(TooManyValues { kib: bytes >> 10, most_kib: most >> 10 })
+    Err(TooManyValues { kib: bytes >> 10, max_kib: most >> 10 })
 }
 
 #[cfg(test)]

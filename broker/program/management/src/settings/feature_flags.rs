@@ -7,10 +7,10 @@ use axum::extract::{Path, State};
 use axum::routing::{get, put};
 use serde_json::{Value as Json, json};
 
-use crate::answers::lists::{Asked, list, no_objects};
-use crate::answers::refusal::Refusal;
-use crate::requests::caller::Caller;
-use crate::{Answer, Management, Shared, done};
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::pagination::{QueryParams, list, no_objects};
+use crate::{ApiResult, Management, Shared, done};
 
 /// Feature flags of RabbitMQ 3.13 whose features Holdfast has.
 const FEATURES: [&str; 9] = [
@@ -69,12 +69,12 @@ fn flags(machine_version: Option<u32>) -> Vec<Json> {
     own.into_iter().chain(features).chain(between).chain(missing).collect()
 }
 
-async fn feature_flags(State(management): Shared, _: Caller, asked: Asked) -> Answer {
+async fn feature_flags(State(management): Shared, _: Caller, asked: QueryParams) -> ApiResult {
     list(flags(management.health().await?.machine_version), &asked)
 }
 
 /// Changes nothing: every flag that can be enabled is always enabled. Fails for all other flags.
-async fn enable(State(management): Shared, caller: Caller, Path(name): Path<String>) -> Answer {
+async fn enable(State(management): Shared, caller: Caller, Path(name): Path<String>) -> ApiResult {
     caller.need_administrator()?;
     let flags = flags(management.health().await?.machine_version);
     match flags.iter().find(|flag| flag["name"] == name.as_str()).map(|flag| flag["state"] == "enabled") {

@@ -8,21 +8,21 @@ use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_access::LoopbackUsers;
 use holdfast_engine::PLAIN_TEXT_PARAMETER;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{GlobalParametersReport, ManagementAction};
 use holdfast_queue::meta::CLUSTER_NAME;
 use serde_json::{Map, Value as Json, json};
 
-use crate::answers::lists::{Asked, list, one};
-use crate::answers::refusal::Refusal;
-use crate::requests::caller::Caller;
-use crate::users::access::unsupported;
-use crate::{Answer, Management, Shared, done, json as answer, parse, put};
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::pagination::{QueryParams, list, one};
+use crate::users::access_control::unsupported;
+use crate::{ApiResult, Management, Shared, done, json as answer, parse, put};
 
 /// The parameter in which RabbitMQ keeps the cluster's id. Holdfast has no such parameter: nobody can set it, and
 /// imports skip it.
 pub(crate) const INTERNAL_ID: &str = "internal_cluster_id";
-const MOST_NAME_BYTES: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
@@ -62,14 +62,14 @@ impl Management {
 
     /// Returns whether the parameter was there before.
     pub(crate) async fn set_global_parameter(&self, name: String, value: &Json) -> Result<bool, Refusal> {
-        let is_name = |text: &str| !text.is_empty() && text.len() <= MOST_NAME_BYTES;
+        let is_name = |text: &str| !text.is_empty() && text.len() <= MAX_NAME_BYTES;
         match name.as_str() {
             INTERNAL_ID => return Err(unsupported(&format!("the global parameter `{name}`"))),
             PLAIN_TEXT_PARAMETER if !value.is_boolean() => {
                 return Err(Refusal::bad(format!("`{name}` must be true or false, without quotes")));
             }
             CLUSTER_NAME if !value.as_str().is_some_and(is_name) => {
-                return Err(Refusal::bad(format!("the cluster's name must be a text of 1 to {MOST_NAME_BYTES} bytes")));
+                return Err(Refusal::bad(format!("the cluster's name must be a text of 1 to {MAX_NAME_BYTES} bytes")));
             }
             LoopbackUsers::PARAMETER if LoopbackUsers::parse(&value.to_string()).is_none() => {
                 return Err(Refusal::bad(format!(r#"`{name}` must be a list of user names, such as ["guest"] or []"#)));
@@ -89,23 +89,28 @@ fn field(body: &[u8], name: &str) -> Result<Json, Refusal> {
     parse::<Map<String, Json>>(body)?.remove(name).ok_or_else(|| Refusal::bad(format!("`{name}` is missing")))
 }
 
-async fn parameters(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn parameters(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     caller.reads_global_parameters()?;
     list(management.global_parameters().await?, &asked)
 }
 
-async fn parameter(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+async fn parameter(
+    State(management): Shared,
+    caller: Caller,
+    Path(name): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     caller.reads_global_parameters()?;
     let found = management.global_parameters().await?.into_iter().find(|it| it["name"] == name.as_str());
     one(found.ok_or_else(Refusal::missing)?, &asked)
 }
 
-async fn put_parameter(State(management): Shared, caller: Caller, Path(name): Path<String>, body: Bytes) -> Answer {
+async fn put_parameter(State(management): Shared, caller: Caller, Path(name): Path<String>, body: Bytes) -> ApiResult {
     caller.need_administrator()?;
     put(management.set_global_parameter(name, &field(&body, "value")?).await?)
 }
 
-async fn delete_parameter(State(management): Shared, caller: Caller, Path(name): Path<String>) -> Answer {
+async fn delete_parameter(State(management): Shared, caller: Caller, Path(name): Path<String>) -> ApiResult {
     caller.need_administrator()?;
     let is_set = management.global_parameters_set().await?.iter().any(|it| it["name"] == name.as_str());
     if is_set {
@@ -116,11 +121,11 @@ async fn delete_parameter(State(management): Shared, caller: Caller, Path(name):
     done()
 }
 
-async fn cluster_name(State(management): Shared, _: Caller) -> Answer {
+async fn cluster_name(State(management): Shared, _: Caller) -> ApiResult {
     answer(json!({ "name": management.cluster_name().await? }))
 }
 
-async fn rename(State(management): Shared, caller: Caller, body: Bytes) -> Answer {
+async fn rename(State(management): Shared, caller: Caller, body: Bytes) -> ApiResult {
     caller.need_administrator()?;
     management.set_global_parameter(CLUSTER_NAME.to_owned(), &field(&body, "name")?).await?;
     done()

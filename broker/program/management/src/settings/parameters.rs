@@ -13,14 +13,14 @@ use holdfast_server::admin::policies::policy as policy_json;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use crate::answers::lists::{Asked, list, one};
-use crate::answers::refusal::Refusal;
 use crate::links::parameters::shown_to;
-use crate::requests::caller::Caller;
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::pagination::{QueryParams, list, one};
 use crate::settings::policies::PolicyBody;
-use crate::users::access::unsupported;
-use crate::users::tenants::{limits_json, vhost_limits_from};
-use crate::{Answer, Management, Shared, done, parse, put};
+use crate::users::access_control::unsupported;
+use crate::users::limits_and_topic_permissions::{limits_json, vhost_limits_from};
+use crate::{ApiResult, Management, Shared, done, parse, put};
 
 const OPERATOR_POLICY: &str = "operator_policy";
 pub(crate) const VHOST_LIMITS: &str = "vhost-limits";
@@ -107,11 +107,16 @@ impl Management {
     }
 }
 
-async fn parameters(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn parameters(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     list(management.parameters(&caller, &caller.visible()).await?, &asked)
 }
 
-async fn parameters_of(State(management): Shared, caller: Caller, Path(of): Path<String>, asked: Asked) -> Answer {
+async fn parameters_of(
+    State(management): Shared,
+    caller: Caller,
+    Path(of): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     let mut found = management.parameters(&caller, &caller.visible()).await?;
     found.retain(|parameter| parameter["component"] == of.as_str());
     list(found, &asked)
@@ -121,8 +126,8 @@ async fn parameters_in(
     State(management): Shared,
     caller: Caller,
     Path((component, vhost)): Path<(String, String)>,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     let mut found = management.parameters(&caller, &caller.sees(&vhost)?).await?;
     found.retain(|parameter| parameter["component"] == component.as_str());
     list(found, &asked)
@@ -134,8 +139,8 @@ async fn parameter(
     State(management): Shared,
     caller: Caller,
     Path((component, vhost, name)): Named,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     let found = management.parameter(&caller, &component, &vhost, &name).await?;
     one(found.ok_or_else(Refusal::missing)?, &asked)
 }
@@ -152,7 +157,7 @@ async fn put_parameter(
     caller: Caller,
     Path((component, vhost, name)): Named,
     body: Bytes,
-) -> Answer {
+) -> ApiResult {
     if let Some(name) = of_link(&component, &vhost, &name) {
         caller.makes_policies_in(&vhost)?;
         let was_there = management.link_parameter(&name).await?.is_some();
@@ -165,7 +170,11 @@ async fn put_parameter(
     put(was_there)
 }
 
-async fn delete_parameter(State(management): Shared, caller: Caller, Path((component, vhost, name)): Named) -> Answer {
+async fn delete_parameter(
+    State(management): Shared,
+    caller: Caller,
+    Path((component, vhost, name)): Named,
+) -> ApiResult {
     if let Some(name) = of_link(&component, &vhost, &name) {
         return management.delete_link_parameter(&caller, name).await;
     }

@@ -6,25 +6,26 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::{AdminAction, PolicyReport, ask};
+use holdfast_engine::admin::{AdminAction, PolicyReport, typed_request};
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_server::admin::policies::{definition_of, policy as policy_json};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
-use crate::answers::lists::{Asked, list, one};
-use crate::answers::refusal::Refusal;
-use crate::requests::caller::Caller;
-use crate::{Answer, Management, Shared, done, parse, put};
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::pagination::{QueryParams, list, one};
+use crate::{ApiResult, Management, Shared, done, parse, put};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     let mut router = Router::new();
     for (path, kind) in [("/policies", PolicyKind::User), ("/operator-policies", PolicyKind::Operator)] {
-        let all = move |management: Shared, caller: Caller, asked: Asked| policies(kind, management, caller, asked);
-        let in_vhost = move |management: Shared, caller: Caller, path: Path<String>, asked: Asked| {
+        let all =
+            move |management: Shared, caller: Caller, asked: QueryParams| policies(kind, management, caller, asked);
+        let in_vhost = move |management: Shared, caller: Caller, path: Path<String>, asked: QueryParams| {
             policies_in(kind, management, caller, path, asked)
         };
-        let read = move |management: Shared, caller: Caller, path: Path<(String, String)>, asked: Asked| {
+        let read = move |management: Shared, caller: Caller, path: Path<(String, String)>, asked: QueryParams| {
             policy(kind, management, caller, path, asked)
         };
         let write = move |management: Shared, caller: Caller, path: Path<(String, String)>, body: Bytes| {
@@ -66,11 +67,11 @@ impl PolicyBody {
 
 impl Management {
     pub(crate) async fn policies(&self, kind: PolicyKind) -> Result<Vec<PolicyReport>, Refusal> {
-        self.ask(ask::Policies { kind }).await
+        self.ask(typed_request::Policies { kind }).await
     }
 }
 
-async fn policies(kind: PolicyKind, State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn policies(kind: PolicyKind, State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     let mut policies = management.policies(kind).await?;
     policies.retain(|policy| caller.is_monitor() || caller.may_enter(&policy.vhost));
     list(policies.iter().map(policy_json).collect(), &asked)
@@ -81,8 +82,8 @@ async fn policies_in(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     caller.sees(&vhost)?;
     let policies = management.policies(kind).await?;
     list(policies.iter().filter(|policy| policy.vhost == vhost).map(policy_json).collect(), &asked)
@@ -93,8 +94,8 @@ async fn policy(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     caller.sees(&vhost)?;
     let policies = management.policies(kind).await?;
     let found = policies.iter().find(|policy| policy.vhost == vhost && policy.name == name);
@@ -113,7 +114,7 @@ async fn put_policy(
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
-) -> Answer {
+) -> ApiResult {
     may_change(kind, &caller, &vhost)?;
     let policy = parse::<PolicyBody>(&body)?.into_policy()?;
     let policies = management.policies(kind).await?;
@@ -127,7 +128,7 @@ async fn delete_policy(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     may_change(kind, &caller, &vhost)?;
     management.ask(AdminAction::DeletePolicy { kind, vhost, name }).await?;
     done()

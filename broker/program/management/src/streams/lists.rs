@@ -5,15 +5,15 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{NamedConsumer, QueueDetail, Vhosts};
 
-use crate::answers::fields::Fields;
-use crate::answers::lists::{Asked, list, long_list};
-use crate::answers::refusal::Refusal;
-use crate::requests::caller::Caller;
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::field_selection::Fields;
+use crate::responses::pagination::{QueryParams, list, long_list};
 use crate::topology::queues::write_queue;
-use crate::{Answer, Management, Shared};
+use crate::{ApiResult, Management, Shared};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     let mut router = Router::new();
@@ -38,7 +38,9 @@ pub(crate) fn write_stream(queue: &QueueDetail, out: &mut Fields) {
         out.add("unlimited", || {
             rules.max_age_ms.is_none() && rules.max_bytes.is_none() && !queue.topic_settings.compacts()
         });
-        out.add_some(super::config::FIELD, || Some(&queue.topic_settings.values).filter(|values| !values.is_empty()));
+        out.add_some(super::topic_config::FIELD, || {
+            Some(&queue.topic_settings.values).filter(|values| !values.is_empty())
+        });
         let is_for_kafka = queue.info.kafka_topic().is_some() || queue.info.shown_replicas() > 1;
         out.add_some("kafka_replicas", || is_for_kafka.then(|| queue.info.shown_replicas()));
         out.add_some("partition", || rules.partition);
@@ -85,41 +87,51 @@ fn rows_of(stream: &QueueDetail) -> impl Iterator<Item = Row> {
 }
 
 impl Management {
-    async fn list_streams(&self, vhosts: Vhosts, asked: &Asked) -> Answer {
-        let live = self.live().await?;
+    async fn list_streams(&self, vhosts: Vhosts, asked: &QueryParams) -> ApiResult {
+        let live = self.reachable_members().await?;
         long_list(asked, self.ask(manage::Streams { vhosts }), |stream, out| write_queue(stream, &live, true, out))
             .await
     }
 
-    async fn list_named_consumers(&self, vhosts: Vhosts, asked: &Asked) -> Answer {
+    async fn list_named_consumers(&self, vhosts: Vhosts, asked: &QueryParams) -> ApiResult {
         let rows = async { Ok(self.ask(manage::Streams { vhosts }).await?.iter().flat_map(rows_of).collect()) };
         long_list(asked, rows, write_row).await
     }
 }
 
 /// RabbitMQ lists the clients of its stream protocol here, which Holdfast does not speak.
-async fn no_clients(_: Caller, asked: Asked) -> Answer {
+async fn no_clients(_: Caller, asked: QueryParams) -> ApiResult {
     list(Vec::new(), &asked)
 }
 
-async fn no_clients_in(caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+async fn no_clients_in(caller: Caller, Path(vhost): Path<String>, asked: QueryParams) -> ApiResult {
     caller.sees(&vhost)?;
     list(Vec::new(), &asked)
 }
 
-async fn streams(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn streams(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     management.list_streams(caller.visible(), &asked).await
 }
 
-async fn streams_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+async fn streams_in(
+    State(management): Shared,
+    caller: Caller,
+    Path(vhost): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     management.list_streams(caller.sees(&vhost)?, &asked).await
 }
 
-async fn consumers(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn consumers(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     management.list_named_consumers(caller.visible(), &asked).await
 }
 
-async fn consumers_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+async fn consumers_in(
+    State(management): Shared,
+    caller: Caller,
+    Path(vhost): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     management.list_named_consumers(caller.sees(&vhost)?, &asked).await
 }
 
@@ -127,8 +139,8 @@ async fn consumers_of(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     let rows = async {
         let found = management.queues(caller.sees(&vhost)?, Some(name), true).await?;
         let stream = found.first().filter(|it| it.info.is_stream()).ok_or_else(Refusal::missing)?;

@@ -10,7 +10,7 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use holdfast_amqp_codec::{Method, ShortStr};
 use holdfast_engine::admin::Vhosts;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Codec;
 use holdfast_queue::meta::{Binding, Destination};
@@ -18,18 +18,18 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_e
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
-use crate::answers::fields::{Fields, whole};
-use crate::answers::lists::{Asked, long_list, one};
-use crate::answers::refusal::Refusal;
-use crate::answers::tables;
-use crate::requests::caller::Caller;
+use crate::messages::amqp_session::{AmqpSession, short};
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::field_selection::{Fields, whole};
+use crate::responses::field_tables;
+use crate::responses::pagination::{QueryParams, long_list, one};
 use crate::topology::exchanges::exchange_name;
-use crate::traffic::amqp::{Amqp, short};
-use crate::{Answer, Management, Shared, done, parse};
+use crate::{ApiResult, Management, Shared, done, parse};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     let to = |side: Side| {
-        get(move |management: Shared, caller: Caller, path: Path<(String, String)>, asked: Asked| {
+        get(move |management: Shared, caller: Caller, path: Path<(String, String)>, asked: QueryParams| {
             bindings_of(side, management, caller, path, asked)
         })
     };
@@ -121,19 +121,22 @@ fn write_binding(vhost: &str, binding: &Binding, out: &mut Fields) {
     out.add("destination", || destination);
     out.add("destination_type", || kind);
     out.add("routing_key", || String::from_utf8_lossy(&binding.routing_key));
-    out.add_json("arguments", || tables::to_json(&binding.arguments));
+    out.add_json("arguments", || field_tables::to_json(&binding.arguments));
     out.add("properties_key", || properties_key(&binding.routing_key, &binding.arguments));
 }
 
-async fn list(asked: &Asked, bindings: impl Future<Output = Result<Vec<(String, Binding)>, Refusal>>) -> Answer {
+async fn list(
+    asked: &QueryParams,
+    bindings: impl Future<Output = Result<Vec<(String, Binding)>, Refusal>>,
+) -> ApiResult {
     long_list(asked, bindings, |(vhost, binding), out| write_binding(vhost, binding, out)).await
 }
 
-async fn all(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn all(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     list(&asked, management.bindings(caller.visible(), None)).await
 }
 
-async fn all_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+async fn all_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: QueryParams) -> ApiResult {
     list(&asked, management.bindings(caller.sees(&vhost)?, None)).await
 }
 
@@ -142,8 +145,8 @@ async fn bindings_of(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     let vhosts = caller.sees(&vhost)?;
     let exchange = exchange_name(&name).to_owned();
     if let Side::DestinationQueue = side {
@@ -171,8 +174,8 @@ async fn between(
     State(management): Shared,
     caller: Caller,
     Path((vhost, source, kind, destination)): Between,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     let ends = Ends::new(&source, &kind, &destination)?;
     let mut bindings = management.bindings(caller.sees(&vhost)?, Some(ends.destination)).await?;
     bindings.retain(|(_, binding)| binding.source == ends.source);
@@ -184,13 +187,13 @@ async fn bind(
     caller: Caller,
     Path((vhost, source, kind, destination)): Between,
     body: Bytes,
-) -> Answer {
+) -> ApiResult {
     caller.sees(&vhost)?;
     let ends = Ends::new(&source, &kind, &destination)?;
     let body: Json = parse(&body)?;
     let key = body["routing_key"].as_str().unwrap_or_default();
-    let arguments = tables::from_json(&body["arguments"])?;
-    let (source, routing_key, table) = (short(&ends.source)?, short(key)?, tables::to_wire(&arguments)?);
+    let arguments = field_tables::from_json(&body["arguments"])?;
+    let (source, routing_key, table) = (short(&ends.source)?, short(key)?, field_tables::to_wire(&arguments)?);
     let method = match &ends.destination {
         Destination::Queue { name } => {
             let (queue, exchange) = (short(name)?, source);
@@ -201,7 +204,7 @@ async fn bind(
             Method::ExchangeBind { destination, source, routing_key, no_wait: false, arguments: table }
         }
     };
-    Amqp::call_once(&management, &caller, &vhost, method).await?;
+    AmqpSession::call_once(&management, &caller, &vhost, method).await?;
     // The location is relative to the path of this request, as in RabbitMQ.
     let key = properties_key(key.as_bytes(), &arguments);
     let location = format!("{}/{}", escaped(&destination), escaped(&key));
@@ -243,8 +246,8 @@ async fn binding(
     State(management): Shared,
     caller: Caller,
     Path((vhost, source, kind, destination, key)): Named,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     let binding = management.binding(&caller, &vhost, &source, &kind, &destination, &key).await?;
     one(binding_json(&vhost, &binding), &asked)
 }
@@ -253,10 +256,10 @@ async fn unbind(
     State(management): Shared,
     caller: Caller,
     Path((vhost, source, kind, destination, key)): Named,
-) -> Answer {
+) -> ApiResult {
     let binding = management.binding(&caller, &vhost, &source, &kind, &destination, &key).await?;
     let routing_key = ShortStr::new(binding.routing_key).map_err(|error| Refusal::bad(error.to_string()))?;
-    let (source, arguments) = (short(&binding.source)?, tables::to_wire(&binding.arguments)?);
+    let (source, arguments) = (short(&binding.source)?, field_tables::to_wire(&binding.arguments)?);
     let method = match &binding.destination {
         Destination::Queue { name } => {
             Method::QueueUnbind { queue: short(name)?, exchange: source, routing_key, arguments }
@@ -265,7 +268,7 @@ async fn unbind(
             Method::ExchangeUnbind { destination: short(name)?, source, routing_key, no_wait: false, arguments }
         }
     };
-    Amqp::call_once(&management, &caller, &vhost, method).await?;
+    AmqpSession::call_once(&management, &caller, &vhost, method).await?;
     done()
 }
 

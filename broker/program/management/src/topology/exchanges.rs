@@ -7,18 +7,18 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_amqp_codec::Method;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{ExchangeDetail, PathEnd, Vhosts};
 use serde_json::Value as Json;
 
-use crate::answers::fields::{Fields, whole};
-use crate::answers::lists::{Asked, flag, long_list, one};
-use crate::answers::refusal::Refusal;
-use crate::answers::tables;
-use crate::requests::caller::Caller;
+use crate::messages::amqp_session::{AmqpSession, short};
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::field_selection::{Fields, whole};
+use crate::responses::field_tables;
+use crate::responses::pagination::{QueryParams, flag, long_list, one};
 use crate::topology::queues::rates_json;
-use crate::traffic::amqp::{Amqp, short};
-use crate::{Answer, Management, Shared, done, parse, put};
+use crate::{ApiResult, Management, Shared, done, parse, put};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
@@ -62,18 +62,23 @@ fn write_exchange(exchange: &ExchangeDetail, out: &mut Fields) {
     out.add("durable", || info.durable);
     out.add("auto_delete", || info.auto_delete);
     out.add("internal", || info.internal);
-    out.add_json("arguments", || tables::to_json(&info.arguments));
+    out.add_json("arguments", || field_tables::to_json(&info.arguments));
     out.add_some("policy", || exchange.policy.as_ref());
     out.add_json("message_stats", || {
-        exchange.figures.map(|it| rates_json([("publish_in", it.published), ("publish_out", it.routed)]))
+        exchange.stats.map(|it| rates_json([("publish_in", it.published), ("publish_out", it.routed)]))
     });
 }
 
-async fn exchanges(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn exchanges(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     long_list(&asked, management.exchanges(caller.visible(), !flag(&asked, "disable_stats")), write_exchange).await
 }
 
-async fn exchanges_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+async fn exchanges_in(
+    State(management): Shared,
+    caller: Caller,
+    Path(vhost): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     long_list(&asked, management.exchanges(caller.sees(&vhost)?, !flag(&asked, "disable_stats")), write_exchange).await
 }
 
@@ -81,8 +86,8 @@ async fn exchange(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     let found = management.exchange(&caller, &vhost, &name, true).await?.ok_or_else(Refusal::missing)?;
     let mut json = exchange_json(&found);
     let end = PathEnd::Exchange { vhost, name: found.name };
@@ -97,20 +102,20 @@ async fn put_exchange(
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
-) -> Answer {
+) -> ApiResult {
     let was_there = management.exchange(&caller, &vhost, &name, false).await?.is_some();
     let body: Json = parse(&body)?;
     let declare = Method::ExchangeDeclare {
         exchange: short(exchange_name(&name))?,
         kind: short(body["type"].as_str().unwrap_or("direct"))?,
         passive: false,
-        durable: tables::boolean(&body, "durable")?,
-        auto_delete: tables::boolean(&body, "auto_delete")?,
-        internal: tables::boolean(&body, "internal")?,
+        durable: field_tables::boolean(&body, "durable")?,
+        auto_delete: field_tables::boolean(&body, "auto_delete")?,
+        internal: field_tables::boolean(&body, "internal")?,
         no_wait: false,
-        arguments: tables::to_wire(&tables::from_json(&body["arguments"])?)?,
+        arguments: field_tables::to_wire(&field_tables::from_json(&body["arguments"])?)?,
     };
-    Amqp::call_once(&management, &caller, &vhost, declare).await?;
+    AmqpSession::call_once(&management, &caller, &vhost, declare).await?;
     put(was_there)
 }
 
@@ -118,11 +123,16 @@ async fn delete_exchange(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     management.exchange(&caller, &vhost, &name, false).await?.ok_or_else(Refusal::missing)?;
     let (exchange, if_unused) = (short(exchange_name(&name))?, flag(&asked, "if-unused"));
-    Amqp::call_once(&management, &caller, &vhost, Method::ExchangeDelete { exchange, if_unused, no_wait: false })
-        .await?;
+    AmqpSession::call_once(
+        &management,
+        &caller,
+        &vhost,
+        Method::ExchangeDelete { exchange, if_unused, no_wait: false },
+    )
+    .await?;
     done()
 }

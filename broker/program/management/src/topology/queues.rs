@@ -9,23 +9,23 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use holdfast_amqp_codec::Method;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{
-    AdminAction, Growth, KnownMember, PathEnd, QueueAction, QueueDetail, QueueFigures, QueueName, QueueUsage, Rate,
-    VhostTotals, Vhosts, ask,
+    AdminAction, Growth, KnownMember, LeaderQueueStats, PathEnd, QueueAction, QueueDetail, QueueName, QueueUsage, Rate,
+    VhostTotals, Vhosts, typed_request,
 };
 use holdfast_queue::meta::QueueType;
 use holdfast_server::threads::runtimes::long_work;
 use serde_json::{Value as Json, json};
 
-use crate::answers::fields::{Fields, rate_json, whole};
-use crate::answers::lists::{Asked, Listing, flag, long_list, needs, one, turn};
-use crate::answers::refusal::Refusal;
-use crate::answers::tables;
-use crate::requests::caller::Caller;
+use crate::messages::amqp_session::{AmqpSession, short};
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::field_selection::{Fields, rate_json, whole};
+use crate::responses::field_tables;
+use crate::responses::pagination::{Listing, QueryParams, flag, long_list, long_list_permit, needs, one};
 use crate::streams::lists::write_stream;
-use crate::traffic::amqp::{Amqp, short};
-use crate::{Answer, Management, Shared, done, parse, put};
+use crate::{ApiResult, Management, Shared, done, parse, put};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
@@ -48,35 +48,35 @@ impl Management {
     }
 
     /// The number of queues in each virtual host, and the sums of their counts unless the query leaves out statistics.
-    pub(crate) async fn vhost_totals(&self, vhosts: Vhosts, asked: &Asked) -> Result<Vec<VhostTotals>, Refusal> {
+    pub(crate) async fn vhost_totals(&self, vhosts: Vhosts, asked: &QueryParams) -> Result<Vec<VhostTotals>, Refusal> {
         self.ask(manage::Totals { vhosts, counted: with_totals(asked) }).await
     }
 
     pub(crate) async fn members(&self) -> Result<Vec<KnownMember>, Refusal> {
-        self.ask(ask::Members {}).await
+        self.ask(typed_request::Members {}).await
     }
 
     /// The names of the members that can be reached.
-    pub(crate) async fn live(&self) -> Result<BTreeSet<String>, Refusal> {
+    pub(crate) async fn reachable_members(&self) -> Result<BTreeSet<String>, Refusal> {
         let members = self.members().await?.into_iter();
         Ok(members.filter(|member| member.live).map(|member| member.name).collect())
     }
 
-    async fn list_queues(&self, vhosts: Vhosts, asked: &Asked) -> Answer {
-        let (counted, listing, live) = (with_totals(asked), Listing::of(&asked.0)?, self.live().await?);
+    async fn list_queues(&self, vhosts: Vhosts, asked: &QueryParams) -> ApiResult {
+        let (counted, listing, live) = (with_totals(asked), Listing::of(&asked.0)?, self.reachable_members().await?);
         let write = |queue: &QueueDetail, out: &mut Fields| write_queue(queue, &live, counted, out);
         if !listing.is_page_by(&NAMING) {
             return long_list(asked, self.queues(vhosts, None, counted), write).await;
         }
         // The names decide which queues are on the page, so nobody needs to describe or count the others.
         let (queues, counts) = {
-            let _turn = turn().await;
+            let _turn = long_list_permit().await;
             let names = self.ask(manage::QueueNames { vhosts }).await?;
             let chosen = long_work(|| listing.choose(&names, write_name)).await?;
             (chosen.items.iter().map(|it| it.queue).collect(), chosen.counts)
         };
         let page = self.ask(manage::SomeQueues { queues, counted }).await?;
-        long_work(|| listing.answer_with(counts, page.iter().collect(), write)).await
+        long_work(|| listing.respond_with(counts, page.iter().collect(), write)).await
     }
 
     async fn has_queue(&self, caller: &Caller, vhost: &str, name: &str) -> Result<bool, Refusal> {
@@ -84,7 +84,7 @@ impl Management {
     }
 }
 
-fn with_totals(asked: &Asked) -> bool {
+fn with_totals(asked: &QueryParams) -> bool {
     !flag(asked, "disable_stats") || flag(asked, "enable_queue_totals")
 }
 
@@ -101,7 +101,7 @@ fn write_name(queue: &QueueName, out: &mut Fields) {
 /// A queue without a leader that answers is `down`. If the leader is only slow, the queue is `running`, and its last
 /// known counts are shown with `stale_since_ms`. Fields that are null are left out, since some tools cannot read them.
 pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted: bool, out: &mut Fields) {
-    let QueueDetail { info, report, figures, usage, stale_since_ms, is_late, .. } = queue;
+    let QueueDetail { info, report, stats: reported, usage, stale_since_ms, is_late, .. } = queue;
     let members = || {
         let mut members: Vec<&String> = report.replicas.iter().map(|replica| &replica.name).collect();
         if members.is_empty() {
@@ -116,7 +116,7 @@ pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted:
     out.add("durable", || info.durable);
     out.add("auto_delete", || info.auto_delete);
     out.add("exclusive", || info.exclusive.is_some());
-    out.add_json("arguments", || tables::to_json(&info.arguments));
+    out.add_json("arguments", || field_tables::to_json(&info.arguments));
     out.add("type", || QueueType::of(&info.arguments).name());
     out.add_some("node", || report.leader.as_ref());
     out.add_some("leader", || report.leader.as_ref());
@@ -124,24 +124,24 @@ pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted:
     out.add("online", || members().into_iter().filter(|name| live.contains(*name)).collect::<Vec<_>>());
     out.add("state", || {
         let leads = report.leader.as_ref().is_some_and(|leader| live.contains(leader));
-        let answers = !counted || *is_late || figures.is_some() && stale_since_ms.is_none();
+        let answers = !counted || *is_late || reported.is_some() && stale_since_ms.is_none();
         if leads && answers { "running" } else { "down" }
     });
     out.add_some("stale_since_ms", || *stale_since_ms);
     out.add_some("policy", || policy?.user.as_ref());
     out.add_some("operator_policy", || policy?.operator.as_ref());
     out.add_json("effective_policy_definition", || {
-        policy.map_or_else(|| json!({}), |it| tables::to_json(&it.definition))
+        policy.map_or_else(|| json!({}), |it| field_tables::to_json(&it.definition))
     });
-    if let Some(figures) = figures {
-        write_lengths(figures, out);
-        out.add_some("messages_dlx", || figures.dead_letters);
-        out.add("message_bytes", || figures.ready_bytes + figures.unacked_bytes);
-        out.add("message_bytes_ready", || figures.ready_bytes);
-        out.add("message_bytes_unacknowledged", || figures.unacked_bytes);
-        out.add("consumers", || figures.consumers);
-        out.add_json("message_stats", || stats_json([figures].into_iter()));
-        out.add_some("oldest_message_age_ms", || figures.oldest_age_ms.filter(|_| figures.ready > 0));
+    if let Some(reported) = reported {
+        write_lengths(reported, out);
+        out.add_some("messages_dlx", || reported.dead_letters);
+        out.add("message_bytes", || reported.ready_bytes + reported.unacked_bytes);
+        out.add("message_bytes_ready", || reported.ready_bytes);
+        out.add("message_bytes_unacknowledged", || reported.unacked_bytes);
+        out.add("consumers", || reported.consumers);
+        out.add_json("message_stats", || stats_json([reported].into_iter()));
+        out.add_some("oldest_message_age_ms", || reported.oldest_age_ms.filter(|_| reported.ready > 0));
     }
     if let Some(usage) = usage {
         out.add("paused", || usage.paused_for_ms.is_some());
@@ -172,11 +172,11 @@ fn write_nulls(usage: &QueueUsage, out: &mut Fields) {
 }
 
 /// The numbers of messages in one queue or several, and by how many they grow each second.
-pub(crate) fn write_lengths(figures: &QueueFigures, out: &mut Fields) {
-    out.add("messages", || figures.messages());
-    out.add("messages_ready", || figures.ready);
-    out.add("messages_unacknowledged", || figures.unacked);
-    if let Some(Growth { ready, unacked }) = figures.growth {
+pub(crate) fn write_lengths(reported: &LeaderQueueStats, out: &mut Fields) {
+    out.add("messages", || reported.messages());
+    out.add("messages_ready", || reported.ready);
+    out.add("messages_unacknowledged", || reported.unacked);
+    if let Some(Growth { ready, unacked }) = reported.growth {
         out.add_json("messages_details", || rate_json((ready + unacked) as f64));
         out.add_json("messages_ready_details", || rate_json(ready as f64));
         out.add_json("messages_unacknowledged_details", || rate_json(unacked as f64));
@@ -184,8 +184,8 @@ pub(crate) fn write_lengths(figures: &QueueFigures, out: &mut Fields) {
 }
 
 /// RabbitMQ's rates and totals of these queues together.
-pub(crate) fn stats_json<'a>(queues: impl Iterator<Item = &'a QueueFigures> + Clone) -> Json {
-    let sum = |of: fn(&QueueFigures) -> Rate| queues.clone().map(of).fold(Rate::default(), Rate::add);
+pub(crate) fn stats_json<'a>(queues: impl Iterator<Item = &'a LeaderQueueStats> + Clone) -> Json {
+    let sum = |of: fn(&LeaderQueueStats) -> Rate| queues.clone().map(of).fold(Rate::default(), Rate::add);
     let (published, delivered) = (sum(|it| it.published), sum(|it| it.delivered));
     rates_json([
         ("publish", published),
@@ -201,11 +201,16 @@ pub(crate) fn rates_json<const N: usize>(stats: [(&str, Rate); N]) -> Json {
     whole(|out| stats.into_iter().for_each(|(name, rate)| out.add_rate(name, rate)))
 }
 
-async fn queues(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+async fn queues(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
     management.list_queues(caller.visible(), &asked).await
 }
 
-async fn queues_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+async fn queues_in(
+    State(management): Shared,
+    caller: Caller,
+    Path(vhost): Path<String>,
+    asked: QueryParams,
+) -> ApiResult {
     management.list_queues(caller.sees(&vhost)?, &asked).await
 }
 
@@ -213,24 +218,24 @@ async fn queue(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     let found = management.queues(caller.sees(&vhost)?, Some(name.clone()), true).await?;
-    let live = management.live().await?;
+    let live = management.reachable_members().await?;
     let found = found.first().ok_or_else(Refusal::missing)?;
     let mut json = whole(|out| {
         write_queue(found, &live, true, out);
         found.usage.iter().for_each(|usage| write_nulls(usage, out));
     });
-    if let Some(figures) = &found.figures {
+    if let Some(reported) = &found.stats {
         let mut stats = json["message_stats"].take();
-        management.add_history(&asked, Some((vhost.clone(), name.clone())), figures, &mut json, &mut stats).await?;
+        management.add_history(&asked, Some((vhost.clone(), name.clone())), reported, &mut json, &mut stats).await?;
         json["message_stats"] = stats;
     }
     let consumers = async {
-        match found.figures.filter(|_| found.stale_since_ms.is_none()) {
+        match found.stats.filter(|_| found.stale_since_ms.is_none()) {
             _ if !needs(&asked, &["consumer_details"]) => Ok(Vec::new()),
-            Some(figures) if figures.consumers == 0 => Ok(Vec::new()),
+            Some(reported) if reported.consumers == 0 => Ok(Vec::new()),
             _ => management.consumers_of(&caller, &vhost, &name).await,
         }
     };
@@ -249,19 +254,19 @@ async fn put_queue(
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
-) -> Answer {
+) -> ApiResult {
     let was_there = management.has_queue(&caller, &vhost, &name).await?;
     let body: Json = parse(&body)?;
     let declare = Method::QueueDeclare {
         queue: short(&name)?,
         passive: false,
-        durable: tables::boolean(&body, "durable")?,
+        durable: field_tables::boolean(&body, "durable")?,
         exclusive: false,
-        auto_delete: tables::boolean(&body, "auto_delete")?,
+        auto_delete: field_tables::boolean(&body, "auto_delete")?,
         no_wait: false,
-        arguments: tables::to_wire(&tables::from_json(&body["arguments"])?)?,
+        arguments: field_tables::to_wire(&field_tables::from_json(&body["arguments"])?)?,
     };
-    Amqp::call_once(&management, &caller, &vhost, declare).await?;
+    AmqpSession::call_once(&management, &caller, &vhost, declare).await?;
     put(was_there)
 }
 
@@ -269,13 +274,13 @@ async fn delete_queue(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: Asked,
-) -> Answer {
+    asked: QueryParams,
+) -> ApiResult {
     if !management.has_queue(&caller, &vhost, &name).await? {
         return Err(Refusal::missing());
     }
     let (if_unused, if_empty) = (flag(&asked, "if-unused"), flag(&asked, "if-empty"));
-    Amqp::call_once(
+    AmqpSession::call_once(
         &management,
         &caller,
         &vhost,
@@ -290,7 +295,7 @@ async fn act(
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
-) -> Answer {
+) -> ApiResult {
     caller.need_administrator()?;
     caller.sees(&vhost)?;
     let body: Json = parse(&body)?;
@@ -304,7 +309,7 @@ async fn act(
 }
 
 /// Does nothing, since the cluster always spreads leaders and replicas evenly by itself.
-async fn rebalance(caller: Caller) -> Answer {
+async fn rebalance(caller: Caller) -> ApiResult {
     caller.need_administrator()?;
     done()
 }

@@ -9,10 +9,10 @@ use holdfast_engine::admin::ManagementAction;
 use holdfast_queue::meta::{NewSuperStream, Partitions};
 use serde_json::Value as Json;
 
-use crate::answers::refusal::Refusal;
-use crate::answers::tables;
-use crate::requests::caller::Caller;
-use crate::{Answer, Management, Shared, done, parse};
+use crate::requests::authentication::Caller;
+use crate::responses::errors::Refusal;
+use crate::responses::field_tables;
+use crate::{ApiResult, Management, Shared, done, parse};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new().route("/stream/super-streams/{vhost}/{name}", axum::routing::put(create).delete(delete))
@@ -38,21 +38,21 @@ async fn create(
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
-) -> Answer {
+) -> ApiResult {
     caller.sees(&vhost)?;
     let body: Json = parse(&body)?;
-    let (partitions, mut arguments) = (partitions_of(&body)?, tables::from_json(&body["arguments"])?);
+    let (partitions, mut arguments) = (partitions_of(&body)?, field_tables::from_json(&body["arguments"])?);
     // RabbitMQ takes the names without `x-` here.
     for (name, _) in arguments.0.iter_mut().filter(|(name, _)| !name.starts_with("x-")) {
         name.insert_str(0, "x-");
     }
-    tables::to_wire(&arguments)?;
+    field_tables::to_wire(&arguments)?;
     let new = NewSuperStream { vhost, name, partitions, arguments };
     management.change(ManagementAction::CreateSuperStream { user: caller.identity, new }).await?;
     done()
 }
 
-async fn delete(State(management): Shared, caller: Caller, Path((vhost, name)): Path<(String, String)>) -> Answer {
+async fn delete(State(management): Shared, caller: Caller, Path((vhost, name)): Path<(String, String)>) -> ApiResult {
     caller.sees(&vhost)?;
     management.change(ManagementAction::DeleteSuperStream { user: caller.identity, vhost, name }).await?;
     done()

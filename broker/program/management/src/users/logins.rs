@@ -9,18 +9,18 @@ use axum::extract::{Request, State};
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use holdfast_access::{LoginRefusal, MAX_TOKEN_BYTES};
-use holdfast_engine::admin::Which;
+use holdfast_engine::admin::NameSelector;
 use holdfast_server::monitoring::audited_requests::AuditedRequest;
-use holdfast_server::network::http_server::Visitor;
-use holdfast_server::security::passwords::Door;
+use holdfast_server::network::http_server::HttpConnection;
+use holdfast_server::security::passwords::LoginPort;
 use holdfast_server::security::providers::single_sign_on::Grant;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::answers::refusal::Refusal;
-use crate::requests::caller::{Administrator, Caller, login_attempt};
-use crate::requests::origins::check_origin;
-use crate::{Answer, Management, Shared, done, json as answer, parse};
+use crate::requests::authentication::{Administrator, Caller, login_attempt};
+use crate::requests::csrf::check_origin;
+use crate::responses::errors::Refusal;
+use crate::{ApiResult, Management, Shared, done, json as answer, parse};
 
 const BODY_WITHIN: Duration = Duration::from_secs(10);
 
@@ -28,7 +28,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
         .route("/holdfast/authenticate", post(authenticate))
         .route("/whoami", get(whoami))
-        .route("/auth", get(log_in_ways))
+        .route("/auth", get(login_methods))
 }
 
 /// The only route with a body that needs no login.
@@ -37,18 +37,19 @@ pub(crate) fn open_router() -> Router<Arc<Management>> {
 }
 
 #[derive(Deserialize)]
-struct LogIn {
+struct LoginBody {
     name: String,
     password: String,
 }
 
 /// For `rabbitmqctl authenticate_user`: what a password or a token would get, or why it is refused.
-async fn authenticate(State(management): Shared, _: Administrator, body: Bytes) -> Answer {
-    let LogIn { name, password } = parse(&body)?;
-    let attempt = login_attempt(&name, password, management.access_of(Which::named(&name), Which::None).await?);
+async fn authenticate(State(management): Shared, _: Administrator, body: Bytes) -> ApiResult {
+    let LoginBody { name, password } = parse(&body)?;
+    let attempt =
+        login_attempt(&name, password, management.access_of(NameSelector::named(&name), NameSelector::None).await?);
     let identity = management
         .authenticator
-        .authenticate(Door::Http, attempt, |_| ())
+        .authenticate(LoginPort::Http, attempt, |_| ())
         .await
         .map_err(|refusal| Refusal::not_authorised(refusal.detail()))?;
     if !identity.source.is_external() {
@@ -62,12 +63,12 @@ async fn authenticate(State(management): Shared, _: Administrator, body: Bytes) 
     }))
 }
 
-async fn whoami(Caller { identity, .. }: Caller) -> Answer {
+async fn whoami(Caller { identity, .. }: Caller) -> ApiResult {
     answer(json!({ "name": identity.name, "tags": identity.tags, "is_internal_user": !identity.source.is_external() }))
 }
 
 /// Tells tools how people can log in. Needs no user, since tools ask this before the log-in.
-async fn log_in_ways(State(management): Shared) -> Answer {
+async fn login_methods(State(management): Shared) -> ApiResult {
     let providers = &management.authenticator.providers;
     answer(match providers.has_issuers() {
         true => json!({ "oauth_enabled": true, "single_sign_on": providers.sign_on_choices() }),
@@ -82,7 +83,7 @@ enum SignOn {
     Begin { issuer: String, redirect_uri: String },
 }
 
-async fn sign_on(State(management): Shared, request: Request) -> Answer {
+async fn sign_on(State(management): Shared, request: Request) -> ApiResult {
     let (head, body) = request.into_parts();
     check_origin(&head.headers)?;
     let Ok(Ok(body)) = tokio::time::timeout(BODY_WITHIN, to_bytes(body, MAX_TOKEN_BYTES)).await else {
@@ -98,7 +99,7 @@ async fn sign_on(State(management): Shared, request: Request) -> Answer {
     let body = outcome.map_err(|why| {
         let refusal = LoginRefusal::because(format!("single sign-on: {why}"));
         AuditedRequest::login_refused(&head, "", &refusal);
-        management.refused.log("", head.extensions.get::<Visitor>(), &refusal);
+        management.refused.log("", head.extensions.get::<HttpConnection>(), &refusal);
         Refusal::not_authorised("Single sign-on has failed. The broker's log says why.")
     })?;
     Ok(([("cache-control", "no-store")], axum::Json(body)).into_response())

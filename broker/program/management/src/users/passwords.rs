@@ -1,14 +1,14 @@
 //! The fields of a user that set its password and its SCRAM verifiers.
 
 use holdfast_access::scram::Verifier;
-use holdfast_engine::admin::ask;
+use holdfast_engine::admin::typed_request;
 use holdfast_queue::meta::StoredPassword;
 use holdfast_server::security::passwords;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
 use crate::Management;
-use crate::answers::refusal::Refusal;
+use crate::responses::errors::Refusal;
 
 /// It has no `Debug`, so that a password cannot get into a log.
 #[derive(Deserialize)]
@@ -30,8 +30,9 @@ impl PasswordFields {
     /// The text of a [`StoredPassword`]. Without a password or hash it is empty, and allows no login with a password.
     pub(crate) async fn into_stored(self, management: &Management) -> Result<String, Refusal> {
         let knows_password = self.password.is_some() || self.scram_password.is_some();
-        let makes_verifiers =
-            knows_password && management.offers_scram && management.ask_member(ask::Health {}).await?.stores_verifiers;
+        let makes_verifiers = knows_password
+            && management.offers_scram
+            && management.ask_member(typed_request::Health {}).await?.stores_verifiers;
         let work = move || {
             let hash = self.hash()?;
             match self.password.or(self.scram_password) {
@@ -41,7 +42,7 @@ impl PasswordFields {
                 None => with_exported(&hash, &self.scram_verifiers.unwrap_or_default()),
             }
         };
-        tokio::task::spawn_blocking(work).await.map_err(|_| Refusal::surprise())?
+        tokio::task::spawn_blocking(work).await.map_err(|_| Refusal::unexpected_reply())?
     }
 
     fn hash(&self) -> Result<String, Refusal> {

@@ -6,7 +6,7 @@
 //! 0: as fast as it goes) change the runs
 
 mod amqp;
-mod meters;
+mod broker_metrics;
 
 use std::collections::VecDeque;
 use std::process::ExitCode;
@@ -19,7 +19,7 @@ use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 use serde_json::{Value, json};
 
 use crate::amqp::{Reader, Writer};
-use crate::meters::{Broker, growth, times};
+use crate::broker_metrics::{Broker, growth, times};
 
 /// The same load as that of the benchmark `peers.one`: bodies of 1 KiB, 1,000 unconfirmed messages, a prefetch
 /// of 2,000, and an ack for every 500 messages.

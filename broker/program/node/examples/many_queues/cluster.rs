@@ -10,14 +10,14 @@ use anyhow::{Context as _, Result, bail};
 use holdfast_admin::AdminClient;
 use holdfast_server::config::TlsFiles;
 use holdfast_server::security::tls::Certificates;
-use holdfast_support::launch::{self, Description, Dev, DevMember};
+use holdfast_support::broker_launcher::{self, Description, Dev, DevMember};
 use http::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use crate::clients;
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 struct Member {
     config: PathBuf,
@@ -48,7 +48,7 @@ impl Usage {
 
 impl Cluster {
     /// Founds a cluster in `dir`, which must not exist yet.
-    pub async fn found(program: PathBuf, dir: PathBuf) -> Result<Self> {
+    pub async fn bootstrap(program: PathBuf, dir: PathBuf) -> Result<Self> {
         let mut dev = Dev::spawn(Command::new(&program).stdout(Stdio::null()), &dir, &[])?;
         let Description { members, tls } = dev.ready().await?;
         drop(dev);
@@ -63,7 +63,7 @@ impl Cluster {
             cluster.start(number)?;
         }
         for member in &cluster.members {
-            clients::wait_until_served(&member.uri, 0, Instant::now() + PATIENCE).await?;
+            clients::wait_until_served(&member.uri, 0, Instant::now() + TIMEOUT).await?;
         }
         Ok(cluster)
     }
@@ -75,14 +75,14 @@ impl Cluster {
 
     fn start(&mut self, number: usize) -> Result<()> {
         let member = &mut self.members[number];
-        let mut command = launch::member(Command::new(&self.program), &member.config);
+        let mut command = broker_launcher::member(Command::new(&self.program), &member.config);
         command.envs(std::env::var_os("RUST_LOG").map(|filter| ("RUST_LOG", filter)));
         member.process = Some(command.stdout(Stdio::null()).spawn().context("cannot start")?);
         Ok(())
     }
 
     /// Kills these members, and immediately starts them again. Returns the seconds until each of them served clients.
-    pub async fn kill_and_start(&mut self, numbers: &[usize], queues: u64, patience: Duration) -> Result<Vec<f64>> {
+    pub async fn kill_and_start(&mut self, numbers: &[usize], queues: u64, timeout: Duration) -> Result<Vec<f64>> {
         for number in numbers {
             if let Some(mut process) = self.members[*number].process.take() {
                 signal(&process, Signal::KILL);
@@ -96,7 +96,7 @@ impl Cluster {
         let serve = numbers.iter().map(|number| {
             let uri = self.members[*number].uri.clone();
             async move {
-                clients::wait_until_served(&uri, queues, began + patience).await?;
+                clients::wait_until_served(&uri, queues, began + timeout).await?;
                 Ok(began.elapsed().as_secs_f64())
             }
         });
@@ -105,12 +105,12 @@ impl Cluster {
 
     /// Waits until all members lead about equally many queues. The cluster moves a few leaders a second. Returns the
     /// time that it took, in seconds.
-    pub async fn evened_out(&self, patience: Duration) -> Result<f64> {
+    pub async fn evened_out(&self, timeout: Duration) -> Result<f64> {
         let began = Instant::now();
-        while began.elapsed() < patience {
+        while began.elapsed() < timeout {
             for member in &self.members {
                 // Only the leader of the metadata group reports this.
-                let answer = self.client(member)?.call(Method::GET, "/v1/rebalance", None, PATIENCE).await;
+                let answer = self.client(member)?.call(Method::GET, "/v1/rebalance", None, TIMEOUT).await;
                 let leaders = answer.map(|report| report["leaders"].to_string()).unwrap_or_default();
                 if leaders.contains("members lead about as many") {
                     return Ok(began.elapsed().as_secs_f64());
@@ -118,7 +118,7 @@ impl Cluster {
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
-        bail!("leaders were still being moved after {} s", patience.as_secs())
+        bail!("leaders were still being moved after {} s", timeout.as_secs())
     }
 
     fn client(&self, member: &Member) -> Result<AdminClient> {
@@ -131,10 +131,10 @@ impl Cluster {
     pub async fn barrier(&self) -> Result<(f64, f64)> {
         let (began, body) = (Instant::now(), json!({ "id": "bench" }));
         let first = self.client(&self.members[0])?;
-        let answer = first.call(Method::POST, "/v1/backup/barriers", Some(&body), PATIENCE).await?;
+        let answer = first.call(Method::POST, "/v1/backup/barriers", Some(&body), TIMEOUT).await?;
         let seconds = began.elapsed().as_secs_f64();
         for member in &self.members {
-            self.client(member)?.call(Method::DELETE, "/v1/backup/barriers/bench", None, PATIENCE).await?;
+            self.client(member)?.call(Method::DELETE, "/v1/backup/barriers/bench", None, TIMEOUT).await?;
         }
         Ok((answer["pauseMs"].as_f64().context("no pauseMs")?, seconds))
     }

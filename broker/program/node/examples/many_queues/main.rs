@@ -18,23 +18,23 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, Usage};
 
 /// Targets for 10,000 queues.
-const LEAST_DECLARES_PER_S: f64 = 500.0;
+const MIN_DECLARES_PER_S: f64 = 500.0;
 /// Queues are declared, deleted and declared again for at least this long.
 const SUSTAINED: Duration = Duration::from_secs(20);
 /// Memory of one member: 150 MB.
-const MOST_RESIDENT_MIB: f64 = 150e6 / 1_048_576.0;
-const MOST_CPU_PERCENT: f64 = 1.0;
+const MAX_RESIDENT_MIB: f64 = 150e6 / 1_048_576.0;
+const MAX_CPU_PERCENT: f64 = 1.0;
 /// The longest pause that a backup's barrier may cause.
-const MOST_PAUSE_MS: f64 = 3_000.0;
-const MOST_ONE_RESTARTED_S: f64 = 5.0;
-const MOST_ALL_RESTARTED_S: f64 = 10.0;
+const MAX_PAUSE_MS: f64 = 3_000.0;
+const MAX_ONE_RESTARTED_S: f64 = 5.0;
+const MAX_ALL_RESTARTED_S: f64 = 10.0;
 
 /// After the last declare, this is enough time for groups to quiesce, caches to be dropped and compactions to end.
 const SETTLE: Duration = Duration::from_secs(20);
 /// Time limit until all members lead about as many queues. Four leaders are moved in a second.
 const EVEN_WITHIN: Duration = Duration::from_secs(900);
 /// Time limit for each restart, several times the target.
-const RESTART_PATIENCE: Duration = Duration::from_secs(120);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -54,7 +54,7 @@ async fn run() -> Result<()> {
     };
     let queues = number("QUEUES", 10_000)?;
     let idle = Duration::from_secs(number("IDLE_SECONDS", 60)?);
-    let mut cluster = Cluster::found(program.into(), PathBuf::from(dir)).await?;
+    let mut cluster = Cluster::bootstrap(program.into(), PathBuf::from(dir)).await?;
     let load_before = load_average();
     let result = measure(&mut cluster, queues, idle).await;
     cluster.end();
@@ -90,10 +90,10 @@ async fn measure(cluster: &mut Cluster, queues: u64, idle: Duration) -> Result<V
 
     let (pause_ms, held_s) = cluster.barrier().await?;
     println!("a barrier through all of them: a pause of {pause_ms:.0} ms; held and read after {held_s:.1} s");
-    let one = cluster.kill_and_start(&[0], queues, RESTART_PATIENCE).await?;
+    let one = cluster.kill_and_start(&[0], queues, RESTART_TIMEOUT).await?;
     println!("one member restarted: s to serve {}", in_words(&one));
     tokio::time::sleep(SETTLE).await;
-    let all = cluster.kill_and_start(&[0, 1, 2], queues, RESTART_PATIENCE).await?;
+    let all = cluster.kill_and_start(&[0, 1, 2], queues, RESTART_TIMEOUT).await?;
     println!("all members restarted at once: s to serve {}", in_words(&all));
     tokio::time::sleep(idle / 2).await;
     let restarted: Vec<f64> = cluster.usage()?.iter().map(Usage::resident_mib).collect();
@@ -129,19 +129,18 @@ fn misses(result: &Value) -> Vec<String> {
             misses.push(format!("{what}: {seen:.1}, at most {most:.1}"));
         }
     };
-    at_most("resident MiB", worst("resident_mib"), MOST_RESIDENT_MIB);
-    at_most("resident MiB after restarts", worst("resident_mib_after_restart"), MOST_RESIDENT_MIB);
-    at_most("% of a core while idle", worst("idle_cpu_percent"), MOST_CPU_PERCENT);
-    at_most("ms that a barrier pauses", result["barrier_pause_ms"].as_f64().unwrap_or(f64::MAX), MOST_PAUSE_MS);
-    at_most("s until one restarted member serves", worst("one_restarted_s"), MOST_ONE_RESTARTED_S);
-    at_most("s until all restarted members serve", worst("all_restarted_s"), MOST_ALL_RESTARTED_S);
+    at_most("resident MiB", worst("resident_mib"), MAX_RESIDENT_MIB);
+    at_most("resident MiB after restarts", worst("resident_mib_after_restart"), MAX_RESIDENT_MIB);
+    at_most("% of a core while idle", worst("idle_cpu_percent"), MAX_CPU_PERCENT);
+    at_most("ms that a barrier pauses", result["barrier_pause_ms"].as_f64().unwrap_or(f64::MAX), MAX_PAUSE_MS);
+    at_most("s until one restarted member serves", worst("one_restarted_s"), MAX_ONE_RESTARTED_S);
+    at_most("s until all restarted members serve", worst("all_restarted_s"), MAX_ALL_RESTARTED_S);
     let tenths = result["declares_per_s_in_each_tenth"].as_array().into_iter().flatten();
     let slowest = tenths.chain([&result["declares_per_s"]]).map(|rate| rate.as_f64().unwrap_or(0.0));
     let slowest = slowest.fold(f64::INFINITY, f64::min);
-    if slowest < LEAST_DECLARES_PER_S {
-        misses.push(format!(
-            "declares/s in the slowest tenth of the time: {slowest:.0}, at least {LEAST_DECLARES_PER_S}"
-        ));
+    if slowest < MIN_DECLARES_PER_S {
+        misses
+            .push(format!("declares/s in the slowest tenth of the time: {slowest:.0}, at least {MIN_DECLARES_PER_S}"));
     }
     misses
 }

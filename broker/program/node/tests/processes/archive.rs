@@ -8,17 +8,17 @@ use std::time::{Duration, Instant};
 
 use holdfast_e2e::ledger::Ledger;
 use holdfast_e2e::load::{
-    Consumer, Endpoints, Producer, Whereabouts, declare_durable_queue, fixed_endpoints, take_all,
+    Consumer, Endpoints, Producer, ProducerConnections, declare_durable_queue, fixed_endpoints, take_all,
 };
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use crate::cluster::{Cluster, PATIENCE, eventually, program};
-use crate::in_place::{ended, told};
+use crate::cluster_fixture::{Cluster, TIMEOUT, eventually, program};
 use crate::management::guest;
-use crate::needs::{Need, lacks};
-use crate::newcomers::Newcomers;
+use crate::new_member_fixture::NewMembers;
+use crate::prerequisites::{Prerequisite, lacks};
+use crate::restore_in_place::{ended, told};
 
 pub const QUEUE: &str = "orders";
 const NEW_CLUSTER: &str = "restored";
@@ -45,12 +45,12 @@ pub fn produce(
     (id, queue, total): (u32, &str, u64),
     endpoints: &Endpoints,
     ledger: &Arc<Ledger>,
-    whereabouts: Option<&Arc<Whereabouts>>,
+    whereabouts: Option<&Arc<ProducerConnections>>,
 ) -> JoinHandle<anyhow::Result<()>> {
     let (rate, whereabouts) = whereabouts.map_or((0, Arc::default()), |it| (100, it.clone()));
     let (member, queue, published) = (id as usize, queue.into(), Arc::default());
-    let producer = Producer { id, member, queue, total, rate, body_bytes: 300, published, whereabouts };
-    tokio::spawn(producer.run(endpoints.clone(), ledger.clone(), Instant::now() + 2 * PATIENCE))
+    let producer = Producer { id, member, queue, total, rate, body_bytes: 300, published, connections: whereabouts };
+    tokio::spawn(producer.run(endpoints.clone(), ledger.clone(), Instant::now() + 2 * TIMEOUT))
 }
 
 /// Acknowledges fewer than 200 messages a second, until `stop` is set.
@@ -65,7 +65,7 @@ pub async fn publish(cluster: &Cluster, ledger: &Arc<Ledger>, messages: (u32, &s
 
 /// Takes all messages of a queue. It must have those that the ledger expects, and no others.
 pub async fn assert_holds(endpoints: Endpoints, queue: &str, ledger: &Arc<Ledger>) {
-    take_all(endpoints, queue, ledger, PATIENCE).await;
+    take_all(endpoints, queue, ledger, TIMEOUT).await;
     let verdict = ledger.verdict();
     assert!(verdict.is_clean() && verdict.confirmed > 0, "{queue}: {verdict:?}, lost {:?}", ledger.some_lost());
 }
@@ -80,14 +80,14 @@ pub async fn archived(cluster: &Cluster) -> String {
     .await
 }
 
-fn build(archive: &Path, new: &Newcomers, more: &[&str]) -> Command {
+fn build(archive: &Path, new: &NewMembers, more: &[&str]) -> Command {
     let mut command = program();
     command.args(["restore", "build", "--archive", text(archive), "--cluster-id", NEW_CLUSTER, "--name", "new-0"]);
     command.args(["--data-dir", text(&new.members[0].dir)]).args(more);
     command
 }
 
-async fn assert_built_holds(mut new: Newcomers, ledger: Ledger) {
+async fn assert_built_holds(mut new: NewMembers, ledger: Ledger) {
     new.start(0);
     new.ready(1).await;
     assert_holds(fixed_endpoints(vec![new.uri(0)]), QUEUE, &Arc::new(ledger)).await;
@@ -100,7 +100,7 @@ async fn a_new_cluster_begins_as_of_a_time_under_load() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start_with(&["--archive", text(dir.path())]).await;
     let (endpoints, ledger, load) = (cluster.endpoints(), Arc::new(Ledger::default()), Arc::default());
-    declare_durable_queue(&endpoints, QUEUE, PATIENCE).await.unwrap();
+    declare_durable_queue(&endpoints, QUEUE, TIMEOUT).await.unwrap();
     let producers = [1, 2].map(|id| produce((id, QUEUE, 1 << 20), &endpoints, &ledger, Some(&load)));
     let consumer = consume_slowly(&endpoints, &ledger, &Arc::default());
     eventually("durable acks", || async { (ledger.acked_count() >= 100).then_some(()) }).await;
@@ -108,11 +108,11 @@ async fn a_new_cluster_begins_as_of_a_time_under_load() {
     let (mark, time) = (Instant::now(), Timestamp::now());
 
     // The command waits for the archive, which does not have that time yet.
-    let new = Newcomers::prepare(NEW_CLUSTER, 1);
+    let new = NewMembers::prepare(NEW_CLUSTER, 1);
     let built = json_of(&mut build(dir.path(), &new, &["--time", &time.to_string()]));
     let point_time: Timestamp = built["pointTime"].as_str().unwrap().parse().unwrap();
     let point = mark - Duration::try_from(time.duration_since(point_time)).expect("a point before the time");
-    load.send_no_more();
+    load.stop_sending();
     for producer in producers {
         producer.await.unwrap().unwrap();
     }
@@ -128,7 +128,7 @@ async fn a_new_cluster_begins_as_of_a_time_under_load() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_commands_that_dev_prints_bring_a_purged_message_back() {
-    if lacks(&[Need::Curl]) {
+    if lacks(&[Prerequisite::Curl]) {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
@@ -152,7 +152,7 @@ async fn purged_and_deleted_queues_come_back_as_of_a_time() {
     let (api, endpoints) = (guest(cluster.members()[0].management), cluster.endpoints());
     let (orders, bills) = (Arc::new(Ledger::default()), Arc::new(Ledger::default()));
     for (queue, ledger) in [(QUEUE, &orders), ("bills", &bills)] {
-        declare_durable_queue(&endpoints, queue, PATIENCE).await.unwrap();
+        declare_durable_queue(&endpoints, queue, TIMEOUT).await.unwrap();
         publish(&cluster, ledger, (1, queue, 200)).await;
     }
     let before = archived(&cluster).await;
@@ -210,7 +210,7 @@ async fn an_encrypted_backup_is_restored_by_name_and_damage_is_refused() {
     let cluster =
         Cluster::start_with(&[&["--members", "1", "--archive", text(&archive)], &with_keys[..]].concat()).await;
     let ledger = Arc::new(Ledger::default());
-    declare_durable_queue(&cluster.endpoints(), QUEUE, PATIENCE).await.unwrap();
+    declare_durable_queue(&cluster.endpoints(), QUEUE, TIMEOUT).await.unwrap();
     publish(&cluster, &ledger, (1, QUEUE, 300)).await;
     let from = Instant::now();
     ended(&run(&mut cluster.command(&["archive", "backup", "night 1"])), 0, &["\"night 1\" is in the archive"]);
@@ -223,7 +223,7 @@ async fn an_encrypted_backup_is_restored_by_name_and_damage_is_refused() {
     assert_eq!(shown["backups"][0]["point"]["point"], list()["backups"][0]["point"]["point"], "{shown}");
 
     // The damage is done to a copy, since the cluster still writes.
-    let (copy, new) = (dir.path().join("copy"), Newcomers::prepare(NEW_CLUSTER, 1));
+    let (copy, new) = (dir.path().join("copy"), NewMembers::prepare(NEW_CLUSTER, 1));
     for folder in ["pages", "parts"] {
         crate::backup::copy(&archive.join(folder), &copy.join(folder));
     }
@@ -273,7 +273,7 @@ async fn a_regenerated_key_writes_nothing_and_a_damaged_page_blocks_no_earlier_t
     let with_keys = ["--keys-path", text(&keys)];
     let mut cluster =
         Cluster::start_with(&[&["--members", "1", "--archive", text(&archive)], &with_keys[..]].concat()).await;
-    declare_durable_queue(&cluster.endpoints(), QUEUE, PATIENCE).await.unwrap();
+    declare_durable_queue(&cluster.endpoints(), QUEUE, TIMEOUT).await.unwrap();
     archived(&cluster).await;
     use_key("77");
     publish(&cluster, &Arc::default(), (1, QUEUE, 20)).await;
@@ -290,7 +290,7 @@ async fn a_regenerated_key_writes_nothing_and_a_damaged_page_blocks_no_earlier_t
 
     let page = format!("pages/{:020}", archive.join("pages").read_dir().unwrap().count() + 1);
     std::fs::write(archive.join(&page), "junk").unwrap();
-    let new = Newcomers::prepare(NEW_CLUSTER, 1);
+    let new = NewMembers::prepare(NEW_CLUSTER, 1);
     ended(&read("list"), 65, &["restore     from", &page]);
     ended(&run(&mut build(&archive, &new, &with_keys)), 65, &[&page, "a time or point up to"]);
     ended(&run(build(&archive, &new, &with_keys).args(["--time", &time])), 0, &[&page, "1 queues with 20 messages"]);

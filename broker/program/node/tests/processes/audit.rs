@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::management_guards::Http;
-use crate::single::Single;
+use crate::single_node::Single;
 
 /// Does the same things at any level, and returns the log.
 async fn audit_log(level: &str) -> Vec<String> {

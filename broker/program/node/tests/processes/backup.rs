@@ -8,8 +8,8 @@ use holdfast_e2e::pika;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, DevMember, PATIENCE, eventually, program, uri};
-use crate::needs::{Need, lacks};
+use crate::cluster_fixture::{Cluster, DevMember, TIMEOUT, eventually, program, uri};
+use crate::prerequisites::{Prerequisite, lacks};
 
 const ID: &str = "nightly-1";
 
@@ -60,7 +60,7 @@ async fn holds(cluster: &Cluster, member: &DevMember) -> Option<usize> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_under_load_verifies_and_damaged_copies_are_refused() {
-    if lacks(&[Need::Pika]) {
+    if lacks(&[Prerequisite::Pika]) {
         return;
     }
     const BEFORE: u32 = 400;
@@ -73,7 +73,7 @@ async fn a_backup_under_load_verifies_and_damaged_copies_are_refused() {
     let during = uri(members[1].amqp);
     let (published, answer) = tokio::join!(
         pika::publish(&during, "others", DURING),
-        cluster.call(&members[2], Method::POST, "/v1/backup/barriers", Some(&body), PATIENCE),
+        cluster.call(&members[2], Method::POST, "/v1/backup/barriers", Some(&body), TIMEOUT),
     );
     published.unwrap();
     let answer = answer.unwrap();
@@ -83,7 +83,7 @@ async fn a_backup_under_load_verifies_and_damaged_copies_are_refused() {
     let sets = answer["holders"].as_array().unwrap();
     assert!(!sets.is_empty() && sets.iter().all(|set| set.as_array().unwrap().len() >= 2), "{answer}");
     for member in &members {
-        let again = cluster.call(member, Method::POST, "/v1/backup/barriers", Some(&body), PATIENCE).await.unwrap();
+        let again = cluster.call(member, Method::POST, "/v1/backup/barriers", Some(&body), TIMEOUT).await.unwrap();
         assert_eq!(again, answer, "a caller that has missed the answer can ask again");
     }
 
@@ -104,12 +104,12 @@ async fn a_backup_under_load_verifies_and_damaged_copies_are_refused() {
     assert_eq!(holds(&cluster, &members[0]).await, Some(1));
     for member in &members[..2] {
         let renewed = json!({ "holdSeconds": if member.name == members[0].name { 600 } else { 1 } });
-        cluster.call(member, Method::PUT, &path, Some(&renewed), PATIENCE).await.unwrap();
+        cluster.call(member, Method::PUT, &path, Some(&renewed), TIMEOUT).await.unwrap();
     }
     eventually("the short hold ends", || async { (holds(&cluster, &members[1]).await? == 0).then_some(()) }).await;
-    assert!(cluster.call(&members[1], Method::PUT, &path, Some(&json!({ "holdSeconds": 9 })), PATIENCE).await.is_err());
+    assert!(cluster.call(&members[1], Method::PUT, &path, Some(&json!({ "holdSeconds": 9 })), TIMEOUT).await.is_err());
     for _ in 0..2 {
-        cluster.call(&members[0], Method::DELETE, &path, None, PATIENCE).await.unwrap();
+        cluster.call(&members[0], Method::DELETE, &path, None, TIMEOUT).await.unwrap();
     }
     assert_eq!(holds(&cluster, &members[0]).await, Some(0));
     assert!(!hold(&members[0].data_dir).exists());

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, PATIENCE, uri};
+use crate::cluster_fixture::{Cluster, TIMEOUT, uri};
 
 const HEADER: &[u8] = b"AMQP\0\0\x09\x01";
 
@@ -26,7 +26,7 @@ async fn exchange(address: std::net::SocketAddr, bytes: &[u8]) -> Vec<u8> {
             }
         }
     };
-    let in_time = timeout(PATIENCE, read).await.is_ok();
+    let in_time = timeout(TIMEOUT, read).await.is_ok();
     assert!(in_time, "the broker left the connection open after {answer:?}");
     answer
 }
@@ -37,7 +37,7 @@ fn says_close(answer: &[u8]) -> bool {
 
 async fn connect_error(uri: &str) -> String {
     let attempt = Connection::connect(uri, ConnectionProperties::default());
-    match timeout(PATIENCE, attempt).await.expect("an answer") {
+    match timeout(TIMEOUT, attempt).await.expect("an answer") {
         Ok(_) => panic!("{uri} was let in"),
         Err(error) => error.to_string(),
     }

@@ -5,10 +5,10 @@ use std::process::Command;
 use lapin::{Connection, ConnectionProperties};
 use serde_json::{Value, json};
 
-use crate::cluster::{eventually, program};
-use crate::members::Members;
+use crate::cluster_fixture::{eventually, program};
+use crate::member_fixture::Members;
 use crate::monitoring::scrape;
-use crate::newcomers::ports;
+use crate::new_member_fixture::ports;
 
 fn restart(members: &mut Members, member: usize, mut command: Command) {
     members.kill(member);
@@ -43,7 +43,7 @@ async fn has_metric(members: &Members, member: usize, line: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_canary_tells_a_member_that_does_not_confirm_from_an_alarm() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     let definitions = members.get(0, "/api/definitions").await.unwrap();
     assert_eq!(members.get(0, "/v1/health").await.unwrap()["canary"], Value::Null);
     let mute = muted(&members, &[0, 0, 0, 13, 0, 60, 0, 80]);
@@ -80,7 +80,7 @@ async fn the_canary_tells_a_member_that_does_not_confirm_from_an_alarm() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_canary_passes_whether_or_not_its_own_address_is_that_of_a_proxy() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     // Member 1 has only TLS.
     for (key, other) in [(" amqps:", " swapped:"), (" amqp:", " amqps:"), (" swapped:", " amqp:")] {
         members.configure(1, key, other);
@@ -95,7 +95,7 @@ async fn the_canary_passes_whether_or_not_its_own_address_is_that_of_a_proxy() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_canary_probes_each_listener_and_leaves_nothing_behind() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     let keys = holdfast_server::config::listeners::KINDS.iter().map(|kind| kind.key);
     let listening = |mut command: Command| {
         let all: Value = keys.clone().zip(ports(keys.len())).map(|(key, at)| (key, json!({ "listen": at }))).collect();
@@ -141,7 +141,7 @@ async fn the_canary_probes_each_listener_and_leaves_nothing_behind() {
 /// The members of a standby are blank.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_blank_member_runs_no_probe_and_bad_settings_are_rejected() {
-    let mut members = Members::found(1).await;
+    let mut members = Members::bootstrap(1).await;
     members.lose(0);
     restart(&mut members, 0, program());
     reports(&members, 0, "idle", "the member is not ready").await;

@@ -6,16 +6,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use holdfast_e2e::ledger::Ledger;
-use holdfast_e2e::load::{Consumer, Producer, Whereabouts, declare_durable_queue, fixed_endpoints, wait_until_drained};
-use holdfast_e2e::relay::{Encryption, Relay};
+use holdfast_e2e::load::{
+    Consumer, Producer, ProducerConnections, declare_durable_queue, fixed_endpoints, wait_until_drained,
+};
+use holdfast_e2e::tcp_proxy::{Encryption, TcpProxy};
 use holdfast_server::config::{Config, Listen, TlsFiles};
-use holdfast_server::security::authority::Authority;
+use holdfast_server::security::local_ca::LocalCa;
 use holdfast_server::security::tls::Certificates;
 use http::Method;
 use serde_json::json;
 
-use crate::cluster::{PATIENCE, eventually, uri};
-use crate::newcomers::{Newcomers, ports};
+use crate::cluster_fixture::{TIMEOUT, eventually, uri};
+use crate::new_member_fixture::{NewMembers, ports};
 
 const QUEUE: &str = "orders";
 const CLUSTER: &str = "certified";
@@ -59,7 +61,7 @@ struct Signed {
 
 impl Signed {
     fn by_new_authority(dir: &Path) -> Self {
-        let authority = Authority::load_or_create(dir).unwrap();
+        let authority = LocalCa::load_or_create(dir).unwrap();
         let member = authority.issue("member", &["127.0.0.1", "localhost"]).unwrap();
         Self { ca: std::fs::read(&member.ca).unwrap(), member, admin: authority.issue("admin", &["admin"]).unwrap() }
     }
@@ -67,10 +69,10 @@ impl Signed {
 
 /// Three members. Their links to each other and their TLS clients go through relays.
 struct World {
-    members: Newcomers,
+    members: NewMembers,
     mounts: Vec<Mount>,
-    links: Vec<Relay>,
-    clients: Vec<Relay>,
+    links: Vec<TcpProxy>,
+    clients: Vec<TcpProxy>,
     bundle: PathBuf,
     old: Signed,
     new: Signed,
@@ -85,18 +87,18 @@ impl World {
         std::fs::write(&bundle, [old.ca.as_slice(), &new.ca].concat()).unwrap();
         let (mut mounts, mut links, mut clients) = (Vec::new(), Vec::new(), Vec::new());
         let trusting = Certificates::load(&TlsFiles { ca: bundle.clone(), ..old.admin.clone() }).unwrap();
-        let mut members = Newcomers::prepare_with(CLUSTER, MEMBERS, |config: &mut Config| {
+        let mut members = NewMembers::prepare_with(CLUSTER, MEMBERS, |config: &mut Config| {
             let mut mount = Mount { dir: dir.path().join(&config.member.name), version: 0 };
             mount.replace(&old.ca, &old.member);
             config.tls = mount.files();
             mounts.push(mount);
-            let link = Relay::start(config.advertise.peer.parse().unwrap(), None).unwrap();
+            let link = TcpProxy::start(config.advertise.peer.parse().unwrap(), None).unwrap();
             config.advertise.peer = link.address().to_string();
             links.push(link);
             let amqps = ports(1)[0];
             config.listeners.amqps = Listen::At(amqps);
             let tls: Encryption = (trusting.client().unwrap(), "localhost".try_into().unwrap());
-            clients.push(Relay::start(amqps, Some(tls)).unwrap());
+            clients.push(TcpProxy::start(amqps, Some(tls)).unwrap());
         });
         members.tls = old.admin.clone();
         for member in 0..MEMBERS {
@@ -142,7 +144,7 @@ impl World {
     }
 
     fn connections(&self) -> usize {
-        self.clients.iter().map(Relay::opened).sum()
+        self.clients.iter().map(TcpProxy::opened).sum()
     }
 }
 
@@ -154,17 +156,18 @@ async fn confirmed_reaches(ledger: &Ledger, count: u64) {
 async fn a_new_certificate_authority_costs_no_message_or_connection() {
     let mut world = World::start().await;
     let endpoints = fixed_endpoints(world.clients.iter().map(|relay| uri(relay.address())).collect());
-    declare_durable_queue(&endpoints, QUEUE, PATIENCE).await.unwrap();
+    declare_durable_queue(&endpoints, QUEUE, TIMEOUT).await.unwrap();
     let before = world.connections();
     let (ledger, stop) = (Arc::new(Ledger::default()), Arc::new(AtomicBool::new(false)));
-    let (published, whereabouts) = (Arc::new(AtomicU64::new(0)), Arc::new(Whereabouts::default()));
+    let (published, whereabouts) = (Arc::new(AtomicU64::new(0)), Arc::new(ProducerConnections::default()));
     let clients = (0..MEMBERS).map(|member| {
         let (id, queue) = (member as u32 + 1, QUEUE.to_string());
         let (published, whereabouts) = (published.clone(), whereabouts.clone());
         let (total, rate, body_bytes) = (u64::MAX / 2, 100, 1024);
-        let producer = Producer { id, member, queue: queue.clone(), total, rate, body_bytes, published, whereabouts };
+        let producer =
+            Producer { id, member, queue: queue.clone(), total, rate, body_bytes, published, connections: whereabouts };
         let consumer = Consumer { id, member, queue, prefetch: 100 };
-        let deadline = Instant::now() + 4 * PATIENCE;
+        let deadline = Instant::now() + 4 * TIMEOUT;
         (
             tokio::spawn(producer.run(endpoints.clone(), ledger.clone(), deadline)),
             tokio::spawn(consumer.run(endpoints.clone(), ledger.clone(), stop.clone())),
@@ -181,19 +184,19 @@ async fn a_new_certificate_authority_costs_no_message_or_connection() {
     println!("rotated within {:.1} s; longest gap {gap:?}", began.elapsed().as_secs_f64());
 
     println!("every link between members is cut");
-    let linked: Vec<usize> = world.links.iter().map(Relay::opened).collect();
-    world.links.iter().for_each(Relay::cut);
+    let linked: Vec<usize> = world.links.iter().map(TcpProxy::opened).collect();
+    world.links.iter().for_each(TcpProxy::cut);
     for (relay, before) in world.links.iter().zip(linked) {
         eventually("both others dial again", || async { (relay.opened() >= before + 2).then_some(()) }).await;
     }
     world.members.ready(MEMBERS).await;
     confirmed_reaches(&ledger, ledger.confirmed_count() + 300).await;
 
-    whereabouts.send_no_more();
+    whereabouts.stop_sending();
     for producer in producers {
         producer.await.unwrap().unwrap();
     }
-    wait_until_drained(&ledger, PATIENCE, PATIENCE).await;
+    wait_until_drained(&ledger, TIMEOUT, TIMEOUT).await;
     stop.store(true, Ordering::Relaxed);
     for consumer in consumers {
         tokio::time::timeout(Duration::from_secs(30), consumer).await.expect("a consumer ends").unwrap();

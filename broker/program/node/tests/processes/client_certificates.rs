@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use holdfast_e2e::relay::Relay;
+use holdfast_e2e::tcp_proxy::TcpProxy;
 use holdfast_server::config::{CertificateLogin, ClientTls, ClientsConfig, Config, Listen, LoginFrom, TlsFiles};
-use holdfast_server::security::authority::Authority;
+use holdfast_server::security::local_ca::LocalCa;
 use holdfast_server::security::tls::Certificates;
 use http::Method;
 use lapin::options::QueueDeclareOptions;
@@ -17,16 +17,16 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde_json::json;
 
-use crate::newcomers::{Newcomers, ports};
+use crate::new_member_fixture::{NewMembers, ports};
 
 /// It has no password, but only a token may name it.
 const SERVICE_ACCOUNT: &str = "system:serviceaccount:shop:orders";
 
 /// One member whose default user is `guest`, and the authority of its listener and its clients.
 struct Broker {
-    members: Newcomers,
+    members: NewMembers,
     amqps: SocketAddr,
-    authority: Authority,
+    authority: LocalCa,
     dir: tempfile::TempDir,
 }
 
@@ -34,12 +34,12 @@ impl Broker {
     async fn start(login: Option<CertificateLogin>, login_from: LoginFrom) -> Self {
         let dir = tempfile::tempdir().unwrap();
         // The members' own certificates are of another authority, which clients do not know.
-        let authority = Authority::load_or_create(dir.path()).unwrap();
+        let authority = LocalCa::load_or_create(dir.path()).unwrap();
         let TlsFiles { ca, cert, key } = authority.issue("listener", &["localhost"]).unwrap();
         let default_user = login.map(|_| "guest".to_owned());
         let tls = ClientTls { cert, key, ca: Some(ca), login_from, login, default_user };
         let amqps = ports(1)[0];
-        let mut members = Newcomers::prepare_with("external", 1, |config: &mut Config| {
+        let mut members = NewMembers::prepare_with("external", 1, |config: &mut Config| {
             config.clients = Some(ClientsConfig { tls: Some(tls.clone()), ..ClientsConfig::default() });
             config.listeners.amqps = Listen::At(amqps);
         });
@@ -65,7 +65,7 @@ impl Broker {
 
     /// Logs in over TLS, and declares a queue.
     async fn declare(&self, tls: Arc<ClientConfig>, credentials: &str, query: &str) -> Result<(), lapin::Error> {
-        let relay = Relay::start(self.amqps, Some((tls, "localhost".try_into().unwrap()))).unwrap();
+        let relay = TcpProxy::start(self.amqps, Some((tls, "localhost".try_into().unwrap()))).unwrap();
         let uri = format!("amqp://{credentials}{}/%2F{query}", relay.address());
         let connection = Connection::connect(&uri, ConnectionProperties::default()).await?;
         let channel = connection.create_channel().await?;
@@ -110,7 +110,7 @@ async fn a_client_logs_in_as_the_user_of_its_certificate() {
         let broker = Broker::start(login, LoginFrom::CommonName).await;
         assert_eq!(broker.certified_users().await, users, "{login:?}");
         assert_eq!(broker.takes_password_without_certificate().await, without_certificate, "{login:?}");
-        let forger = Authority::load_or_create(&broker.dir.path().join("forger")).unwrap();
+        let forger = LocalCa::load_or_create(&broker.dir.path().join("forger")).unwrap();
         let forged = TlsFiles { ca: broker.dir.path().join("ca.crt"), ..forger.issue("machine", &["m"]).unwrap() };
         assert!(!broker.takes_certificate(&forged).await, "another authority has signed it");
     }

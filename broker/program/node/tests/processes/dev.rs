@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
-use crate::cluster::{Cluster, PATIENCE, program};
+use crate::cluster_fixture::{Cluster, TIMEOUT, program};
 
 /// The rest of the one line that `dev` has printed for a protocol.
 fn line_of<'a>(printed: &'a str, protocol: &str) -> &'a str {
@@ -33,7 +33,7 @@ async fn dev_serves_each_protocol_where_it_says_and_stops_without_warnings() {
         let addresses: Vec<&str> = line_of(&printed, protocol).split(',').collect();
         assert_eq!(addresses.len(), 3, "{printed}");
         let (mut client, mut response) = (TcpStream::connect(addresses[0]).unwrap(), vec![0; expected.len()]);
-        client.set_read_timeout(Some(PATIENCE)).unwrap();
+        client.set_read_timeout(Some(TIMEOUT)).unwrap();
         client.write_all(greeting).unwrap();
         client.read_exact(&mut response).unwrap();
         assert_eq!(response, expected, "{protocol}");

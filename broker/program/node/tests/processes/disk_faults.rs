@@ -5,11 +5,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use holdfast_e2e::pika;
-use holdfast_server::failure::ExitKind;
+use holdfast_server::fatal_error::ExitKind;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::cluster::{Cluster, DevMember, PATIENCE, eventually, uri};
-use crate::needs::{Need, lacks};
+use crate::cluster_fixture::{Cluster, DevMember, TIMEOUT, eventually, uri};
+use crate::prerequisites::{Prerequisite, lacks};
 
 /// Makes a system call of a running member fail from now on, until the value is dropped.
 struct Injection(Child);
@@ -45,7 +45,7 @@ impl Drop for Injection {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_sync_at_a_start_ends_the_process_with_a_clear_message() {
-    if lacks(&[Need::Strace]) {
+    if lacks(&[Prerequisite::Strace]) {
         return;
     }
     let temporary = tempfile::tempdir().unwrap();
@@ -53,9 +53,9 @@ async fn a_failed_sync_at_a_start_ends_the_process_with_a_clear_message() {
     let config = cluster.members()[0].config.clone();
     assert_eq!(cluster.stop().await, Some(0));
     // The injected fault should end the broker. If it does not, `timeout` ends strace and the broker.
-    let patience = format!("{}s", PATIENCE.as_secs());
+    let timeout = format!("{}s", TIMEOUT.as_secs());
     let output = Command::new("timeout")
-        .args(["--kill-after=1s", &patience, "strace", "-f", "-o", "/dev/null"])
+        .args(["--kill-after=1s", &timeout, "strace", "-f", "-o", "/dev/null"])
         .args(["-e", "trace=fdatasync", "-e", "inject=fdatasync:error=EIO"])
         .arg(env!("CARGO_BIN_EXE_holdfast-broker"))
         .args(["run", "--config"])
@@ -72,7 +72,7 @@ async fn a_failed_sync_at_a_start_ends_the_process_with_a_clear_message() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_with_failing_syncs_restarts_and_loses_nothing() {
     const COUNT: u32 = 300;
-    if lacks(&[Need::Strace, Need::Attaching, Need::Pika]) {
+    if lacks(&[Prerequisite::Strace, Prerequisite::Attaching, Prerequisite::Pika]) {
         return;
     }
     let cluster = Cluster::start().await;
@@ -110,7 +110,7 @@ async fn with_cold_messages(count: u32) -> (Cluster, DevMember) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_disk_delays_only_clients_that_read_from_it() {
     const COUNT: u32 = 300;
-    if lacks(&[Need::Strace, Need::Attaching, Need::Pika]) {
+    if lacks(&[Prerequisite::Strace, Prerequisite::Attaching, Prerequisite::Pika]) {
         return;
     }
     let (_cluster, leader) = with_cold_messages(COUNT).await;
@@ -134,7 +134,7 @@ async fn a_slow_disk_delays_only_clients_that_read_from_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_with_read_errors_hands_over_the_queue() {
     const COUNT: u32 = 300;
-    if lacks(&[Need::Strace, Need::Attaching, Need::Pika]) {
+    if lacks(&[Prerequisite::Strace, Prerequisite::Attaching, Prerequisite::Pika]) {
         return;
     }
     let (cluster, leader) = with_cold_messages(COUNT).await;

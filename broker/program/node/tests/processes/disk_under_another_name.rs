@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use crate::cluster::eventually;
-use crate::members::{Members, QUEUE, copy_dir, group_of, numbers};
+use crate::cluster_fixture::eventually;
+use crate::member_fixture::{Members, QUEUE, copy_dir, group_of, numbers};
 
 /// Loses the disks of all members, and gives a copy of the first member's disk to the second member.
 ///
@@ -54,7 +54,7 @@ async fn goes_on_with_everybody(members: &mut Members, addresses: &[Value]) {
 /// Each of the two disks has everything that was confirmed, so nothing can be lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_two_disks_is_adopted_by_a_member_with_a_new_name() {
-    let mut members = Members::found(2).await;
+    let mut members = Members::bootstrap(2).await;
     let (addresses, lost) = copied_to_the_second(&mut members).await;
     members.rename(1, "dev-9");
     assert_eq!(members.plan(&[1])["mayLose"], false);
@@ -69,7 +69,7 @@ async fn one_of_two_disks_is_adopted_by_a_member_with_a_new_name() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_three_disks_is_adopted_by_another_lost_member() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     let (addresses, _) = copied_to_the_second(&mut members).await;
     // Without a recovery, the member runs, but has no majority.
     members.start(1);
@@ -81,7 +81,7 @@ async fn one_of_three_disks_is_adopted_by_another_lost_member() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_three_disks_is_adopted_by_a_member_with_a_new_name() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     let (addresses, _) = copied_to_the_second(&mut members).await;
     members.rename(1, "dev-9");
     goes_on_with_everybody(&mut members, &addresses).await;

@@ -10,13 +10,13 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::archive::{QUEUE, assert_holds, json_of, produce, run, text};
-use crate::cluster::{PATIENCE, eventually, program};
-use crate::in_place::ended;
-use crate::newcomers::Newcomers;
+use crate::cluster_fixture::{TIMEOUT, eventually, program};
+use crate::new_member_fixture::NewMembers;
+use crate::restore_in_place::ended;
 
 /// One member, with the variables that the operator would give it.
 struct Site {
-    member: Newcomers,
+    member: NewMembers,
     variables: Vec<(&'static str, String)>,
 }
 
@@ -28,7 +28,7 @@ fn archives(own: &Path, source: Option<&Path>) -> Vec<(&'static str, String)> {
 
 impl Site {
     async fn start(variables: Vec<(&'static str, String)>) -> Self {
-        let mut site = Self { member: Newcomers::prepare_with("", 1, |config| config.cluster_id = None), variables };
+        let mut site = Self { member: NewMembers::prepare_with("", 1, |config| config.cluster_id = None), variables };
         site.restart().await;
         site
     }
@@ -77,7 +77,7 @@ async fn a_former_primary_drops_its_data_only_for_its_successor_and_serves_again
     };
     let mut east = Site::start(archives(&link, None)).await;
     east.send(Method::POST, "/v1/bootstrap", east.bootstrap("east-1")).await;
-    declare_durable_queue(&fixed_endpoints(vec![east.member.uri(0)]), QUEUE, PATIENCE).await.unwrap();
+    declare_durable_queue(&fixed_endpoints(vec![east.member.uri(0)]), QUEUE, TIMEOUT).await.unwrap();
     east.publish(1, &ledger).await;
     let mut west = Site::start(archives(&second, Some(&first))).await;
     west.until("/v1/source", |source| source["messages"] == 50).await;

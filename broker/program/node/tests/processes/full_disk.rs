@@ -14,8 +14,8 @@ use lapin::{BasicProperties, Channel, Confirmation, Connection, ConnectionProper
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, PATIENCE, eventually, uri};
-use crate::needs::{Need, lacks};
+use crate::cluster_fixture::{Cluster, TIMEOUT, eventually, uri};
+use crate::prerequisites::{Prerequisite, lacks};
 
 const QUEUE: &str = "orders";
 /// Size of the disk that the three members share. Each member soon occupies 64 MiB: its reserve of 32 MiB, its open
@@ -43,7 +43,7 @@ async fn publish(channel: Channel, mut stop: tokio::sync::oneshot::Receiver<()>)
         let properties = BasicProperties::default().with_delivery_mode(2);
         let options = BasicPublishOptions::default();
         let confirm = channel.basic_publish("".into(), QUEUE.into(), options, body.as_bytes(), properties).await;
-        let confirmation = timeout(PATIENCE, confirm.unwrap()).await.expect("confirmed in the end").unwrap();
+        let confirmation = timeout(TIMEOUT, confirm.unwrap()).await.expect("confirmed in the end").unwrap();
         assert!(matches!(confirmation, Confirmation::Ack(_)), "{confirmation:?}");
     }
     unreachable!("numbers do not end")
@@ -57,7 +57,7 @@ async fn alarmed_members(cluster: &Cluster) -> Option<usize> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_stops_only_publishers_and_loses_nothing() {
-    if lacks(&[Need::Namespaces]) {
+    if lacks(&[Prerequisite::Namespaces]) {
         return;
     }
     let cluster = Cluster::start_on_small_disk(DISK_MIB).await;
@@ -75,15 +75,15 @@ async fn a_full_disk_stops_only_publishers_and_loses_nothing() {
         .await
         .unwrap();
     let mut seen = BTreeSet::new();
-    let mut take = async |seen: &mut BTreeSet<u64>, patience| -> bool {
-        let Ok(delivery) = timeout(patience, deliveries.next()).await else { return false };
+    let mut take = async |seen: &mut BTreeSet<u64>, time_limit| -> bool {
+        let Ok(delivery) = timeout(time_limit, deliveries.next()).await else { return false };
         let delivery = delivery.expect("the consumer goes on").unwrap();
         seen.insert(std::str::from_utf8(&delivery.data[..8]).unwrap().parse().unwrap());
         delivery.ack(BasicAckOptions::default()).await.unwrap();
         true
     };
     while seen.len() < 50 {
-        assert!(take(&mut seen, PATIENCE).await);
+        assert!(take(&mut seen, TIMEOUT).await);
     }
 
     let filler = cluster.fill_disk(LEFT_MIB);
@@ -99,7 +99,7 @@ async fn a_full_disk_stops_only_publishers_and_loses_nothing() {
     assert!(!other.status().blocked(), "it publishes nothing");
     let barrier = json!({ "id": "in-need" });
     let member = &cluster.members()[1];
-    let backup = cluster.call(member, Method::POST, "/v1/backup/barriers", Some(&barrier), PATIENCE).await;
+    let backup = cluster.call(member, Method::POST, "/v1/backup/barriers", Some(&barrier), TIMEOUT).await;
     let refused = backup.expect_err("no file is held while there is no room").to_string();
     assert!(refused.contains("the disk was nearly full"), "{refused}");
     assert!(!take(&mut seen, FULL_FOR).await, "nothing is published while the disk is full");
@@ -108,12 +108,12 @@ async fn a_full_disk_stops_only_publishers_and_loses_nothing() {
     std::fs::remove_file(filler).unwrap();
     eventually("the publisher to go on", || async { (!publisher.status().blocked()).then_some(()) }).await;
     while seen.len() < at_rest + 50 {
-        assert!(take(&mut seen, PATIENCE).await);
+        assert!(take(&mut seen, TIMEOUT).await);
     }
     stop.send(()).unwrap();
     let confirmed = load.await.unwrap();
     while (seen.len() as u64) < confirmed {
-        assert!(take(&mut seen, PATIENCE).await, "{} of {confirmed} confirmed messages came", seen.len());
+        assert!(take(&mut seen, TIMEOUT).await, "{} of {confirmed} confirmed messages came", seen.len());
     }
     assert!(seen.into_iter().eq(0..confirmed));
     assert_eq!(alarmed_members(&cluster).await, Some(0));

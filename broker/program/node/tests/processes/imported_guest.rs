@@ -3,11 +3,11 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::newcomers::Newcomers;
+use crate::new_member_fixture::NewMembers;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_import_restricts_only_a_well_known_login_that_it_creates() {
-    let mut members = Newcomers::prepare("guests", 1);
+    let mut members = NewMembers::prepare("guests", 1);
     members.start(0);
     members.answers(0).await;
     let user = json!({ "name": "admin", "password": "secret" });

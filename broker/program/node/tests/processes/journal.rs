@@ -9,9 +9,9 @@ use holdfast_e2e::pika;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, DevMember, eventually, program, uri};
-use crate::members::{Members, QUEUE, copy_dir};
-use crate::needs::{Need, lacks};
+use crate::cluster_fixture::{Cluster, DevMember, eventually, program, uri};
+use crate::member_fixture::{Members, QUEUE, copy_dir};
+use crate::prerequisites::{Prerequisite, lacks};
 
 fn journal(verb: &str, dir: &Path, more: &[&str]) -> Output {
     program().args(["journal", verb]).arg(dir).args(more).output().unwrap()
@@ -42,7 +42,7 @@ fn places_of(dir: &Path, needle: &[u8]) -> Vec<(PathBuf, u64)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn journal_inspect_and_verify_name_damaged_files_and_groups() {
-    if lacks(&[Need::Pika]) {
+    if lacks(&[Prerequisite::Pika]) {
         return;
     }
     const COUNT: u32 = 300;
@@ -88,8 +88,8 @@ async fn with_waiting_replicas(cluster: &Cluster, members: &[DevMember]) {
     let put = async |replicas: u32| {
         let definition = json!({ "ha-mode": "exactly", "ha-params": replicas, "ha-sync-mode": "manual" });
         let policy = json!({ "pattern": "^late$", "definition": definition });
-        let (path, patience) = ("/v1/policies/%2F/late", Duration::from_secs(10));
-        cluster.call(&members[0], Method::PUT, path, Some(&policy), patience).await.unwrap();
+        let (path, timeout) = ("/v1/policies/%2F/late", Duration::from_secs(10));
+        cluster.call(&members[0], Method::PUT, path, Some(&policy), timeout).await.unwrap();
     };
     put(1).await;
     pika::publish(&uri(members[0].amqp), "late", 1).await.unwrap();
@@ -238,10 +238,10 @@ fn listing(dir: &Path) -> Vec<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn journal_verify_reports_missing_files_and_wrong_directories() {
-    if lacks(&[Need::Namespaces]) {
+    if lacks(&[Prerequisite::Namespaces]) {
         return;
     }
-    let mut members = Members::found(1).await;
+    let mut members = Members::bootstrap(1).await;
     members.stop(0);
     members.shrink_segments(0);
     members.start(0);

@@ -5,7 +5,7 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, PATIENCE, eventually};
+use crate::cluster_fixture::{Cluster, TIMEOUT, eventually};
 use crate::management::{User, guest};
 use crate::management_guards::peak_mib;
 use crate::rabbitmqctl::Ctl;
@@ -16,7 +16,7 @@ const PASSWORD: &str = "not-for-all-eyes";
 /// Sets an upstream that no policy uses, for tests of what keeps parameters.
 pub async fn set_upstream(cluster: &Cluster) {
     let (path, upstream) = ("/api/parameters/federation-upstream/%2F/kept", json!({"value": {"uri": "amqp://"}}));
-    cluster.call(&cluster.members()[0], Method::PUT, path, Some(&upstream), PATIENCE).await.unwrap();
+    cluster.call(&cluster.members()[0], Method::PUT, path, Some(&upstream), TIMEOUT).await.unwrap();
 }
 
 fn local_shovel(vhost: &str) -> Value {

@@ -17,10 +17,10 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 
-use crate::cluster::{Cluster, eventually, uri};
+use crate::cluster_fixture::{Cluster, eventually, uri};
 
 /// Status, `Location`, and body.
-pub struct Answer {
+pub struct HttpResponse {
     pub status: u16,
     location: Option<String>,
     pub body: Value,
@@ -33,12 +33,12 @@ pub struct User<'a> {
 }
 
 impl User<'_> {
-    pub async fn call(&self, method: &str, path: &str, body: Value) -> Answer {
+    pub async fn call(&self, method: &str, path: &str, body: Value) -> HttpResponse {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         self.send(method, path, "application/json", body.into()).await
     }
 
-    async fn send(&self, method: &str, path: &str, kind: &str, body: Bytes) -> Answer {
+    async fn send(&self, method: &str, path: &str, kind: &str, body: Bytes) -> HttpResponse {
         let stream = TcpStream::connect(self.at).await.unwrap();
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.unwrap();
         tokio::spawn(connection);
@@ -54,7 +54,7 @@ impl User<'_> {
         let location = response.headers().get("location").map(|value| value.to_str().unwrap().to_owned());
         let bytes = response.into_body().collect().await.unwrap().to_bytes();
         let body = if bytes.is_empty() { Value::Null } else { serde_json::from_slice(&bytes).unwrap() };
-        Answer { status, location, body }
+        HttpResponse { status, location, body }
     }
 
     pub async fn get(&self, path: &str) -> Value {
@@ -713,8 +713,8 @@ async fn an_import_takes_what_rabbitmq_takes_and_names_the_place_of_the_rest() {
 
     // The operator sends its token, and reads the status and the list.
     let (admin, sent) = (cluster.admin(member).with_token(Some(7)), differing.to_string().into());
-    let holdfast_admin::Answer { status, body } =
-        admin.answer(Request::post("/api/definitions"), sent, crate::cluster::PATIENCE).await.unwrap();
+    let holdfast_admin::RawResponse { status, body } =
+        admin.request_raw(Request::post("/api/definitions"), sent, crate::cluster_fixture::TIMEOUT).await.unwrap();
     let refused = &serde_json::from_slice::<Value>(&body).unwrap()["refused"][1];
     assert_eq!((status, &refused["kind"], &refused["name"]), (400, &json!("queues"), &json!("q")));
     assert!(refused["reason"].as_str().unwrap().contains("inequivalent arg 'x-max-length'"), "{refused}");

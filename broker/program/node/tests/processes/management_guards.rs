@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::cluster::{Cluster, DevMember, eventually, uri};
+use crate::cluster_fixture::{Cluster, DevMember, eventually, uri};
 
 /// Speaks HTTP as simple clients do: it sends all of a request before it reads.
 #[derive(Clone, Copy)]

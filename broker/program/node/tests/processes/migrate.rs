@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, PATIENCE, program};
+use crate::cluster_fixture::{Cluster, TIMEOUT, program};
 use crate::management::{User, guest};
 
 async fn migrate(old: &Cluster, new: &Cluster, options: &[&str]) -> String {
@@ -16,7 +16,7 @@ async fn migrate(old: &Cluster, new: &Cluster, options: &[&str]) -> String {
         &format!("amqp://{}", from.amqp),
     ]);
     command.args(["--to", &format!("http://{}", to.management)]).args(options).stdin(std::process::Stdio::null());
-    let done = tokio::time::timeout(PATIENCE, command.kill_on_drop(true).output()).await.unwrap().unwrap();
+    let done = tokio::time::timeout(TIMEOUT, command.kill_on_drop(true).output()).await.unwrap().unwrap();
     let text = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
     assert!(done.status.success(), "{text}");
     text

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::cluster::{Cluster, eventually, uri};
+use crate::cluster_fixture::{Cluster, eventually, uri};
 use crate::management::{User, guest};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

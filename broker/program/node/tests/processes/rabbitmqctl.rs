@@ -10,7 +10,7 @@ use lapin::options::{BasicConsumeOptions, BasicPublishOptions, ConfirmSelectOpti
 use lapin::types::FieldTable;
 use lapin::{BasicProperties, Connection, ConnectionProperties};
 
-use crate::cluster::{Cluster, PATIENCE, eventually, uri};
+use crate::cluster_fixture::{Cluster, TIMEOUT, eventually, uri};
 
 pub struct Ctl<'a> {
     folder: &'a Path,
@@ -277,7 +277,7 @@ async fn rabbitmqctl_closes_only_the_connections_that_it_is_asked_to() {
             }
         }
     };
-    let error = tokio::time::timeout(PATIENCE, error).await.unwrap();
+    let error = tokio::time::timeout(TIMEOUT, error).await.unwrap();
     assert!(error.contains("für heute"), "{error}");
     let left = ["-s", "list_connections", "vhost"];
     ctl.says(&["close_all_connections", "why"], "Closed 1 connections\n");
@@ -377,7 +377,7 @@ async fn rabbitmqctl_removes_a_member_unless_an_operator_manages_the_cluster() {
     eventually("the member has left", || async { (!is_listed(3) && is_listed(2)).then_some(()) }).await;
 
     let as_operator = cluster.admin(&members[0]).with_token(Some(7));
-    as_operator.call(http::Method::GET, "/v1/health", None, PATIENCE).await.unwrap();
+    as_operator.call(http::Method::GET, "/v1/health", None, TIMEOUT).await.unwrap();
     ctl.fails(&["forget_cluster_node", &members[2].name], 70, "spec.members");
     assert!(is_listed(2));
 }

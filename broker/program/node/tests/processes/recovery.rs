@@ -14,12 +14,12 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::cluster::{eventually, program};
-use crate::members::{LONG_ENOUGH, Members, QUEUE, copy_dir, group_of, numbers, send, text};
-use crate::needs::{Need, lacks};
+use crate::cluster_fixture::{eventually, program};
+use crate::member_fixture::{LONG_ENOUGH, Members, QUEUE, copy_dir, group_of, numbers, send, text};
+use crate::prerequisites::{Prerequisite, lacks};
 
 async fn stopped_and_started(count: usize) {
-    let mut members = Members::found(count).await;
+    let mut members = Members::bootstrap(count).await;
     let everybody: Vec<usize> = (0..count).collect();
     members.declare(0, QUEUE, count as i32).await;
     let mut published = 0;
@@ -83,10 +83,10 @@ fn planned_read_only(disk: &Path) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn either_of_two_disks_has_every_confirmed_message() {
-    if lacks(&[Need::Namespaces]) {
+    if lacks(&[Prerequisite::Namespaces]) {
         return;
     }
-    let mut members = Members::found(2).await;
+    let mut members = Members::bootstrap(2).await;
     members.declare(0, QUEUE, 2).await;
     members.publish(0, QUEUE, 0..50).await;
     let (_connection, channel) = members.channel(0).await;
@@ -120,7 +120,7 @@ async fn either_of_two_disks_has_every_confirmed_message() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_three_disks_can_be_lost_while_another_is_behind() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     members.declare(0, QUEUE, 3).await;
     members.publish(0, QUEUE, 0..30).await;
     members.kill(1);
@@ -133,7 +133,7 @@ async fn one_of_three_disks_can_be_lost_while_another_is_behind() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disks_lost_before_a_recovery_are_refused_when_they_return() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     members.declare(0, QUEUE, 3).await;
     members.publish(0, QUEUE, 0..30).await;
     members.wait_for_copies().await;
@@ -185,7 +185,7 @@ async fn disks_lost_before_a_recovery_are_refused_when_they_return() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_of_one_of_two_disks_is_recovered_without_loss() {
-    let mut members = Members::found(2).await;
+    let mut members = Members::bootstrap(2).await;
     members.declare(0, QUEUE, 2).await;
     members.publish(0, QUEUE, 0..40).await;
     let (lost, _) = (members.lose(0), members.lose(1));
@@ -202,7 +202,7 @@ async fn a_copy_of_one_of_two_disks_is_recovered_without_loss() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_three_disks_cannot_rule_out_a_loss_but_two_can() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     members.declare(0, QUEUE, 3).await;
     members.publish(0, QUEUE, 0..40).await;
     members.wait_for_copies().await;
@@ -224,7 +224,7 @@ async fn one_of_three_disks_cannot_rule_out_a_loss_but_two_can() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_of_separate_disks_can_be_applied_in_parts() {
-    let mut members = Members::found(4).await;
+    let mut members = Members::bootstrap(4).await;
     // Each of these queues is on one disk only.
     for (member, queue) in [(2, "on-2"), (3, "on-3")] {
         members.declare(member, queue, 1).await;
@@ -286,7 +286,7 @@ async fn a_recovery_of_separate_disks_can_be_applied_in_parts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_without_a_majority_is_recovered_through_the_admin_api() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     members.declare(0, QUEUE, 3).await;
     members.publish(0, QUEUE, 0..30).await;
     members.wait_for_copies().await;
@@ -332,7 +332,7 @@ async fn a_member_without_a_majority_is_recovered_through_the_admin_api() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn simultaneous_surveys_leave_no_freeze_behind() {
     const SURVEY: &str = "/v1/recovery/survey";
-    let mut members = Members::found(2).await;
+    let mut members = Members::bootstrap(2).await;
     members.declare(0, QUEUE, 2).await;
     members.publish(0, QUEUE, 0..10).await;
     members.kill(1);
@@ -350,7 +350,7 @@ async fn simultaneous_surveys_leave_no_freeze_behind() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_frozen_member_acknowledges_nothing_until_it_is_thawed() {
-    let mut members = Members::found(2).await;
+    let mut members = Members::bootstrap(2).await;
     members.declare(0, QUEUE, 2).await;
     members.publish(0, QUEUE, 0..10).await;
     members.kill(1);

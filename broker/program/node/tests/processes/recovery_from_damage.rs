@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::members::{Members, QUEUE, group_of, numbers};
+use crate::member_fixture::{Members, QUEUE, group_of, numbers};
 
 /// A message whose text is in only one record of the journal.
 const ROTTEN: u32 = 4_000_000_001;
@@ -30,7 +30,7 @@ fn spoil(journal: &Path, text: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damage_on_the_last_disk_loses_only_the_damaged_records() {
-    let mut members = Members::found(2).await;
+    let mut members = Members::bootstrap(2).await;
     members.declare(0, QUEUE, 2).await;
     members.publish(0, QUEUE, 0..10).await;
     members.publish(0, QUEUE, ROTTEN..ROTTEN + 1).await;
@@ -66,7 +66,7 @@ async fn damage_on_the_last_disk_loses_only_the_damaged_records() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_segment_on_the_last_disk_loses_only_its_messages() {
-    let mut members = Members::found(1).await;
+    let mut members = Members::bootstrap(1).await;
     members.declare(0, QUEUE, 1).await;
     members.kill(0);
     members.shrink_segments(0);

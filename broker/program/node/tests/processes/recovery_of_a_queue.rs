@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 
-use crate::cluster::eventually;
-use crate::members::{Members, QUEUE, group_of, numbers};
+use crate::cluster_fixture::eventually;
+use crate::member_fixture::{Members, QUEUE, group_of, numbers};
 
 const NONCE: &str = "00000000000000b3";
 
@@ -31,7 +31,7 @@ pub(crate) async fn holders(members: &Members) -> Vec<usize> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_forced_recovery_works_while_the_metadata_have_a_majority() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     members.declare(0, QUEUE, 2).await;
     members.publish(0, QUEUE, 0..30).await;
     let holders = holders(&members).await;
@@ -75,7 +75,7 @@ async fn a_forced_recovery_works_while_the_metadata_have_a_majority() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_is_refused_while_every_group_has_a_majority() {
-    let members = Members::found(3).await;
+    let members = Members::bootstrap(3).await;
     members.declare(0, QUEUE, 3).await;
     members.publish(0, QUEUE, 0..10).await;
     let mut found = Vec::new();

@@ -7,8 +7,8 @@ use lapin::options::QueueDeleteOptions;
 use lapin::{Connection, ConnectionProperties};
 use serde_json::Value;
 
-use crate::cluster::{eventually, program, uri};
-use crate::members::{Members, QUEUE, group_of, numbers};
+use crate::cluster_fixture::{eventually, program, uri};
+use crate::member_fixture::{Members, QUEUE, group_of, numbers};
 use crate::recovery_of_a_queue::holders;
 
 /// A queue that keeps all its replicas.
@@ -48,7 +48,7 @@ async fn half_lost(members: &mut Members) -> (usize, usize, usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_queue_is_recovered_from_one_of_two_disks_while_others_serve() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     let (lost, kept, other) = half_lost(&mut members).await;
     members.declare(other, OTHER, 3).await;
     members.publish(other, OTHER, 0..10).await;
@@ -82,7 +82,7 @@ async fn a_queue_is_recovered_from_one_of_two_disks_while_others_serve() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unavailable_queue_can_be_deleted() {
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     let (_, _, other) = half_lost(&mut members).await;
     let address = uri(members.members[other].amqp);
     let connection = Connection::connect(&address, ConnectionProperties::default()).await.unwrap();

@@ -7,7 +7,7 @@ use lapin::{Connection, ConnectionProperties};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::cluster::{Cluster, DevMember, eventually, program, uri};
+use crate::cluster_fixture::{Cluster, DevMember, eventually, program, uri};
 use crate::management_guards::Http;
 use crate::scrubbing::metric;
 
@@ -55,7 +55,7 @@ async fn a_reload_applies_live_keys_and_closes_no_connection() {
 
     let printed = reload(member, |it| (it.limits.queues, it.limits.connections) = (None, 0));
     assert!(printed.starts_with("78 ") && printed.contains("limits.connections"), "{printed}");
-    let rejected = cluster.call(member, http::Method::POST, "/v1/reload", None, crate::cluster::PATIENCE).await;
+    let rejected = cluster.call(member, http::Method::POST, "/v1/reload", None, crate::cluster_fixture::TIMEOUT).await;
     assert!(rejected.unwrap_err().to_string().contains("limits.connections") && !declares(&second, "c").await);
 
     // Only the admin port has the route. An administrator's password is not enough.

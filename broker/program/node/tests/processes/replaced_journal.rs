@@ -6,15 +6,15 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-use crate::cluster::{PATIENCE, program};
-use crate::members::{Members, QUEUE, copy_dir, numbers, text};
-use crate::needs::{Need, lacks};
+use crate::cluster_fixture::{TIMEOUT, program};
+use crate::member_fixture::{Members, QUEUE, copy_dir, numbers, text};
+use crate::prerequisites::{Prerequisite, lacks};
 
 /// Runs `recover apply` on `dir`, and kills it at its `rename`th rename.
 fn apply_until(rename: usize, dir: &Path, hash: &str) -> Output {
-    let patience = format!("{}s", PATIENCE.as_secs());
+    let timeout = format!("{}s", TIMEOUT.as_secs());
     Command::new("timeout")
-        .args(["--kill-after=1s", &patience, "strace", "-f", "-o", "/dev/null", "-e", "trace=/^rename"])
+        .args(["--kill-after=1s", &timeout, "strace", "-f", "-o", "/dev/null", "-e", "trace=/^rename"])
         .args(["-e", "inject=renameat2:error=EINVAL"])
         .args(["-e", &format!("inject=/^rename(at)?$:signal=KILL:when={rename}")])
         .arg(program().get_program())
@@ -27,10 +27,10 @@ fn apply_until(rename: usize, dir: &Path, hash: &str) -> Output {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_killed_at_any_rename_can_be_continued() {
-    if lacks(&[Need::Strace]) {
+    if lacks(&[Prerequisite::Strace]) {
         return;
     }
-    let mut members = Members::found(2).await;
+    let mut members = Members::bootstrap(2).await;
     members.declare(0, QUEUE, 2).await;
     members.publish(0, QUEUE, 0..40).await;
     members.wait_for_copies().await;

@@ -15,10 +15,10 @@ use lapin::{Connection, ConnectionProperties, ExchangeKind};
 use serde_json::{Value, json};
 
 use crate::backup::copy;
-use crate::cluster::{Cluster, DevMember, PATIENCE, program, uri};
+use crate::cluster_fixture::{Cluster, DevMember, TIMEOUT, program, uri};
 use crate::link_parameters::set_upstream;
-use crate::needs::{Need, lacks};
-use crate::newcomers::Newcomers;
+use crate::new_member_fixture::NewMembers;
+use crate::prerequisites::{Prerequisite, lacks};
 
 pub const ID: &str = "weekly-1";
 pub const CLUSTER: &str = "5a8a1c3e-0000-4000-8000-restored0001";
@@ -54,9 +54,9 @@ pub async fn backed_up() -> Left {
     let options = QueueBindOptions::default();
     channel.queue_bind("orders".into(), "sales".into(), "new".into(), options, FieldTable::default()).await.unwrap();
     let policy = json!({ "pattern": "^orders", "apply-to": "queues", "definition": { "ha-mode": "all" } });
-    cluster.call(&members[0], Method::PUT, "/v1/policies/%2F/wide", Some(&policy), PATIENCE).await.unwrap();
+    cluster.call(&members[0], Method::PUT, "/v1/policies/%2F/wide", Some(&policy), TIMEOUT).await.unwrap();
     let user = json!({ "password": "secret" });
-    cluster.call(&members[0], Method::PUT, "/v1/users/clerk", Some(&user), PATIENCE).await.unwrap();
+    cluster.call(&members[0], Method::PUT, "/v1/users/clerk", Some(&user), TIMEOUT).await.unwrap();
     set_upstream(&cluster).await;
     let answer = take_backup(&cluster, &members[1]).await;
     assert_eq!(answer["totals"]["messages"], ORDERS + OTHERS, "{answer}");
@@ -67,7 +67,7 @@ pub async fn backed_up() -> Left {
 /// Backs up all members through the admin API of one, and returns its answer.
 pub async fn take_backup(cluster: &Cluster, through: &DevMember) -> Value {
     let body = json!({ "id": ID, "holdSeconds": 600 });
-    cluster.call(through, Method::POST, "/v1/backup/barriers", Some(&body), PATIENCE).await.unwrap()
+    cluster.call(through, Method::POST, "/v1/backup/barriers", Some(&body), TIMEOUT).await.unwrap()
 }
 
 /// Copies the data directories of all members but the first, and ends the cluster. `answer` is that of [`take_backup`].
@@ -128,11 +128,11 @@ pub fn damage(path: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_restores_a_smaller_cluster_with_other_names() {
-    if lacks(&[Need::Pika]) {
+    if lacks(&[Prerequisite::Pika]) {
         return;
     }
     let left = backed_up().await;
-    let mut new = Newcomers::prepare(CLUSTER, 2);
+    let mut new = NewMembers::prepare(CLUSTER, 2);
     let (first, second) = (left.copies[0].1.as_path(), left.copies[1].1.as_path());
 
     // One of the copies is damaged. Alone it is refused with the name of the damaged file; together with the other
@@ -165,11 +165,11 @@ async fn a_backup_restores_a_smaller_cluster_with_other_names() {
     assert_eq!(pika::consume(&new.uri(1), "orders", 20).await.unwrap(), 20);
     users_exchanges_bindings_and_policies_are_there(&new).await;
     assert_eq!(new.answers(0).await["linksPausedByRestore"], true);
-    new.client(0).ask(calls::ResumeLinks {}, PATIENCE).await.unwrap();
+    new.client(0).request(calls::ResumeLinks {}, TIMEOUT).await.unwrap();
     assert_eq!(new.answers(0).await["linksPausedByRestore"], Value::Null);
 }
 
-async fn users_exchanges_bindings_and_policies_are_there(new: &Newcomers) {
+async fn users_exchanges_bindings_and_policies_are_there(new: &NewMembers) {
     let policies = new.get(0, "/v1/policies").await.unwrap().to_string();
     assert!(policies.contains("wide") && policies.contains("ha-mode"), "{policies}");
     let uri = new.uri(0).replace("guest:guest@", "clerk:secret@");

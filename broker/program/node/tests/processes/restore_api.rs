@@ -10,12 +10,12 @@ use holdfast_e2e::pika;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{eventually, program};
-use crate::needs::{Need, lacks};
-use crate::newcomers::Newcomers;
+use crate::cluster_fixture::{eventually, program};
+use crate::new_member_fixture::NewMembers;
+use crate::prerequisites::{Prerequisite, lacks};
 use crate::restore::{CLUSTER, ID, Left, ORDERS, OTHERS, a_segment, backed_up, damage};
 
-fn push(left: &Left, from: &Path, new: &Newcomers, member: usize) -> Output {
+fn push(left: &Left, from: &Path, new: &NewMembers, member: usize) -> Output {
     let mut command = program();
     command.args(["restore", "push", "--manifest"]).arg(&left.manifest).args(["--manifest-sha256", &left.sha256]);
     command.arg("--from").arg(from).args(["--to", &format!("https://{}", new.members[member].admin)]);
@@ -34,20 +34,20 @@ fn status_of(refused: Result<Value, CallError>) -> (u16, String) {
     }
 }
 
-async fn state(new: &Newcomers, member: usize) -> Value {
+async fn state(new: &NewMembers, member: usize) -> Value {
     eventually("the state of the restore", || new.get(member, "/v1/restore")).await
 }
 
-fn apply_body(new: &Newcomers) -> Value {
+fn apply_body(new: &NewMembers) -> Value {
     json!({ "clusterId": CLUSTER, "members": new.listed(), "user": { "name": "chief", "password": "pw" } })
 }
 
-async fn apply(new: &Newcomers, body: &Value) -> Result<Value, CallError> {
+async fn apply(new: &NewMembers, body: &Value) -> Result<Value, CallError> {
     new.call(0, Method::POST, &format!("/v1/restore/{ID}/apply"), Some(body)).await
 }
 
 /// Invalid requests are refused, and change nothing.
-async fn refusals(new: &Newcomers, left: &Left) {
+async fn refusals(new: &NewMembers, left: &Left) {
     let path = |name: &str, sum: &str| format!("/v1/restore/{name}/manifest?sha256={sum}");
     let manifest: Value = serde_json::from_slice(&std::fs::read(&left.manifest).unwrap()).unwrap();
     for (path, status) in [
@@ -64,11 +64,11 @@ async fn refusals(new: &Newcomers, left: &Left) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_blank_member_founds_a_cluster_from_a_backup_despite_crashes() {
-    if lacks(&[Need::Pika]) {
+    if lacks(&[Prerequisite::Pika]) {
         return;
     }
     let left = backed_up().await;
-    let mut new = Newcomers::prepare(CLUSTER, 3);
+    let mut new = NewMembers::prepare(CLUSTER, 3);
     for member in 0..3 {
         new.start(member);
     }
@@ -144,11 +144,11 @@ async fn a_blank_member_founds_a_cluster_from_a_backup_despite_crashes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_can_be_bootstrapped_after_an_abandoned_restore() {
-    if lacks(&[Need::Pika]) {
+    if lacks(&[Prerequisite::Pika]) {
         return;
     }
     let left = backed_up().await;
-    let mut new = Newcomers::prepare(CLUSTER, 1);
+    let mut new = NewMembers::prepare(CLUSTER, 1);
     new.start(0);
     new.answers(0).await;
     let output = push(&left, &left.copies[1].1, &new, 0);
@@ -174,12 +174,12 @@ async fn a_member_can_be_bootstrapped_after_an_abandoned_restore() {
 /// A restore can also fail for other reasons than a damaged backup. The same request must succeed once the cause is
 /// gone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restore_can_be_repeated_after_trouble_with_the_new_disk() {
-    if lacks(&[Need::Pika]) {
+async fn a_restore_can_be_repeated_after_problem_with_the_new_disk() {
+    if lacks(&[Prerequisite::Pika]) {
         return;
     }
     let left = backed_up().await;
-    let mut new = Newcomers::prepare(CLUSTER, 1);
+    let mut new = NewMembers::prepare(CLUSTER, 1);
     new.start(0);
     new.answers(0).await;
     let output = push(&left, &left.copies[1].1, &new, 0);

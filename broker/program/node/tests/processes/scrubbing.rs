@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::cluster::eventually;
-use crate::members::{Members, QUEUE, numbers};
+use crate::cluster_fixture::eventually;
+use crate::member_fixture::{Members, QUEUE, numbers};
 
 const FOOTER: &[u8] = b"HFFOOTER";
 
@@ -40,7 +40,7 @@ pub async fn metric(address: SocketAddr, name: &str) -> Option<u64> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_scrub_finds_damage_on_a_running_member_and_peers_repair_it() {
     const COUNT: u32 = 60;
-    let mut members = Members::found(3).await;
+    let mut members = Members::bootstrap(3).await;
     members.declare(0, QUEUE, 3).await;
     members.kill(1);
     members.shrink_segments(1);

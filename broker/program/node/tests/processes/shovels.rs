@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 
-use crate::cluster::{Cluster, DevMember, PATIENCE, eventually, uri};
+use crate::cluster_fixture::{Cluster, DevMember, TIMEOUT, eventually, uri};
 use crate::management::{User, guest};
 use crate::monitoring::scrape;
 
@@ -65,7 +65,7 @@ async fn survive_a_kill(near: &Cluster, upstream: &DevMember) {
     let options = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
     let consumer = reader.basic_consume("near".into(), "".into(), options, FieldTable::default()).await.unwrap();
     let bodies = consumer.take(stored as usize).map(|delivery| delivery.unwrap().data).collect::<BTreeSet<_>>();
-    let bodies = tokio::time::timeout(PATIENCE, bodies).await.unwrap();
+    let bodies = tokio::time::timeout(TIMEOUT, bodies).await.unwrap();
     assert_eq!((bodies.len(), stored), (MESSAGES as usize, u64::from(MESSAGES)), "each once");
 }
 

@@ -10,11 +10,11 @@ use holdfast_e2e::load::{connect, declare_durable_queue, fixed_endpoints, wait_u
 use serde_json::json;
 
 use crate::archive::{QUEUE, archived, assert_holds, consume_slowly, json_of, produce, publish, run, text};
-use crate::cluster::{Cluster, PATIENCE, eventually, program, uri};
-use crate::in_place::{ended, told};
+use crate::cluster_fixture::{Cluster, TIMEOUT, eventually, program, uri};
 use crate::link_parameters::set_upstream;
 use crate::lost_messages;
 use crate::management::guest;
+use crate::restore_in_place::{ended, told};
 
 /// Runs `standby status` or `standby promote` as `dev` has printed it, with more options.
 async fn pasted(standby: &Cluster, command: &str, more: &str) -> Output {
@@ -44,7 +44,7 @@ async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing()
     let second = Cluster::start_by(logging, &["--standby-of", text(&west), "--archive", text(&east)]).await;
     let ledger = Arc::new(Ledger::default());
     for queue in [QUEUE, "handled"] {
-        declare_durable_queue(&first.endpoints(), queue, PATIENCE).await.unwrap();
+        declare_durable_queue(&first.endpoints(), queue, TIMEOUT).await.unwrap();
     }
     let retry =
         json!({ "x-message-ttl": 3_600_000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "work" });
@@ -126,9 +126,9 @@ async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing()
     let confirmed = ledger.confirmed_count();
     ended(&pasted(&third, "standby promote", "").await, 0, &["nothing durable was lost"]);
     eventually("confirms of the successor", || async { (ledger.confirmed_count() > confirmed).then_some(()) }).await;
-    load.send_no_more();
+    load.stop_sending();
     producer.await.unwrap().unwrap();
-    wait_until_drained(&ledger, PATIENCE, PATIENCE).await;
+    wait_until_drained(&ledger, TIMEOUT, TIMEOUT).await;
     stop.store(true, Ordering::Relaxed);
     consumer.await.unwrap();
     let verdict = ledger.verdict();

@@ -8,11 +8,11 @@ use lapin::types::{AMQPValue, FieldTable};
 use lapin::{Channel, Consumer};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, PATIENCE, eventually};
+use crate::cluster_fixture::{Cluster, TIMEOUT, eventually};
+use crate::crash_durability::channel;
 use crate::management::{User, guest};
 use crate::monitoring::scrape;
 use crate::rabbitmqctl::Ctl;
-use crate::survival::channel;
 
 const QUEUE: &str = "queues/%2F/events";
 const STREAM: &str = "holdfast/streams/%2F/events";
@@ -37,7 +37,7 @@ async fn consume(channel: &Channel, tag: &str) -> Consumer {
 
 async fn take(consumer: &mut Consumer, offsets: Range<u64>) {
     for offset in offsets {
-        let delivery = tokio::time::timeout(PATIENCE, consumer.next()).await.unwrap().unwrap().unwrap();
+        let delivery = tokio::time::timeout(TIMEOUT, consumer.next()).await.unwrap().unwrap().unwrap();
         assert_eq!(delivery.data, offset.to_string().into_bytes());
         delivery.ack(BasicAckOptions::default()).await.unwrap();
     }
@@ -160,12 +160,12 @@ async fn a_stream_is_watched_reset_and_trimmed_through_any_member() {
     take(&mut named, 0..3).await;
     let names = format!("{STREAM}/consumers?columns=name,offset,lag,active,waiting");
     comes_to_be(&root, &names, json!([{"name": NAME, "offset": 3, "lag": 7, "active": true, "waiting": 1}])).await;
-    let figures = format!("{QUEUE}?columns=first_offset,next_offset,max_lag,consumers,message_stats.deliver,unlimited");
+    let stats = format!("{QUEUE}?columns=first_offset,next_offset,max_lag,consumers,message_stats.deliver,unlimited");
     let expected = json!({
         "first_offset": 0, "next_offset": 10, "max_lag": 7, "consumers": 3, "message_stats": {"deliver": 7},
         "unlimited": true,
     });
-    comes_to_be(&root, &figures, expected).await;
+    comes_to_be(&root, &stats, expected).await;
     let places = json!([
         {"activity_status": "single_active", "offset": 5, "offset_lag": 5},
         {"activity_status": "up", "offset": 2, "offset_lag": 8},

@@ -8,8 +8,8 @@ use lapin::options::{
 use lapin::types::{AMQPValue, FieldTable};
 use lapin::{BasicProperties, Channel, Consumer};
 
-use crate::cluster::{Cluster, PATIENCE};
-use crate::survival::channel;
+use crate::cluster_fixture::{Cluster, TIMEOUT};
+use crate::crash_durability::channel;
 
 const STREAM: &str = "events";
 const MESSAGES: i64 = 600;
@@ -30,7 +30,7 @@ async fn read_from_first(channel: &Channel, is_named: bool) -> Consumer {
 /// Each message's body is its offset.
 async fn expect(consumer: &mut Consumer, offsets: std::ops::Range<i64>) {
     for offset in offsets {
-        let delivery = tokio::time::timeout(PATIENCE, consumer.next()).await.unwrap().unwrap().unwrap();
+        let delivery = tokio::time::timeout(TIMEOUT, consumer.next()).await.unwrap().unwrap().unwrap();
         let header = delivery.properties.headers().as_ref().and_then(|it| it.inner().get("x-stream-offset"));
         assert_eq!((header, &delivery.data), (Some(&AMQPValue::LongLongInt(offset)), &offset.to_string().into_bytes()));
         delivery.ack(BasicAckOptions::default()).await.unwrap();
@@ -65,7 +65,7 @@ async fn readers_get_each_message_once_although_the_leader_is_killed() {
         }
     }
     for confirm in confirms {
-        assert!(tokio::time::timeout(PATIENCE, confirm).await.unwrap().unwrap().is_ack());
+        assert!(tokio::time::timeout(TIMEOUT, confirm).await.unwrap().unwrap().is_ack());
     }
     expect(&mut named, 100..MESSAGES).await;
     worker.close(200, "done".into()).await.unwrap();

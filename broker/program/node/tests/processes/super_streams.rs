@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, eventually};
+use crate::cluster_fixture::{Cluster, eventually};
 use crate::management::{User, guest};
 use crate::rabbitmqctl::Ctl;
 

@@ -7,17 +7,17 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use holdfast_admin::{ArchiveBackupRequest, HandOverRequest, calls};
-use holdfast_engine::admin::{AdminAction, ask};
+use holdfast_engine::admin::{AdminAction, typed_request};
 
-use super::dispatch::{Answer, Serve, done, reply_in_full};
+use super::dispatch::{CallResult, Serve, done, reply_in_full};
 use super::routes::{Admin, Shared, parse};
 
 pub(super) fn router() -> Router<Arc<Admin>> {
     Router::new().serve(get_status).serve(put_backup).serve(release_backup).serve(put_hand_over)
 }
 
-async fn get_status(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetArchive> {
-    reply_in_full(admin.ask(&headers, ask::ArchiveStatus {}).await?)
+async fn get_status(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::GetArchive> {
+    reply_in_full(admin.ask(&headers, typed_request::ArchiveStatus {}).await?)
 }
 
 async fn put_backup(
@@ -25,21 +25,21 @@ async fn put_backup(
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Bytes,
-) -> Answer<calls::PutArchiveBackup> {
+) -> CallResult<calls::PutArchiveBackup> {
     let ArchiveBackupRequest { allow_partial } = if body.is_empty() { Default::default() } else { parse(&body)? };
-    reply_in_full(admin.ask(&headers, ask::ArchiveBackup { name, allow_partial }).await?)
+    reply_in_full(admin.ask(&headers, typed_request::ArchiveBackup { name, allow_partial }).await?)
 }
 
 async fn release_backup(
     State(admin): Shared,
     Path(name): Path<String>,
     headers: HeaderMap,
-) -> Answer<calls::ReleaseArchiveBackup> {
+) -> CallResult<calls::ReleaseArchiveBackup> {
     admin.ask(&headers, AdminAction::ReleaseArchiveBackup { name }).await?;
     done()
 }
 
-async fn put_hand_over(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::PutHandOver> {
+async fn put_hand_over(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::PutHandOver> {
     let HandOverRequest { id } = parse(&body)?;
     admin.ask(&headers, AdminAction::HandOver { id }).await?;
     done()

@@ -17,15 +17,15 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use holdfast_admin::{Barrier, BarrierTotals, Hold, HoldRenewal, Holds, calls};
-use holdfast_engine::admin::{AdminErrorKind, ask};
+use holdfast_engine::admin::{AdminErrorKind, typed_request};
 use holdfast_engine::backup::{BarrierReport, BarrierRequest, Manifest, Totals, is_hold_name};
-use holdfast_recovery::holds::HoldNote;
+use holdfast_recovery::holds::HoldRecord;
 
-use super::dispatch::{Answer, Refusal, Serve, done, reply};
+use super::dispatch::{CallResult, Refusal, Serve, done, reply};
 use super::routes::{Admin, parse};
-use crate::backup::holds::{HoldKeeper, HoldState};
+use crate::backup::hold_manager::{HoldManager, HoldState};
 use crate::clock::wall_ms;
-use crate::storage::measured_files::MeasuredFiles;
+use crate::storage::disk_metrics::MeasuredFiles;
 use crate::threads::inbox::Inbox;
 
 /// The longest time that one request can ask for.
@@ -33,13 +33,13 @@ const LONGEST_HOLD_SECONDS: u64 = 24 * 3600;
 
 struct Backup {
     admin: Admin,
-    holds: HoldKeeper<MeasuredFiles>,
+    holds: HoldManager<MeasuredFiles>,
 }
 
 type Shared = State<Arc<Backup>>;
 
 /// The routes, for a server that has verified the caller's certificate.
-pub fn router(inbox: Inbox, data_dir: PathBuf, holds: HoldKeeper<MeasuredFiles>) -> Router {
+pub fn router(inbox: Inbox, data_dir: PathBuf, holds: HoldManager<MeasuredFiles>) -> Router {
     Router::new()
         .serve(begin)
         .serve(list)
@@ -48,7 +48,7 @@ pub fn router(inbox: Inbox, data_dir: PathBuf, holds: HoldKeeper<MeasuredFiles>)
         .with_state(Arc::new(Backup { admin: Admin::new(inbox, data_dir), holds }))
 }
 
-async fn begin(State(backup): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::TakeBarrier> {
+async fn begin(State(backup): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::TakeBarrier> {
     let request: BarrierRequest = parse(&body)?;
     let id = &request.id;
     if is_hold_name(id) {
@@ -63,13 +63,14 @@ async fn begin(State(backup): Shared, headers: HeaderMap, body: Bytes) -> Answer
             }
         }
     }
-    let BarrierReport { manifest, manifest_sha256, .. } = backup.admin.ask(&headers, ask::Barrier { request }).await?;
+    let BarrierReport { manifest, manifest_sha256, .. } =
+        backup.admin.ask(&headers, typed_request::Barrier { request }).await?;
     reply(barrier(manifest, manifest_sha256))
 }
 
 /// The answer to a repeated request, in case the caller did not get the first one. Holds on other members may have
 /// ended since; the caller finds that out when it renews them.
-fn answered_before(bytes: &[u8]) -> Answer<calls::TakeBarrier> {
+fn answered_before(bytes: &[u8]) -> CallResult<calls::TakeBarrier> {
     let manifest = Manifest::from_file(bytes)
         .map_err(|error| failed(&std::io::Error::other(format!("its manifest is damaged: {error}"))))?;
     let (_, sha256) = manifest.to_file();
@@ -101,7 +102,7 @@ fn holder_sets(manifest: &Manifest) -> BTreeSet<&[String]> {
 /// Refuses the request of an operator process that another one has replaced: its `X-Holdfast-Token` is outdated. The
 /// engine checks this token in every request, so any request will do. The health in the answer is not used.
 async fn check_token(backup: &Backup, headers: &HeaderMap) -> Result<(), Refusal> {
-    backup.admin.ask(headers, ask::Health {}).await.map(drop)
+    backup.admin.ask(headers, typed_request::Health {}).await.map(drop)
 }
 
 fn failed(error: &std::io::Error) -> Refusal {
@@ -115,8 +116,8 @@ fn named(id: String) -> Result<String, Refusal> {
     }
 }
 
-async fn list(State(backup): Shared) -> Answer<calls::GetHolds> {
-    let hold = |HoldNote { id, member, expires_at_ms, .. }| Hold { id, member, expires_at_ms };
+async fn list(State(backup): Shared) -> CallResult<calls::GetHolds> {
+    let hold = |HoldRecord { id, member, expires_at_ms, .. }| Hold { id, member, expires_at_ms };
     let notes = backup.holds.list().await.map_err(|error| failed(&error))?;
     reply(Holds { holds: notes.into_iter().map(hold).collect() })
 }
@@ -126,7 +127,7 @@ async fn renew(
     headers: HeaderMap,
     Path(id): Path<String>,
     body: Bytes,
-) -> Answer<calls::RenewHold> {
+) -> CallResult<calls::RenewHold> {
     let HoldRenewal { hold_seconds } = parse(&body)?;
     if hold_seconds == 0 || hold_seconds > LONGEST_HOLD_SECONDS {
         let error = format!("a hold of {hold_seconds} seconds is not possible");
@@ -144,7 +145,7 @@ async fn renew(
     }
 }
 
-async fn end(State(backup): Shared, headers: HeaderMap, Path(id): Path<String>) -> Answer<calls::ReleaseHold> {
+async fn end(State(backup): Shared, headers: HeaderMap, Path(id): Path<String>) -> CallResult<calls::ReleaseHold> {
     let id = named(id)?;
     check_token(&backup, &headers).await?;
     backup.holds.remove(id).await.map_err(|error| failed(&error))?;

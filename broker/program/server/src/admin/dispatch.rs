@@ -1,4 +1,4 @@
-//! Connects handlers to calls. A handler returns the [`Answer`] to one call of [`holdfast_admin::calls`]. That type
+//! Connects handlers to calls. A handler returns the [`CallResult`] to one call of [`holdfast_admin::calls`]. That type
 //! decides the handler's method and path, and what it must reply.
 
 use std::marker::PhantomData;
@@ -13,21 +13,21 @@ use holdfast_engine::admin::{AdminError, AdminErrorKind};
 use serde::Serialize;
 use serde_json::json;
 
-pub(super) type Answer<C> = Result<Reply<C>, Refusal>;
+pub(super) type CallResult<C> = Result<Reply<C>, Refusal>;
 
 pub(super) struct Reply<C>(Response, PhantomData<fn() -> C>);
 
 /// Objects are written with their keys in alphabetical order.
-pub(super) fn reply<C: Call>(reply: C::Reply) -> Answer<C> {
+pub(super) fn reply<C: Call>(reply: C::Reply) -> CallResult<C> {
     reply_in_full(json!(reply))
 }
 
 /// Replies with a type of the engine, of which the call's reply describes only what callers read.
-pub(super) fn reply_in_full<C: Call>(reply: impl Serialize) -> Answer<C> {
+pub(super) fn reply_in_full<C: Call>(reply: impl Serialize) -> CallResult<C> {
     Ok(Reply(axum::Json(reply).into_response(), PhantomData))
 }
 
-pub(super) fn done<C: Call<Reply = Done>>() -> Answer<C> {
+pub(super) fn done<C: Call<Reply = Done>>() -> CallResult<C> {
     reply(Done {})
 }
 
@@ -46,7 +46,7 @@ impl Refusal {
 }
 
 /// The work on a request has panicked. A bug, but no reason to end the process.
-pub(super) fn surprise() -> Refusal {
+pub(super) fn panicked() -> Refusal {
     Refusal::new(
         AdminErrorKind::Unavailable,
         "the work on this request has failed",
@@ -68,16 +68,16 @@ impl IntoResponse for Refusal {
 }
 
 /// A function that answers a call.
-pub(super) trait Answers<Arguments> {
+pub(super) trait CallHandler<Arguments> {
     type Call: Call;
 }
 
 macro_rules! answers {
     ($(($($argument:ident),*))*) => {$(
-        impl<H, F, C: Call, $($argument),*> Answers<($($argument,)*)> for H
+        impl<H, F, C: Call, $($argument),*> CallHandler<($($argument,)*)> for H
         where
             H: FnOnce($($argument),*) -> F,
-            F: Future<Output = Answer<C>>,
+            F: Future<Output = CallResult<C>>,
         {
             type Call = C;
         }
@@ -88,11 +88,11 @@ answers! { () (A1) (A1, A2) (A1, A2, A3) (A1, A2, A3, A4) (A1, A2, A3, A4, A5) (
 
 pub(super) trait Serve<S> {
     /// Adds the route of the call that `handler` answers.
-    fn serve<H: Answers<A> + Handler<T, S>, A, T: 'static>(self, handler: H) -> Self;
+    fn serve<H: CallHandler<A> + Handler<T, S>, A, T: 'static>(self, handler: H) -> Self;
 }
 
 impl<S: Clone + Send + Sync + 'static> Serve<S> for Router<S> {
-    fn serve<H: Answers<A> + Handler<T, S>, A, T: 'static>(self, handler: H) -> Self {
+    fn serve<H: CallHandler<A> + Handler<T, S>, A, T: 'static>(self, handler: H) -> Self {
         let method = MethodFilter::try_from(H::Call::METHOD).expect("calls have standard methods");
         self.route(H::Call::ROUTE, on(method, handler))
     }

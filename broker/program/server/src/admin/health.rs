@@ -2,7 +2,7 @@
 
 use holdfast_admin::Health;
 
-use crate::storage::disk_figures::Disk;
+use crate::storage::disk_stats::Disk;
 
 pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health {
     Health {
@@ -16,8 +16,8 @@ pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health 
             "quotas",
             "audit",
             "authentication",
-            holdfast_admin::authentication::EXTENDED_FEATURE,
-            holdfast_admin::authentication::HTTP_TIMEOUT_FEATURE,
+            holdfast_admin::authentication_config::EXTENDED_FEATURE,
+            holdfast_admin::authentication_config::HTTP_TIMEOUT_FEATURE,
             "clientIdMustMatch",
             "archive",
             "storeAddressing",

@@ -2,14 +2,14 @@
 //! and their JSON are in [`holdfast_admin`], and their handlers here.
 
 mod archive;
+pub mod archive_source;
 pub mod backup;
+pub mod cluster_recovery;
 mod dispatch;
 mod health;
-pub mod in_place;
 pub mod policies;
-pub mod process;
+pub mod process_control;
 mod queue_recovery;
-pub mod recovery;
 pub mod restore;
+pub mod restore_in_place;
 pub mod routes;
-pub mod source;

@@ -8,13 +8,13 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::HeaderMap;
 use holdfast_admin::{Call, Done, ListedPolicy, Policies, Policy, Queue, Queues, calls};
 use holdfast_engine::admin::{
-    AdminAction, AdminErrorKind, ManagementAction, PolicyReport as Listed, QueueAction, QueueReport, ask,
+    AdminAction, AdminErrorKind, ManagementAction, PolicyReport as Listed, QueueAction, QueueReport, typed_request,
 };
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::{ApplyTo, ClosedQueues, NewPolicy, PolicyKind};
 use serde_json::{Map, Value as Json, json};
 
-use super::dispatch::{Answer, Refusal, Serve, done, reply};
+use super::dispatch::{CallResult, Refusal, Serve, done, reply};
 use super::routes::{Admin, Shared, limit_of, parse};
 
 /// Default number of queues in an answer.
@@ -28,17 +28,17 @@ trait PolicyCalls: 'static {
     type Delete: Call<Reply = Done>;
 }
 
-struct OfUsers;
-struct OfOperators;
+struct UserPolicyCalls;
+struct OperatorPolicyCalls;
 
-impl PolicyCalls for OfUsers {
+impl PolicyCalls for UserPolicyCalls {
     const KIND: PolicyKind = PolicyKind::User;
     type Get = calls::GetPolicies;
     type Put = calls::PutPolicy;
     type Delete = calls::DeletePolicy;
 }
 
-impl PolicyCalls for OfOperators {
+impl PolicyCalls for OperatorPolicyCalls {
     const KIND: PolicyKind = PolicyKind::Operator;
     type Get = calls::GetOperatorPolicies;
     type Put = calls::PutOperatorPolicy;
@@ -49,8 +49,8 @@ pub(super) fn router() -> Router<Arc<Admin>> {
     fn policies<P: PolicyCalls>() -> Router<Arc<Admin>> {
         Router::new().serve(get_policies::<P>).serve(put_policy::<P>).serve(delete_policy::<P>)
     }
-    policies::<OfUsers>()
-        .merge(policies::<OfOperators>())
+    policies::<UserPolicyCalls>()
+        .merge(policies::<OperatorPolicyCalls>())
         .serve(get_queues)
         .serve(delete_queue)
         .serve(act_on_queue)
@@ -63,7 +63,7 @@ async fn put_policy<P: PolicyCalls>(
     headers: HeaderMap,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
-) -> Answer<P::Put> {
+) -> CallResult<P::Put> {
     let body: Policy = parse(&body)?;
     let bad = |error: String| Refusal::new(AdminErrorKind::BadRequest, error, "correct the policy and send it again");
     let apply_to = ApplyTo::from_name(&body.apply_to).map_err(|error| bad(error.to_string()))?;
@@ -77,20 +77,24 @@ async fn delete_policy<P: PolicyCalls>(
     State(admin): Shared,
     headers: HeaderMap,
     Path((vhost, name)): Path<(String, String)>,
-) -> Answer<P::Delete> {
+) -> CallResult<P::Delete> {
     admin.ask(&headers, AdminAction::DeletePolicy { kind: P::KIND, vhost, name }).await?;
     done()
 }
 
-async fn get_policies<P: PolicyCalls>(State(admin): Shared, headers: HeaderMap) -> Answer<P::Get> {
-    let policies = admin.ask(&headers, ask::Policies { kind: P::KIND }).await?;
+async fn get_policies<P: PolicyCalls>(State(admin): Shared, headers: HeaderMap) -> CallResult<P::Get> {
+    let policies = admin.ask(&headers, typed_request::Policies { kind: P::KIND }).await?;
     reply(Policies { policies: policies.iter().map(listed).collect() })
 }
 
-async fn get_queues(State(admin): Shared, headers: HeaderMap, RawQuery(query): RawQuery) -> Answer<calls::GetQueues> {
+async fn get_queues(
+    State(admin): Shared,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> CallResult<calls::GetQueues> {
     let limit = limit_of(query.as_deref(), QUEUES_LIMIT)?;
     // Requests one queue more than it returns, to find out whether there are more.
-    let queues = admin.ask(&headers, ask::Queues { limit: limit.saturating_add(1) }).await?;
+    let queues = admin.ask(&headers, typed_request::Queues { limit: limit.saturating_add(1) }).await?;
     reply(Queues { truncated: queues.len() > limit, queues: queues.into_iter().take(limit).map(queue).collect() })
 }
 
@@ -100,7 +104,7 @@ async fn delete_queue(
     headers: HeaderMap,
     Path((vhost, name)): Path<(String, String)>,
     RawQuery(query): RawQuery,
-) -> Answer<calls::DeleteQueue> {
+) -> CallResult<calls::DeleteQueue> {
     let (mut if_unused, mut if_empty) = (false, false);
     for condition in query.iter().flat_map(|query| query.split('&')) {
         match condition {
@@ -126,7 +130,7 @@ async fn close_queues(
     headers: HeaderMap,
     Path(vhost): Path<String>,
     body: Bytes,
-) -> Answer<calls::CloseQueues> {
+) -> CallResult<calls::CloseQueues> {
     let holdfast_admin::ClosedQueues { all, queues } = parse(&body)?;
     let order = ClosedQueues { vhost, all, names: queues.into_iter().collect() };
     admin.ask(&headers, AdminAction::Manage(ManagementAction::CloseQueues(order))).await?;
@@ -137,7 +141,7 @@ async fn reopen_queues(
     State(admin): Shared,
     headers: HeaderMap,
     Path(vhost): Path<String>,
-) -> Answer<calls::ReopenQueues> {
+) -> CallResult<calls::ReopenQueues> {
     let order = ClosedQueues { vhost, ..ClosedQueues::default() };
     admin.ask(&headers, AdminAction::Manage(ManagementAction::CloseQueues(order))).await?;
     done()
@@ -148,7 +152,7 @@ async fn act_on_queue(
     headers: HeaderMap,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
-) -> Answer<calls::ActOnQueue> {
+) -> CallResult<calls::ActOnQueue> {
     let holdfast_admin::QueueAction { action } = parse(&body)?;
     let action = match action.as_str() {
         "sync" => QueueAction::Sync,

@@ -12,11 +12,11 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use holdfast_admin::{QueueRecovery, QueueRecoveryPlan, calls};
-use holdfast_engine::admin::{AdminAction, AdminErrorKind, ask};
-use holdfast_engine::queue_recovery::{QueueGroupPlan, QueueScope};
+use holdfast_engine::admin::{AdminAction, AdminErrorKind, typed_request};
+use holdfast_engine::queue_recovery::{QueueScope, RaftGroupRecoveryPlan};
 use serde_json::json;
 
-use super::dispatch::{Answer, Refusal, Serve, done, reply};
+use super::dispatch::{CallResult, Refusal, Serve, done, reply};
 use super::routes::{Admin, Shared, parse};
 
 fn scope(body: &QueueRecovery) -> Result<QueueScope, Refusal> {
@@ -35,18 +35,18 @@ pub(super) fn router() -> Router<Arc<Admin>> {
     Router::new().serve(plan).serve(apply)
 }
 
-async fn plan(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::PlanQueueRecovery> {
+async fn plan(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::PlanQueueRecovery> {
     let body = if body.is_empty() { QueueRecovery::default() } else { parse(&body)? };
-    let plan = admin.ask(&headers, ask::PlanQueueRecovery { scope: scope(&body)? }).await?;
+    let plan = admin.ask(&headers, typed_request::PlanQueueRecovery { scope: scope(&body)? }).await?;
     reply(QueueRecoveryPlan {
         plan_hash: plan.hash(),
         needed: !plan.groups.is_empty() || !plan.damaged.is_empty(),
-        may_lose: plan.groups.iter().any(QueueGroupPlan::may_lose),
+        may_lose: plan.groups.iter().any(RaftGroupRecoveryPlan::may_lose),
         plan: json!(plan),
     })
 }
 
-async fn apply(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::ApplyQueueRecovery> {
+async fn apply(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::ApplyQueueRecovery> {
     let body: QueueRecovery = parse(&body)?;
     if body.plan_hash.is_none() {
         let hint = "read what /v1/recovery/queues/plan says, and give its planHash";

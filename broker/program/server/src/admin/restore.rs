@@ -20,7 +20,7 @@ use axum::{Extension, Router};
 use holdfast_admin::{
     Bootstrap, Call, Credentials, ReceivedFile, ReceivedFiles, RestoreProgress, RestoreState as Stage, calls,
 };
-use holdfast_engine::admin::{AdminErrorKind, Health, ask};
+use holdfast_engine::admin::{AdminErrorKind, Health, typed_request};
 use holdfast_engine::backup::FileEntry;
 use holdfast_engine::identity::MemberUuid;
 use holdfast_queue::meta::NewUser;
@@ -28,16 +28,16 @@ use holdfast_recovery::restore::{Coverage, NewCluster};
 use http_body_util::BodyExt;
 use tokio::sync::{Semaphore, mpsc};
 
-use super::dispatch::{Answer, Refusal, Serve, done, reply, surprise};
+use super::dispatch::{CallResult, Refusal, Serve, done, panicked, reply};
 use super::routes::{Admin, credentials, expected, parse, token};
 use crate::archive::source::Source;
-use crate::backup::received::{Incoming, Received, Refused, Turn};
+use crate::backup::archive_restore_state::Orders;
+use crate::backup::restore_staging::{IncomingFile, SendDecision, StagedRestore, StagingError};
 use crate::backup::restored_journal::{self, RestoreRecord};
-use crate::backup::source_files::Orders;
 use crate::clock::{random_u64, random_u128};
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 use crate::storage::journal_pause::PauseError;
-use crate::storage::journal_thread::JournalBrake;
+use crate::storage::journal_thread::JournalPauser;
 use crate::threads::inbox::Inbox;
 
 /// Enough for a manifest with tens of thousands of queues on several members.
@@ -52,7 +52,7 @@ const SILENT_FOR: Duration = Duration::from_secs(60);
 /// member yet.
 pub(crate) const WORK_WITHIN: Duration = Duration::from_secs(24 * 3600);
 /// Time for the last answers to be sent before the process ends.
-pub(crate) const LAST_ANSWER: Duration = Duration::from_millis(1500);
+pub(crate) const LAST_RESPONSE: Duration = Duration::from_millis(1500);
 /// Space that received files must leave free.
 const SPARE_BYTES: u64 = 64 << 20;
 
@@ -88,7 +88,7 @@ impl Work {
 
 #[derive(Debug)]
 struct RestoreState {
-    received: Option<Received>,
+    received: Option<StagedRestore>,
     work: Work,
     /// The restore that has made this member's journal.
     made_by: Option<RestoreRecord>,
@@ -96,10 +96,10 @@ struct RestoreState {
 
 struct Restore {
     admin: Admin,
-    brake: JournalBrake,
+    pauser: JournalPauser,
     end_process: fn(Failure),
     state: Mutex<RestoreState>,
-    room: Semaphore,
+    permits: Semaphore,
 }
 
 type Shared = State<Arc<Restore>>;
@@ -112,17 +112,17 @@ type Shared = State<Arc<Restore>>;
 pub fn router(
     inbox: Inbox,
     data_dir: PathBuf,
-    brake: JournalBrake,
+    brake: JournalPauser,
     end_process: fn(Failure),
 ) -> Result<Router, Failure> {
     let made_by = restored_journal::record_of(&data_dir)?;
-    let received = Received::open(&data_dir).map_err(|error| {
+    let received = StagedRestore::open(&data_dir).map_err(|error| {
         let problem = format!("what was received of a backup in {} cannot be read: {error}", data_dir.display());
         Failure::new(ExitKind::Io, problem, "check the volume")
     })?;
     let state = Mutex::new(RestoreState { received, work: Work::None, made_by });
     let (admin, room) = (Admin::new(inbox, data_dir), Semaphore::new(FILES_AT_ONCE));
-    let restore = Arc::new(Restore { admin, brake, end_process, state, room });
+    let restore = Arc::new(Restore { admin, pauser: brake, end_process, state, permits: room });
     Ok(Router::new()
         .serve(begin)
         // A layer applies to the routes before it.
@@ -139,11 +139,11 @@ pub(super) fn conflict(error: impl Into<String>, hint: &str) -> Refusal {
     Refusal::new(AdminErrorKind::Conflict, error, hint)
 }
 
-fn refused(refused: Refused) -> Refusal {
+fn refused(refused: StagingError) -> Refusal {
     let (kind, hint) = match &refused {
-        Refused::Bad(_) => (AdminErrorKind::BadRequest, "send another copy of it"),
-        Refused::NoSuchFile(_) => (AdminErrorKind::NotFound, "the manifest names what is part of the backup"),
-        Refused::Io(_) => (AdminErrorKind::Unavailable, "see this member's disk, then send it again"),
+        StagingError::Bad(_) => (AdminErrorKind::BadRequest, "send another copy of it"),
+        StagingError::NoSuchFile(_) => (AdminErrorKind::NotFound, "the manifest names what is part of the backup"),
+        StagingError::Io(_) => (AdminErrorKind::Unavailable, "see this member's disk, then send it again"),
     };
     Refusal::new(kind, refused.to_string(), hint)
 }
@@ -154,7 +154,7 @@ fn no_such_restore(backup: &str) -> Refusal {
 }
 
 impl RestoreState {
-    fn of(&mut self, backup: &str) -> Result<&mut Received, Refusal> {
+    fn of(&mut self, backup: &str) -> Result<&mut StagedRestore, Refusal> {
         match &mut self.received {
             Some(received) if received.backup == backup => Ok(received),
             _ => Err(no_such_restore(backup)),
@@ -172,7 +172,7 @@ impl RestoreState {
 
     fn progress(&self) -> RestoreProgress {
         let received = self.received.as_ref();
-        let progress = received.map(Received::progress).unwrap_or_default();
+        let progress = received.map(StagedRestore::progress).unwrap_or_default();
         let made_by = self.made_by.as_ref();
         let state = match (&self.work, received) {
             (Work::Building { .. }, _) => Stage::Building,
@@ -213,7 +213,7 @@ impl Restore {
         if let Ok(mut state) = self.state.try_lock()
             && let Ok(received) = state.of(backup)
         {
-            received.heard_of(member, Instant::now());
+            received.record_activity(member, Instant::now());
         }
     }
 
@@ -224,12 +224,12 @@ impl Restore {
         work: impl FnOnce(&Self, &mut RestoreState) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, Refusal> {
         let this = Arc::clone(self);
-        tokio::task::spawn_blocking(move || work(&this, &mut this.state())).await.map_err(|_| surprise())?
+        tokio::task::spawn_blocking(move || work(&this, &mut this.state())).await.map_err(|_| panicked())?
     }
 
     /// Returns the health of this member. Refuses the token of an operator process that has lost its lease.
     async fn health(&self, headers: &HeaderMap) -> Result<Health, Refusal> {
-        self.admin.ask(headers, ask::Health {}).await
+        self.admin.ask(headers, typed_request::Health {}).await
     }
 
     /// Refuses a member that is in a cluster.
@@ -245,11 +245,11 @@ impl Restore {
     }
 }
 
-fn answer<C: Call<Reply = RestoreProgress>>(state: &RestoreState) -> Answer<C> {
+fn answer<C: Call<Reply = RestoreProgress>>(state: &RestoreState) -> CallResult<C> {
     reply(state.progress())
 }
 
-async fn status(State(restore): Shared) -> Answer<calls::GetRestore> {
+async fn status(State(restore): Shared) -> CallResult<calls::GetRestore> {
     restore.with_state(|_, state| answer(state)).await
 }
 
@@ -259,7 +259,7 @@ async fn begin(
     Path(backup): Path<String>,
     RawQuery(query): RawQuery,
     body: Bytes,
-) -> Answer<calls::BeginRestore> {
+) -> CallResult<calls::BeginRestore> {
     let sha256 = query.as_deref().and_then(|query| query.strip_prefix("sha256=")).map(str::to_owned);
     let sha256 = sha256.ok_or_else(|| {
         let error = "the checksum of the manifest is missing";
@@ -269,7 +269,7 @@ async fn begin(
     let work = move |this: &Restore, state: &mut RestoreState| {
         state.refuse_work()?;
         if Orders::are_any(this.admin.data_dir()) {
-            return Err(super::source::reads_an_archive());
+            return Err(super::archive_source::reads_an_archive());
         }
         if let Some(other) = &state.received {
             if other.backup == backup && other.manifest_sha256.eq_ignore_ascii_case(&sha256) {
@@ -278,7 +278,7 @@ async fn begin(
             let error = format!("backup '{}' is being restored here", other.backup);
             return Err(conflict(error, "DELETE it first, if it is not wanted"));
         }
-        let received = Received::begin(this.admin.data_dir(), &backup, &sha256, &body).map_err(refused)?;
+        let received = StagedRestore::begin(this.admin.data_dir(), &backup, &sha256, &body).map_err(refused)?;
         state.received = Some(received);
         answer(state)
     };
@@ -288,18 +288,18 @@ async fn begin(
 async fn files(
     State(restore): Shared,
     Path((backup, member)): Path<(String, String)>,
-) -> Answer<calls::GetRestoreFiles> {
+) -> CallResult<calls::GetRestoreFiles> {
     let work = move |_: &Restore, state: &mut RestoreState| {
         let received = state.of(&backup)?;
         let files = received.files_of(&member).map_err(refused)?;
         let now = Instant::now();
-        let turn = received.turn_of(&member, now);
-        received.heard_of(&member, now);
+        let turn = received.send_decision(&member, now);
+        received.record_activity(&member, now);
         Ok((files, turn))
     };
     let (files, turn) = restore.with_state(work).await?;
     let file = |(file, present): (FileEntry, bool)| ReceivedFile { name: file.name, present };
-    let (needed, later) = (turn != Turn::Never, turn == Turn::Later);
+    let (needed, later) = (turn != SendDecision::Never, turn == SendDecision::Later);
     reply(ReceivedFiles { needed, later, files: files.into_iter().map(file).collect() })
 }
 
@@ -308,9 +308,9 @@ async fn file(
     headers: HeaderMap,
     Path((backup, member, name)): Path<(String, String, String)>,
     body: Body,
-) -> Answer<calls::PutRestoreFile> {
+) -> CallResult<calls::PutRestoreFile> {
     restore.blank(&headers).await?;
-    let Ok(_permit) = restore.room.acquire().await else { return Err(surprise()) };
+    let Ok(_permit) = restore.permits.acquire().await else { return Err(panicked()) };
     let incoming = {
         let (backup, member, name) = (backup.clone(), member.clone(), name.clone());
         restore.with_state(move |this, state| this.expect(state, &backup, &member, &name)).await?
@@ -333,7 +333,7 @@ impl Restore {
         backup: &str,
         member: &str,
         name: &str,
-    ) -> Result<Option<Incoming>, Refusal> {
+    ) -> Result<Option<IncomingFile>, Refusal> {
         state.refuse_work()?;
         let received = state.of(backup)?;
         let length = received.entry(member, name).map_err(refused)?.length;
@@ -352,7 +352,7 @@ impl Restore {
 }
 
 /// Stores a file as it arrives, with a few pieces waiting for the disk at most.
-async fn receive(incoming: Incoming, mut body: Body, came: impl Fn()) -> Result<(), Refusal> {
+async fn receive(incoming: IncomingFile, mut body: Body, came: impl Fn()) -> Result<(), Refusal> {
     let (pieces, mut arriving) = mpsc::channel::<Bytes>(PIECES_WAITING);
     let (whole, is_whole) = std::sync::mpsc::channel::<()>();
     let writing = tokio::task::spawn_blocking(move || {
@@ -368,13 +368,13 @@ async fn receive(incoming: Incoming, mut body: Body, came: impl Fn()) -> Result<
     let gone = |why: String| {
         Refusal::new(AdminErrorKind::Unavailable, format!("the file did not arrive completely: {why}"), "send it again")
     };
-    let mut trouble = None;
+    let mut problem = None;
     loop {
         let piece = match tokio::time::timeout(SILENT_FOR, body.frame()).await {
             Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
-            Ok(Some(Err(error))) => break trouble = Some(gone(error.to_string())),
+            Ok(Some(Err(error))) => break problem = Some(gone(error.to_string())),
             Ok(None) => break,
-            Err(_) => break trouble = Some(gone(format!("nothing arrived for {} seconds", SILENT_FOR.as_secs()))),
+            Err(_) => break problem = Some(gone(format!("nothing arrived for {} seconds", SILENT_FOR.as_secs()))),
         };
         came();
         // Sending fails if the writer has found an error. The writer reports that error itself.
@@ -382,13 +382,13 @@ async fn receive(incoming: Incoming, mut body: Body, came: impl Fn()) -> Result<
             break;
         }
     }
-    if trouble.is_none() {
+    if problem.is_none() {
         let _ = whole.send(());
     }
     drop((pieces, whole));
-    let written = writing.await.map_err(|_| surprise())?;
-    match trouble {
-        Some(trouble) => Err(trouble),
+    let written = writing.await.map_err(|_| panicked())?;
+    match problem {
+        Some(problem) => Err(problem),
         None => written.map_err(refused),
     }
 }
@@ -397,7 +397,7 @@ async fn give_up(
     State(restore): Shared,
     headers: HeaderMap,
     Path(backup): Path<String>,
-) -> Answer<calls::DiscardRestore> {
+) -> CallResult<calls::DiscardRestore> {
     restore.health(&headers).await?;
     let work = move |this: &Restore, state: &mut RestoreState| {
         match &state.received {
@@ -406,7 +406,7 @@ async fn give_up(
             Some(_) => {}
         }
         state.refuse_work()?;
-        Received::remove(this.admin.data_dir()).map_err(|error| refused(error.into()))?;
+        StagedRestore::remove(this.admin.data_dir()).map_err(|error| refused(error.into()))?;
         (state.received, state.work) = (None, Work::None);
         done()
     };
@@ -419,7 +419,7 @@ async fn apply(
     headers: HeaderMap,
     Path(backup): Path<String>,
     body: Bytes,
-) -> Answer<calls::ApplyRestore> {
+) -> CallResult<calls::ApplyRestore> {
     let body: Bootstrap = parse(&body)?;
     let health = restore.health(&headers).await?;
     if let Some(cluster) = health.cluster_id.clone() {
@@ -435,7 +435,7 @@ async fn apply(
     }
     let mut new = new_cluster(&health, &body, token(&headers)?.unwrap_or(0))?;
     new.user = Some(new_user(body.user, &health).await?);
-    super::source::check_founding(source.as_deref(), &restore.admin, &headers).await?;
+    super::archive_source::check_bootstrap(source.as_deref(), &restore.admin, &headers).await?;
     let this = Arc::clone(&restore);
     restore.with_state(move |_, state| this.begin_to_build(state, &backup, new)).await
 }
@@ -446,7 +446,7 @@ impl Restore {
         state: &mut RestoreState,
         backup: &str,
         new: NewCluster,
-    ) -> Answer<calls::ApplyRestore> {
+    ) -> CallResult<calls::ApplyRestore> {
         match &state.work {
             Work::Building { cluster_id } if *cluster_id == new.cluster_id => return answer(state),
             _ => state.refuse_work()?,
@@ -458,9 +458,9 @@ impl Restore {
             let error = format!("{} groups are in none of the complete copies ({queues} …)", progress.uncovered);
             return Err(conflict(error, "send the files of a member that has them"));
         }
-        let members = Coverage::of(&received.manifest).chosen(&received.whole());
+        let members = Coverage::of(&received.manifest).chosen(&received.complete_members());
         let needed = restored_journal::bytes_needed(&received.manifest, &members);
-        restored_journal::refuse_lack_of_room(self.admin.data_dir(), needed).map_err(failed)?;
+        restored_journal::check_free_space(self.admin.data_dir(), needed).map_err(failed)?;
         let cluster_id = new.cluster_id.clone();
         let building = std::thread::Builder::new().name("restore".into()).spawn(move || self.build(&received, new));
         building.map_err(|error| {
@@ -512,7 +512,7 @@ pub(super) fn new_cluster(health: &Health, body: &Bootstrap, admin_token: u64) -
 
 impl Restore {
     /// Makes this member the founder. Whatever happens, it is afterwards either empty or the founder.
-    fn build(&self, received: &Received, new: NewCluster) {
+    fn build(&self, received: &StagedRestore, new: NewCluster) {
         let made = self.make(received, new);
         let mut state = self.state();
         let end = match made {
@@ -537,15 +537,15 @@ impl Restore {
             }
         };
         drop(state);
-        std::thread::sleep(LAST_ANSWER);
+        std::thread::sleep(LAST_RESPONSE);
         (self.end_process)(end);
     }
 
     /// Builds the new journal and puts it in place. The flag beside an error says whether this process must end.
-    fn make(&self, received: &Received, mut new: NewCluster) -> Result<RestoreRecord, (Failure, bool)> {
+    fn make(&self, received: &StagedRestore, mut new: NewCluster) -> Result<RestoreRecord, (Failure, bool)> {
         let goes_on = |failure: Failure| (failure, false);
         let data_dir = self.admin.data_dir();
-        let pause = self.brake.pause_for_work(WORK_WITHIN).map_err(|error| {
+        let pause = self.pauser.pause_for_work(WORK_WITHIN).map_err(|error| {
             let why = match error {
                 PauseError::Busy => "a survey or an apply is under way in this member",
                 PauseError::Stuck => "the journal cannot be paused: its disk may hang",
@@ -566,7 +566,7 @@ impl Restore {
         let restored =
             restored_journal::prepare(data_dir, &received.manifest, &copies, &new, &record).map_err(goes_on)?;
         if !pause.never_resume() {
-            let _ = restored_journal::tidy(data_dir);
+            let _ = restored_journal::clean_up(data_dir);
             let problem = format!("building the new journal took more than {} seconds", WORK_WITHIN.as_secs());
             return Err(goes_on(Failure::new(
                 ExitKind::Temporary,
@@ -575,9 +575,9 @@ impl Restore {
             )));
         }
         // From here on the disk differs from what this process knows, so this process must end, even after an error.
-        restored_journal::put_in_place(data_dir).map_err(|failure| (failure, true))?;
+        restored_journal::install(data_dir).map_err(|failure| (failure, true))?;
         tracing::info!(queues = restored.queues, messages = restored.messages, "restored a backup");
-        if let Some(lack) = restored.lack() {
+        if let Some(lack) = restored.describe_missing() {
             tracing::warn!("{lack}");
         }
         restored_journal::clear_away(data_dir);

@@ -8,25 +8,26 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Extension, Router};
 use holdfast_admin::{
-    Bootstrap, Drain, Drained, ErrorBody, ExpectedMembers, Groups, Health, KnownMembers, Password, Replication,
+    Bootstrap, Drain, Drained, ErrorBody, ExpectedMembers, Health, KnownMembers, Password, RaftGroupList, Replication,
     TOKEN_HEADER, Transfer, User, Users, calls,
 };
 use holdfast_engine::admin::{
-    AdminAction, AdminErrorKind, Ask, ExpectedMember, KnownMember, ManagementAction, UserCredentials, UserReport, ask,
+    AdminAction, AdminErrorKind, ExpectedMember, KnownMember, ManagementAction, TypedRequest, UserCredentials,
+    UserReport, typed_request,
 };
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::LinkCommand;
 use serde::de::DeserializeOwned;
 
-use super::dispatch::{Answer, Refusal, Serve, done, reply, surprise};
+use super::dispatch::{CallResult, Refusal, Serve, done, panicked, reply};
 use super::health::with_process;
 use crate::archive::source::Source;
-use crate::backup::received::Received;
+use crate::backup::restore_staging::StagedRestore;
 use crate::config::host_and_port;
 use crate::monitoring::metrics::NodeMetrics;
 use crate::reconfiguration::Reconfiguration;
 use crate::security::passwords;
-use crate::storage::disk_figures::DiskFigures;
+use crate::storage::disk_stats::DiskStats;
 use crate::threads::inbox::Inbox;
 
 /// Default number of groups in an answer.
@@ -40,7 +41,7 @@ pub struct Admin {
 pub(super) type Shared = State<Arc<Admin>>;
 
 /// The routes, for a server that has verified the caller's certificate.
-pub fn router(inbox: Inbox, data_dir: PathBuf, disk: DiskFigures) -> Router {
+pub fn router(inbox: Inbox, data_dir: PathBuf, disk: DiskStats) -> Router {
     let admin = Arc::new(Admin::new(inbox, data_dir));
     Router::new()
         .serve(get_health)
@@ -84,7 +85,7 @@ impl Admin {
         &self.data_dir
     }
 
-    pub(super) async fn ask<A: Ask>(&self, headers: &HeaderMap, ask: A) -> Result<A::Reply, Refusal> {
+    pub(super) async fn ask<A: TypedRequest>(&self, headers: &HeaderMap, ask: A) -> Result<A::Reply, Refusal> {
         match self.inbox.ask(token(headers)?, ask).await {
             Ok(answer) => answer.map_err(Refusal),
             Err(_) => Err(Refusal::new(AdminErrorKind::Unavailable, "this member is stopping", "ask another member")),
@@ -109,14 +110,14 @@ pub(super) fn parse<T: DeserializeOwned>(body: &Bytes) -> Result<T, Refusal> {
 
 async fn get_health(
     State(admin): Shared,
-    Extension(disk): Extension<DiskFigures>,
+    Extension(disk): Extension<DiskStats>,
     metrics: Option<Extension<Arc<NodeMetrics>>>,
     source: Option<Extension<Source>>,
     reconfiguration: Option<Extension<Arc<Reconfiguration>>>,
     headers: HeaderMap,
-) -> Answer<calls::GetHealth> {
+) -> CallResult<calls::GetHealth> {
     let disk = disk.get().await;
-    let health = with_process(admin.ask(&headers, ask::Health {}).await?, env!("CARGO_PKG_VERSION"), disk);
+    let health = with_process(admin.ask(&headers, typed_request::Health {}).await?, env!("CARGO_PKG_VERSION"), disk);
     let identity_providers = metrics.as_ref().map(|it| it.providers.health()).unwrap_or_default();
     let served_certificate = metrics.as_ref().and_then(|it| it.served_certificate.borrow().clone());
     let canary = metrics.and_then(|metrics| Some(metrics.canary.get()?.report()));
@@ -135,16 +136,16 @@ async fn bootstrap(
     source: Option<Extension<Source>>,
     headers: HeaderMap,
     body: Bytes,
-) -> Answer<calls::FoundCluster> {
+) -> CallResult<calls::FoundCluster> {
     let body: Bootstrap = parse(&body)?;
     let data_dir = admin.data_dir().to_owned();
-    let is_restoring = tokio::task::spawn_blocking(move || Received::is_any(&data_dir)).await;
-    if is_restoring.map_err(|_| surprise())? {
+    let is_restoring = tokio::task::spawn_blocking(move || StagedRestore::is_any(&data_dir)).await;
+    if is_restoring.map_err(|_| panicked())? {
         let hint =
             "POST /v1/restore/{backup}/apply founds the cluster out of it; DELETE /v1/restore/{backup} gives it up";
         return Err(Refusal::new(AdminErrorKind::Conflict, "a backup is being restored on this member", hint));
     }
-    super::source::check_founding(source.as_deref(), &admin, &headers).await?;
+    super::archive_source::check_bootstrap(source.as_deref(), &admin, &headers).await?;
     let action = AdminAction::Bootstrap {
         cluster_id: body.cluster_id,
         members: expected(body.members, &[])?,
@@ -165,10 +166,14 @@ pub(super) fn limit_of(query: Option<&str>, default: usize) -> Result<usize, Ref
     }
 }
 
-async fn get_groups(State(admin): Shared, headers: HeaderMap, RawQuery(query): RawQuery) -> Answer<calls::GetGroups> {
+async fn get_groups(
+    State(admin): Shared,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> CallResult<calls::GetGroups> {
     let limit = limit_of(query.as_deref(), GROUPS_LIMIT)?;
-    let groups = admin.ask(&headers, ask::Groups { limit }).await?;
-    reply(Groups { groups })
+    let groups = admin.ask(&headers, typed_request::Groups { limit }).await?;
+    reply(RaftGroupList { groups })
 }
 
 async fn transfer(
@@ -176,7 +181,7 @@ async fn transfer(
     headers: HeaderMap,
     Path(id): Path<String>,
     body: Bytes,
-) -> Answer<calls::TransferLeader> {
+) -> CallResult<calls::TransferLeader> {
     let id = id.parse().map_err(|_| {
         Refusal::new(
             AdminErrorKind::BadRequest,
@@ -185,13 +190,13 @@ async fn transfer(
         )
     })?;
     let body: Transfer = parse(&body)?;
-    admin.ask(&headers, AdminAction::Transfer { group: GroupId(id), to: body.to }).await?;
+    admin.ask(&headers, AdminAction::Transfer { group: RaftGroupId(id), to: body.to }).await?;
     done()
 }
 
-async fn drain_leaders(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::DrainLeaders> {
+async fn drain_leaders(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::DrainLeaders> {
     let body = if body.is_empty() { Drain::default() } else { parse(&body)? };
-    let remaining = admin.ask(&headers, ask::DrainLeaders { deadline_ms: body.deadline_ms }).await?;
+    let remaining = admin.ask(&headers, typed_request::DrainLeaders { deadline_ms: body.deadline_ms }).await?;
     reply(Drained { remaining: remaining as u64 })
 }
 
@@ -200,25 +205,29 @@ async fn put_user(
     headers: HeaderMap,
     Path(name): Path<String>,
     body: Bytes,
-) -> Answer<calls::PutUser> {
+) -> CallResult<calls::PutUser> {
     let body: Password = parse(&body)?;
     admin.ask(&headers, AdminAction::PutUser(credentials(name, body.password).await?)).await?;
     done()
 }
 
-async fn get_users(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetUsers> {
-    let users = admin.ask(&headers, ask::Users {}).await?;
+async fn get_users(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::GetUsers> {
+    let users = admin.ask(&headers, typed_request::Users {}).await?;
     let user = |UserReport { name, tags, vhosts }| User { name, tags, vhosts };
     reply(Users { users: users.into_iter().map(user).collect() })
 }
 
-async fn delete_user(State(admin): Shared, headers: HeaderMap, Path(name): Path<String>) -> Answer<calls::DeleteUser> {
+async fn delete_user(
+    State(admin): Shared,
+    headers: HeaderMap,
+    Path(name): Path<String>,
+) -> CallResult<calls::DeleteUser> {
     admin.ask(&headers, AdminAction::DeleteUser { name }).await?;
     done()
 }
 
-async fn get_members(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetMembers> {
-    let members = admin.ask(&headers, ask::Members {}).await?;
+async fn get_members(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::GetMembers> {
+    let members = admin.ask(&headers, typed_request::Members {}).await?;
     reply(KnownMembers { members })
 }
 
@@ -241,10 +250,10 @@ pub(super) fn expected(
     members.into_iter().map(expected).collect()
 }
 
-async fn put_members(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::PutMembers> {
+async fn put_members(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::PutMembers> {
     let body: ExpectedMembers = parse(&body)?;
     let known = match body.members.iter().any(|member| member.zone.is_none()) {
-        true => admin.ask(&headers, ask::Members {}).await?,
+        true => admin.ask(&headers, typed_request::Members {}).await?,
         false => Vec::new(),
     };
     let members = expected(body.members, &known)?;
@@ -252,7 +261,7 @@ async fn put_members(State(admin): Shared, headers: HeaderMap, body: Bytes) -> A
     done()
 }
 
-async fn put_replication(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::PutReplication> {
+async fn put_replication(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::PutReplication> {
     let body: Replication = parse(&body)?;
     if body == Replication::default() {
         let hint = "send defaultMinInSyncReplicas, defaultReplicationFactor or both";
@@ -271,26 +280,26 @@ async fn remove_member(
     State(admin): Shared,
     headers: HeaderMap,
     Path(name): Path<String>,
-) -> Answer<calls::RemoveMember> {
+) -> CallResult<calls::RemoveMember> {
     admin.ask(&headers, AdminAction::RemoveMember { name }).await?;
     done()
 }
 
-async fn get_rebalance(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetRebalance> {
-    reply(admin.ask(&headers, ask::Rebalance {}).await?)
+async fn get_rebalance(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::GetRebalance> {
+    reply(admin.ask(&headers, typed_request::Rebalance {}).await?)
 }
 
-async fn release_machine_version(State(admin): Shared, headers: HeaderMap) -> Answer<calls::ReleaseMachineVersion> {
+async fn release_machine_version(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::ReleaseMachineVersion> {
     admin.ask(&headers, AdminAction::ReleaseMachineVersion).await?;
     done()
 }
 
-async fn discard_diverged(State(admin): Shared, headers: HeaderMap) -> Answer<calls::DiscardDiverged> {
+async fn discard_diverged(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::DiscardDiverged> {
     admin.ask(&headers, AdminAction::DiscardDiverged).await?;
     done()
 }
 
-async fn resume_links(State(admin): Shared, headers: HeaderMap) -> Answer<calls::ResumeLinks> {
+async fn resume_links(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::ResumeLinks> {
     admin.ask(&headers, AdminAction::Manage(ManagementAction::ChangeLinks(LinkCommand::ResumeRestored))).await?;
     done()
 }
@@ -305,14 +314,14 @@ pub(super) async fn credentials(name: String, password: String) -> Result<UserCr
     match hashed {
         Ok(Ok(password_hash)) => Ok(UserCredentials { name, password_hash }),
         Ok(Err(error)) => Err(Refusal::new(AdminErrorKind::BadRequest, error.to_string(), "choose another password")),
-        Err(_) => Err(surprise()),
+        Err(_) => Err(panicked()),
     }
 }
 
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::storage::disk_figures::Disk;
+    use crate::storage::disk_stats::Disk;
     use crate::threads::inbox::{Arrival, Lanes};
     use holdfast_engine::admin::{AdminError, AdminReply, AdminRequest};
     use http_body_util::BodyExt;
@@ -346,7 +355,7 @@ pub(super) mod tests {
     ) -> (u16, Value, Option<AdminRequest>) {
         let (inbox, lanes) = Inbox::new();
         let asked = tokio::spawn(engine(lanes, answer));
-        let disk = DiskFigures::start(Disk::default).unwrap();
+        let disk = DiskStats::start(Disk::default).unwrap();
         let router = router(inbox, std::env::temp_dir().join("holdfast-no-such-directory"), disk);
         let mut request = Request::builder().method(method).uri(path);
         if let Some(token) = token {

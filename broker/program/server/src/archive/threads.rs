@@ -8,7 +8,7 @@ use holdfast_archive::Salt;
 use holdfast_engine::{ArchiveJob, ArchiveLane, Input};
 use holdfast_journal::EntryReader;
 
-use crate::archive::opener::Opener;
+use crate::archive::lazy_open::Opener;
 use crate::clock::random_u128;
 use crate::config::archive::ArchiveConfig;
 use crate::threads::inbox::{Arrival, Lane};

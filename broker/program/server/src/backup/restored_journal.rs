@@ -11,13 +11,13 @@ use std::path::Path;
 
 use holdfast_engine::backup::{Manifest, MemberEntry};
 use holdfast_engine::identity::Identity;
-use holdfast_journal::{FileSystem, Inspection, Journal, JournalConfig, RealFileSystem, Scrutiny, inspect};
+use holdfast_journal::{FileSystem, Inspection, InspectionDepth, Journal, JournalConfig, RealFileSystem, inspect};
 use holdfast_recovery::restore::{Coverage, HoldCopy, NewCluster, RestoreError, Restored, build, check};
 use serde::{Deserialize, Serialize};
 
-use crate::backup::received::Received;
+use crate::backup::restore_staging::StagedRestore;
 use crate::clock::random_u64;
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 use crate::storage::data_dir::JOURNAL;
 use crate::storage::journal_replacement::replace_journal;
 
@@ -41,7 +41,7 @@ pub struct RestoreRecord {
     pub cluster_id: String,
 }
 
-pub(super) fn trouble(path: &Path, what: &str, error: impl std::fmt::Display) -> Failure {
+pub(super) fn to_failure(path: &Path, what: &str, error: impl std::fmt::Display) -> Failure {
     let problem = format!("{}: {what}: {error}", path.display());
     Failure::new(ExitKind::Io, problem, "check the volume; the directory is unchanged")
 }
@@ -53,9 +53,11 @@ pub(super) fn trouble(path: &Path, what: &str, error: impl std::fmt::Display) ->
 pub(crate) fn record_of(data_dir: &Path) -> Result<Option<RestoreRecord>, Failure> {
     let path = data_dir.join(JOURNAL).join(RECORD);
     match std::fs::read(&path) {
-        Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| trouble(&path, "cannot be read", error)),
+        Ok(bytes) => {
+            serde_json::from_slice(&bytes).map(Some).map_err(|error| to_failure(&path, "cannot be read", error))
+        }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(trouble(&path, "cannot be read", error)),
+        Err(error) => Err(to_failure(&path, "cannot be read", error)),
     }
 }
 
@@ -63,11 +65,11 @@ pub(crate) fn record_of(data_dir: &Path) -> Result<Option<RestoreRecord>, Failur
 ///
 /// # Errors
 /// A disk error.
-pub fn tidy(data_dir: &Path) -> Result<(), Failure> {
+pub fn clean_up(data_dir: &Path) -> Result<(), Failure> {
     for path in [BESIDE, REPLACED].map(|name| data_dir.join(name)) {
         match std::fs::remove_dir_all(&path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                return Err(trouble(&path, "cannot be removed", error));
+                return Err(to_failure(&path, "cannot be removed", error));
             }
             _ => {}
         }
@@ -80,13 +82,14 @@ pub fn tidy(data_dir: &Path) -> Result<(), Failure> {
 ///
 /// # Errors
 /// A disk error.
-pub(crate) fn tidy_at_start(data_dir: &Path, is_blank: bool) -> Result<(), Failure> {
-    tidy(data_dir)?;
+pub(crate) fn clean_up_at_start(data_dir: &Path, is_blank: bool) -> Result<(), Failure> {
+    clean_up(data_dir)?;
     match is_blank {
         true => Ok(()),
         false => {
-            super::from_archive::discard(data_dir)?;
-            Received::remove(data_dir).map_err(|error| trouble(data_dir, "what was received cannot be removed", error))
+            super::restore_from_archive::discard(data_dir)?;
+            StagedRestore::remove(data_dir)
+                .map_err(|error| to_failure(data_dir, "what was received cannot be removed", error))
         }
     }
 }
@@ -94,7 +97,7 @@ pub(crate) fn tidy_at_start(data_dir: &Path, is_blank: bool) -> Result<(), Failu
 /// Call this once the new journal is in use. Removes everything else that the restore has left. After an error, the
 /// next start removes the rest.
 pub(crate) fn clear_away(data_dir: &Path) {
-    if let Err(failure) = tidy_at_start(data_dir, false) {
+    if let Err(failure) = clean_up_at_start(data_dir, false) {
         tracing::warn!("{failure}");
     }
 }
@@ -109,12 +112,12 @@ pub fn refuse_used(data_dir: &Path) -> Result<u64, Failure> {
     if !journal.is_dir() {
         return Ok(0);
     }
-    let files = RealFileSystem::to_read(&journal).map_err(|error| trouble(&journal, "cannot be opened", error))?;
+    let files = RealFileSystem::to_read(&journal).map_err(|error| to_failure(&journal, "cannot be opened", error))?;
     let used = |what: String| {
         let remedy = "a restore takes an empty directory; nothing was changed";
         Failure::new(ExitKind::Data, format!("{} is not empty: {what}", data_dir.display()), remedy)
     };
-    let found: Inspection = inspect(&files, Scrutiny::AsAtStart).map_err(|error| used(error.to_string()))?;
+    let found: Inspection = inspect(&files, InspectionDepth::AsAtStart).map_err(|error| used(error.to_string()))?;
     let identity = found.identity.as_ref().map(|bytes| Identity::decode(bytes)).transpose();
     let identity = identity.map_err(|error| used(error.to_string()))?;
     if let Some(own) = identity.as_ref().and_then(|identity| identity.membership.as_ref()) {
@@ -138,8 +141,8 @@ pub(crate) fn bytes_needed(manifest: &Manifest, members: &[&MemberEntry]) -> u64
 ///
 /// # Errors
 /// The error says how much is needed.
-pub(crate) fn refuse_lack_of_room(dir: &Path, needed: u64) -> Result<(), Failure> {
-    let stat = rustix::fs::statvfs(dir).map_err(|error| trouble(dir, "its free space cannot be read", error))?;
+pub(crate) fn check_free_space(dir: &Path, needed: u64) -> Result<(), Failure> {
+    let stat = rustix::fs::statvfs(dir).map_err(|error| to_failure(dir, "its free space cannot be read", error))?;
     let free = stat.f_bavail * stat.f_frsize;
     if free >= needed {
         return Ok(());
@@ -151,7 +154,7 @@ pub(crate) fn refuse_lack_of_room(dir: &Path, needed: u64) -> Result<(), Failure
     ))
 }
 
-/// Builds the founder's journal beside the empty one, and verifies it. It has no effect before [`put_in_place`].
+/// Builds the founder's journal beside the empty one, and verifies it. It has no effect before [`install`].
 ///
 /// # Errors
 /// After an error, the present journal is unchanged.
@@ -162,12 +165,12 @@ pub fn prepare<F: FileSystem>(
     new: &NewCluster,
     record: &RestoreRecord,
 ) -> Result<Restored, Failure> {
-    tidy(data_dir)?;
+    clean_up(data_dir)?;
     let beside = data_dir.join(BESIDE);
     let made = make(&beside, manifest, copies, new, record);
     if made.is_err() {
         // An unfinished journal is useless, and takes space. If it cannot be removed, the next attempt does it.
-        let _ = tidy(data_dir);
+        let _ = clean_up(data_dir);
     }
     made
 }
@@ -179,10 +182,10 @@ fn make<F: FileSystem>(
     new: &NewCluster,
     record: &RestoreRecord,
 ) -> Result<Restored, Failure> {
-    let files = RealFileSystem::new(beside).map_err(|error| trouble(beside, "cannot be made", error))?;
+    let files = RealFileSystem::new(beside).map_err(|error| to_failure(beside, "cannot be made", error))?;
     let members = copies.iter().map(|copy| copy.member.clone()).collect();
-    refuse_lack_of_room(beside, bytes_needed(manifest, &Coverage::of(manifest).chosen(&members)))?;
-    let nonce = random_u64().map_err(|error| trouble(beside, "no random numbers", error))?;
+    check_free_space(beside, bytes_needed(manifest, &Coverage::of(manifest).chosen(&members)))?;
+    let nonce = random_u64().map_err(|error| to_failure(beside, "no random numbers", error))?;
     let config = JournalConfig { nonce, ..JournalConfig::default() };
     let (mut journal, _) =
         Journal::open(files.clone(), config).map_err(|error| failed(beside, &RestoreError::Journal(error)))?;
@@ -190,14 +193,14 @@ fn make<F: FileSystem>(
     journal.close().map_err(|error| failed(beside, &RestoreError::Journal(error)))?;
     check(&files, manifest, new, &restored.abandoned).map_err(|error| failed(beside, &error))?;
     let path = beside.join(RECORD);
-    let bytes = serde_json::to_vec(record).map_err(|error| trouble(&path, "cannot be written", error))?;
+    let bytes = serde_json::to_vec(record).map_err(|error| to_failure(&path, "cannot be written", error))?;
     let write = || -> std::io::Result<()> {
         let mut file = File::create(&path)?;
         file.write_all(&bytes)?;
         file.sync_all()?;
         File::open(beside)?.sync_all()
     };
-    write().map_err(|error| trouble(&path, "cannot be written", error))?;
+    write().map_err(|error| to_failure(&path, "cannot be written", error))?;
     Ok(restored)
 }
 
@@ -206,7 +209,7 @@ fn failed(beside: &Path, error: &RestoreError) -> Failure {
         RestoreError::Backup(why) => {
             Failure::new(ExitKind::Data, why.clone(), "give a whole copy of another member's hold; nothing was changed")
         }
-        RestoreError::Journal(error) => trouble(beside, "the new journal cannot be written", error),
+        RestoreError::Journal(error) => to_failure(beside, "the new journal cannot be written", error),
         RestoreError::Differs(_) => {
             let remedy = "nothing was changed; if it happens again, report it, with the manifest";
             Failure::new(ExitKind::Internal, error.to_string(), remedy)
@@ -219,6 +222,6 @@ fn failed(beside: &Path, error: &RestoreError) -> Failure {
 ///
 /// # Errors
 /// A disk error.
-pub fn put_in_place(data_dir: &Path) -> Result<(), Failure> {
+pub fn install(data_dir: &Path) -> Result<(), Failure> {
     replace_journal(data_dir, &data_dir.join(BESIDE), &data_dir.join(REPLACED))
 }

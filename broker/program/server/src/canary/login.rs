@@ -1,6 +1,6 @@
 //! The canary's login. Its secret exists only in this process, and it is no user of the cluster.
 
-use holdfast_access::{Identity, LoginAttempt, Rights, Source};
+use holdfast_access::{Identity, LoginAttempt, PermissionSource, Source};
 use holdfast_shovel::client::Credentials;
 use holdfast_shovel::uri::Password;
 use sha2::{Digest, Sha256};
@@ -22,8 +22,8 @@ impl CanaryLogin {
     }
 
     pub(super) fn identity(&self) -> Identity {
-        let rights = Rights::Canary { member: self.queue.clone() };
-        Identity { name: USER.into(), source: Source::Broker, rights, ..Identity::default() }
+        let rights = PermissionSource::Canary { member: self.queue.clone() };
+        Identity { name: USER.into(), source: Source::Broker, permissions: rights, ..Identity::default() }
     }
 
     /// Digests are compared, so that the time reveals nothing about the secret.

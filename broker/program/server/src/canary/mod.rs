@@ -1,12 +1,12 @@
 //! The canary: this member regularly publishes a message with a confirm and consumes it, as a client would.
 //!
 //! - `login`: its secret, and what that permits.
-//! - `listener`: the way to the member's own client listener.
+//! - `connector`: the way to the member's own client listener.
 //! - `probe`: one AMQP session.
 //! - `protocols`: the same in the other protocols.
 //! - `results`: what health and metrics report.
 
-mod listener;
+mod connector;
 mod login;
 mod probe;
 mod protocols;
@@ -16,10 +16,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_engine::admin::{AdminAction, Ask, CanaryNeeds, CanaryReadiness, ask};
+use holdfast_engine::admin::{AdminAction, CanaryNeeds, CanaryReadiness, TypedRequest, typed_request};
 use tokio::time::{sleep, timeout};
 
-pub(crate) use self::listener::Listener;
+pub(crate) use self::connector::Listener;
 pub use self::login::CanaryLogin;
 use self::probe::ProbeError;
 pub(crate) use self::protocols::Target;
@@ -118,7 +118,7 @@ impl Canary {
     }
 
     async fn readiness(&self) -> Result<CanaryReadiness, ProbeError> {
-        self.ask(ask::CanaryReadiness { needs: self.needs() }).await
+        self.ask(typed_request::CanaryReadiness { needs: self.needs() }).await
     }
 
     /// An alarm, a shutdown or a hand-over may have begun during the probe.
@@ -127,7 +127,7 @@ impl Canary {
         readiness.ok().and_then(Result::ok).and_then(excused).unwrap_or(Outcome::Failed(message))
     }
 
-    async fn ask<A: Ask>(&self, ask: A) -> Result<A::Reply, ProbeError> {
+    async fn ask<A: TypedRequest>(&self, ask: A) -> Result<A::Reply, ProbeError> {
         self.inbox.ask(None, ask).await.map_err(|_| ProbeError::Stopping)?.map_err(ProbeError::Refused)
     }
 }
@@ -137,7 +137,7 @@ pub(crate) async fn remove_leftovers(inbox: Inbox) {
     let needs = CanaryNeeds::Nothing;
     loop {
         sleep(LEFTOVERS_POLL).await;
-        match inbox.ask(None, ask::CanaryReadiness { needs }).await {
+        match inbox.ask(None, typed_request::CanaryReadiness { needs }).await {
             Ok(Ok(CanaryReadiness::Ready(_))) | Err(_) => return,
             Ok(Ok(CanaryReadiness::Unprepared)) => drop(inbox.ask(None, AdminAction::PrepareCanary { needs }).await),
             Ok(_) => {}

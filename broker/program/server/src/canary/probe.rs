@@ -9,7 +9,7 @@ use holdfast_queue::meta::CANARY_VHOST;
 use holdfast_shovel::client::{Client, Content, Failure, Incoming, Login};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::listener::Socket;
+use super::connector::Socket;
 use super::{CanaryLogin, Outcome};
 use crate::clock::wall_ms;
 
@@ -54,7 +54,7 @@ pub(super) async fn run(
         heartbeat_s: 0,
         frame_max: 0,
         channel_max: 0,
-        most_message_bytes: 1024,
+        max_message_bytes: 1024,
     };
     let mut session = Session { socket, client: Client::new(login, 0) };
     *awaited = "login";

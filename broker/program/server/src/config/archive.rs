@@ -10,13 +10,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::config::Environment;
-use crate::config::text::{Complaint, Node, without_value};
-use crate::failure::{ExitKind, Failure};
+use crate::config::yaml_errors::{ConfigError, Node, without_value};
+use crate::fatal_error::{ExitKind, Failure};
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
-const MOST_RETENTION_DAYS: u64 = 36_500;
-const MOST_INTERVAL_SECONDS: u64 = 3600;
-const LEAST_BACKLOG_BYTES: u64 = 1 << 20;
+const MAX_RETENTION_DAYS: u64 = 36_500;
+const MAX_INTERVAL_SECONDS: u64 = 3600;
+const MIN_BACKLOG_BYTES: u64 = 1 << 20;
 
 /// What the cluster writes. It must be the same on all members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,24 +92,24 @@ impl ArchiveConfig {
         Self { encryption, ..Self::new(store) }
     }
 
-    pub(super) fn check(&self, keys: &Node) -> Result<(), Complaint> {
+    pub(super) fn check(&self, keys: &Node) -> Result<(), ConfigError> {
         check_store(&self.store, "archive.store", keys)?;
         let within = |key: &str, value: u64, most: u64| match (1..=most).contains(&value) {
             true => Ok(()),
-            false => Err(keys.complaint(
+            false => Err(keys.error_at(
                 key,
                 &format!("{value} is out of range"),
                 &format!("write a number from 1 to {most}"),
             )),
         };
-        within("archive.retentionDays", self.retention_days, MOST_RETENTION_DAYS)?;
-        within("archive.intervalSeconds", self.interval_seconds, MOST_INTERVAL_SECONDS)?;
+        within("archive.retentionDays", self.retention_days, MAX_RETENTION_DAYS)?;
+        within("archive.intervalSeconds", self.interval_seconds, MAX_INTERVAL_SECONDS)?;
         match self.max_backlog {
-            MaxBacklog::Percent(1..=100) | MaxBacklog::Bytes(LEAST_BACKLOG_BYTES..) => Ok(()),
-            _ => Err(keys.complaint(
+            MaxBacklog::Percent(1..=100) | MaxBacklog::Bytes(MIN_BACKLOG_BYTES..) => Ok(()),
+            _ => Err(keys.error_at(
                 "archive.maxBacklog",
                 "is out of range",
-                &format!("write 1% to 100%, or a number of bytes from {LEAST_BACKLOG_BYTES}"),
+                &format!("write 1% to 100%, or a number of bytes from {MIN_BACKLOG_BYTES}"),
             )),
         }
     }
@@ -132,7 +132,7 @@ impl SourceConfig {
         Self { store, encryption, standby: true }
     }
 
-    pub(super) fn check(&self, keys: &Node) -> Result<(), Complaint> {
+    pub(super) fn check(&self, keys: &Node) -> Result<(), ConfigError> {
         check_store(&self.store, "source.store", keys)
     }
 }
@@ -140,7 +140,7 @@ impl SourceConfig {
 /// The sections `archive` and `source` of a process without a configuration file.
 pub fn of_environment(environment: Environment) -> Result<(Option<ArchiveConfig>, Option<SourceConfig>), Failure> {
     let read = || Ok((section_of("HOLDFAST_ARCHIVE", environment)?, section_of("HOLDFAST_SOURCE", environment)?));
-    read().map_err(|it: Complaint| Failure::new(ExitKind::Config, it.problem, it.remedy))
+    read().map_err(|it: ConfigError| Failure::new(ExitKind::Config, it.problem, it.remedy))
 }
 
 /// Reads a section from a variable, in JSON. The operator sets them so, since earlier versions refuse these keys in the
@@ -149,11 +149,11 @@ pub fn of_environment(environment: Environment) -> Result<(Option<ArchiveConfig>
 pub(super) fn section_of<T: DeserializeOwned>(
     variable: &str,
     environment: Environment,
-) -> Result<Option<T>, Complaint> {
+) -> Result<Option<T>, ConfigError> {
     let for_clouds = format!("{variable}_CLOUD");
     let variable: &str = if environment(&for_clouds).is_some() { &for_clouds } else { variable };
     let complaint = |problem: String| {
-        Complaint::new(format!("{variable}: {problem}"), "write the section as JSON, with its keys in the file")
+        ConfigError::new(format!("{variable}: {problem}"), "write the section as JSON, with its keys in the file")
     };
     let read = |name: &str| {
         let value = environment(name).map(|text| serde_json::from_str::<Value>(&text)).transpose();
@@ -170,10 +170,10 @@ pub(super) fn section_of<T: DeserializeOwned>(
         .map_err(|error| complaint(format!("{} (at `{}`)", without_value(&error.inner().to_string()), error.path())))
 }
 
-fn check_store(store: &Settings, key: &str, keys: &Node) -> Result<(), Complaint> {
-    store.check().map_err(|error| keys.complaint(key, &error.to_string(), "correct that key in the file"))?;
+fn check_store(store: &Settings, key: &str, keys: &Node) -> Result<(), ConfigError> {
+    store.check().map_err(|error| keys.error_at(key, &error.to_string(), "correct that key in the file"))?;
     match store.directory().filter(|path| !path.is_absolute()) {
-        Some(_) => Err(keys.complaint(
+        Some(_) => Err(keys.error_at(
             &format!("{key}.url"),
             "is not an absolute path",
             "write a URL such as s3://BUCKET/PREFIX, or a directory such as /var/lib/archive",

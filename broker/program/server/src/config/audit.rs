@@ -3,9 +3,9 @@
 use holdfast_engine::AuditLevel;
 use serde::{Deserialize, Serialize};
 
-use crate::config::text::Complaint;
+use crate::config::yaml_errors::ConfigError;
 use crate::config::{Config, Environment};
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 
 pub const VARIABLE: &str = "HOLDFAST_AUDIT";
 
@@ -21,9 +21,10 @@ impl AuditConfig {
         Self::of_variable(environment).map_err(|it| Failure::new(ExitKind::Config, it.problem, it.remedy))
     }
 
-    pub(super) fn of_variable(environment: Environment) -> Result<Option<Self>, Complaint> {
+    pub(super) fn of_variable(environment: Environment) -> Result<Option<Self>, ConfigError> {
         let level = environment(VARIABLE).map(AuditLevel::try_from).transpose();
-        let level = level.map_err(|problem| Complaint::new(format!("{VARIABLE}: {problem}"), "correct or unset it"))?;
+        let level =
+            level.map_err(|problem| ConfigError::new(format!("{VARIABLE}: {problem}"), "correct or unset it"))?;
         Ok(level.map(|level| Self { level }))
     }
 }

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use holdfast_admin::authentication::{
+use holdfast_admin::authentication_config::{
     Authentication, EXTENDED_VARIABLE, HTTP_TIMEOUT_VARIABLE, HttpBackend, Ldap, Scram, ServiceAccounts, VARIABLE,
 };
 use holdfast_engine::MemberConfig;
 
 use crate::config::archive::section_of;
-use crate::config::text::{Complaint, Node};
+use crate::config::yaml_errors::{ConfigError, Node};
 use crate::config::{Config, Environment};
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 
 /// The section of a member without a file.
 pub fn of_environment(environment: Environment) -> Result<Option<Authentication>, Failure> {
@@ -21,14 +21,14 @@ pub(super) fn checked(
     of_file: Option<Authentication>,
     keys: &Node,
     environment: Environment,
-) -> Result<Option<Authentication>, Complaint> {
+) -> Result<Option<Authentication>, ConfigError> {
     let mut section: Option<Authentication> =
         section_of(EXTENDED_VARIABLE, environment)?.or(section_of(VARIABLE, environment)?).or(of_file);
     if let Some(http) = section.as_mut().and_then(|it| it.http.as_mut()) {
         http.timeout_seconds = section_of(HTTP_TIMEOUT_VARIABLE, environment)?.or(http.timeout_seconds);
     }
     let checked = section.iter().try_for_each(Authentication::check);
-    checked.map(|()| section).map_err(|it| keys.complaint(&it.key, &it.problem, &it.remedy))
+    checked.map(|()| section).map_err(|it| keys.error_at(&it.key, &it.problem, &it.remedy))
 }
 
 pub(super) fn with_every_key() -> Authentication {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::text::{Complaint, Node};
+use crate::config::yaml_errors::{ConfigError, Node};
 use crate::config::{Listen, Listeners};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,15 +21,15 @@ impl Default for CanaryConfig {
 }
 
 impl CanaryConfig {
-    pub(super) fn check(&self, listeners: &Listeners, keys: &Node) -> Result<(), Complaint> {
+    pub(super) fn check(&self, listeners: &Listeners, keys: &Node) -> Result<(), ConfigError> {
         let times =
             [("canary.intervalSeconds", self.interval_seconds), ("canary.timeoutSeconds", self.timeout_seconds)];
         if let Some((key, seconds)) = times.into_iter().find(|(_, seconds)| !(1..=60).contains(seconds)) {
-            return Err(keys.complaint(key, &format!("{seconds} is out of range"), "write a number from 1 to 60"));
+            return Err(keys.error_at(key, &format!("{seconds} is out of range"), "write a number from 1 to 60"));
         }
         if listeners.amqp == Listen::Off && listeners.amqps == Listen::Off {
             let remedy = "turn listeners.amqp or listeners.amqps on, or remove the section";
-            return Err(keys.complaint("canary", "has no listener to probe", remedy));
+            return Err(keys.error_at("canary", "has no listener to probe", remedy));
         }
         Ok(())
     }

@@ -3,8 +3,8 @@
 use holdfast_engine::Compression;
 
 use crate::config::Environment;
-use crate::config::text::Complaint;
-use crate::failure::{ExitKind, Failure};
+use crate::config::yaml_errors::ConfigError;
+use crate::fatal_error::{ExitKind, Failure};
 
 pub const VARIABLE: &str = "HOLDFAST_PEER_COMPRESSION";
 
@@ -12,12 +12,12 @@ pub fn of_environment(environment: Environment) -> Result<Option<Compression>, F
     of_variable(environment).map_err(|it| Failure::new(ExitKind::Config, it.problem, it.remedy))
 }
 
-pub(super) fn of_variable(environment: Environment) -> Result<Option<Compression>, Complaint> {
+pub(super) fn of_variable(environment: Environment) -> Result<Option<Compression>, ConfigError> {
     let Some(text) = environment(VARIABLE) else { return Ok(None) };
     match text.trim().to_ascii_lowercase().as_str() {
         "" => Ok(None),
         "none" => Ok(Some(Compression::None)),
         "zstd" => Ok(Some(Compression::Zstd)),
-        _ => Err(Complaint::new(format!("{VARIABLE}: `{text}` is no known compression"), "set it to none or zstd")),
+        _ => Err(ConfigError::new(format!("{VARIABLE}: `{text}` is no known compression"), "set it to none or zstd")),
     }
 }

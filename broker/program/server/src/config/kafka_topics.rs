@@ -1,17 +1,17 @@
 //! The section `clients.kafkaTopics`: what new Kafka topics get.
 
 use holdfast_engine::TopicDefaults;
-use holdfast_queue::meta::MOST_PARTITIONS;
+use holdfast_queue::meta::MAX_PARTITIONS;
 use serde::{Deserialize, Serialize};
 
 use super::archive::section_of;
-use super::text::Complaint;
+use super::yaml_errors::ConfigError;
 use super::{Config, Environment};
 
 /// Has the section in JSON, and replaces it.
 const VARIABLE: &str = "HOLDFAST_KAFKA_TOPICS";
 /// No larger batch is accepted, whatever its topic allows.
-const MOST_MESSAGE_BYTES: i64 = 16 << 20;
+const MAX_MESSAGE_BYTES: i64 = 16 << 20;
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
@@ -60,16 +60,16 @@ impl KafkaTopics {
         }
     }
 
-    fn check(&self, place: &str) -> Result<(), Complaint> {
+    fn check(&self, place: &str) -> Result<(), ConfigError> {
         let unlimited = "write a limit, or -1 for none";
         for (key, value, range, remedy) in [
-            ("partitions", self.partitions.map(i64::from), 1..=MOST_PARTITIONS as i64, "write 1 to 1000"),
+            ("partitions", self.partitions.map(i64::from), 1..=MAX_PARTITIONS as i64, "write 1 to 1000"),
             ("retentionMs", self.retention_ms, -1..=i64::MAX, unlimited),
             ("retentionBytes", self.retention_bytes, -1..=i64::MAX, unlimited),
-            ("maxMessageBytes", self.max_message_bytes, 1..=MOST_MESSAGE_BYTES, "write 1 to 16777216"),
+            ("maxMessageBytes", self.max_message_bytes, 1..=MAX_MESSAGE_BYTES, "write 1 to 16777216"),
         ] {
             if let Some(value) = value.filter(|value| !range.contains(value)) {
-                return Err(Complaint::new(format!("{place}: {key} cannot be {value}"), remedy));
+                return Err(ConfigError::new(format!("{place}: {key} cannot be {value}"), remedy));
             }
         }
         Ok(())
@@ -81,7 +81,7 @@ impl Config {
         self.clients.as_ref().and_then(|clients| clients.kafka_topics).unwrap_or_default()
     }
 
-    pub(super) fn add_kafka_topics_of(&mut self, environment: Environment) -> Result<(), Complaint> {
+    pub(super) fn add_kafka_topics_of(&mut self, environment: Environment) -> Result<(), ConfigError> {
         match section_of::<KafkaTopics>(VARIABLE, environment)? {
             Some(section) => self.clients.get_or_insert_default().kafka_topics.insert(section).check(VARIABLE),
             None => self.kafka_topics().check("clients.kafkaTopics"),

@@ -6,14 +6,14 @@ use std::num::NonZero;
 use std::sync::Arc;
 
 use holdfast_engine::{Address, ClientIdRule, Listener, OfflineRules, Protocol};
-use holdfast_queue::queue::mqtt::LEAST_BACKLOG_BYTES;
+use holdfast_queue::queue::mqtt::MIN_BACKLOG_BYTES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::config::archive::section_of;
-use crate::config::text::{Complaint, Node};
+use crate::config::yaml_errors::{ConfigError, Node};
 use crate::config::{Config, Environment, Listen};
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 
 /// Has the same keys as the section, in JSON, and overrides them one by one.
 pub const VARIABLE: &str = "HOLDFAST_LISTENERS";
@@ -145,8 +145,8 @@ impl Config {
                 max_clean_session_bytes: config.max_clean_session_bytes.unwrap_or(64 << 20),
                 client_id_rule: config.client_id_must_match,
                 offline: OfflineRules {
-                    most_messages: config.max_offline_messages.map(NonZero::get),
-                    most_bytes: config.max_offline_bytes.map(NonZero::get),
+                    max_messages: config.max_offline_messages.map(NonZero::get),
+                    max_bytes: config.max_offline_bytes.map(NonZero::get),
                     skips_qos_0: config.keep_offline_qos0 == Some(false),
                 },
             });
@@ -156,7 +156,7 @@ impl Config {
     }
 
     /// Listeners of a later release are ignored. The operator reports them, since the health does not list them.
-    pub(super) fn add_extra_listeners_of(&mut self, environment: Environment) -> Result<(), Complaint> {
+    pub(super) fn add_extra_listeners_of(&mut self, environment: Environment) -> Result<(), ConfigError> {
         let mut all: BTreeMap<String, Map<String, Value>> = section_of(VARIABLE, environment)?.unwrap_or_default();
         let additions = all.remove(ADDITIONS).unwrap_or_default();
         for kind in KINDS {
@@ -168,7 +168,7 @@ impl Config {
                     known.clone_from(value);
                 }
             }
-            let wrong = |error| Complaint::new(format!("{VARIABLE}: {}: {error}", kind.key), "correct that key");
+            let wrong = |error| ConfigError::new(format!("{VARIABLE}: {}: {error}", kind.key), "correct that key");
             self.set_listener(kind, serde_json::from_value(merged).map_err(wrong)?);
         }
         Ok(())
@@ -181,34 +181,34 @@ impl Config {
         added.map_err(|it| Failure::new(ExitKind::Config, it.problem, it.remedy))
     }
 
-    fn check_client_id_rule(&self, rule: ClientIdRule, kind: &ListenerKind, keys: &Node) -> Result<(), Complaint> {
+    fn check_client_id_rule(&self, rule: ClientIdRule, kind: &ListenerKind, keys: &Node) -> Result<(), ConfigError> {
         let key = format!("clients.listeners.{}.clientIdMustMatch", kind.key);
         if !matches!(kind.protocol, Protocol::Mqtt | Protocol::WebMqtt) {
-            return Err(keys.complaint(&key, "is only for MQTT", "remove it"));
+            return Err(keys.error_at(&key, "is only for MQTT", "remove it"));
         }
-        let gets_certificates = kind.has_tls && self.client_tls().is_some_and(|tls| tls.authorities().is_some());
+        let gets_certificates = kind.has_tls && self.client_tls().is_some_and(|tls| tls.ca_path().is_some());
         if rule == ClientIdRule::Certificate && !gets_certificates {
             let remedy = "use a listener with TLS, and set clients.tls.ca";
-            return Err(keys.complaint(&key, "is Certificate, but no client is asked for one", remedy));
+            return Err(keys.error_at(&key, "is Certificate, but no client is asked for one", remedy));
         }
         Ok(())
     }
 
-    pub(super) fn check_extra_listeners(&self, keys: &Node) -> Result<(), Complaint> {
+    pub(super) fn check_extra_listeners(&self, keys: &Node) -> Result<(), ConfigError> {
         let is_name =
             |host: &str| !host.is_empty() && host.chars().all(|it| it.is_alphanumeric() || "-._".contains(it));
         for ExtraListener { kind, config, .. } in self.extra_listeners() {
             config.client_id_must_match.map_or(Ok(()), |rule| self.check_client_id_rule(rule, kind, keys))?;
-            if let Some(bytes) = config.max_clean_session_bytes.filter(|bytes| *bytes < LEAST_BACKLOG_BYTES) {
+            if let Some(bytes) = config.max_clean_session_bytes.filter(|bytes| *bytes < MIN_BACKLOG_BYTES) {
                 let key = format!("clients.listeners.{}.maxCleanSessionBytes", kind.key);
-                let remedy = format!("set at least {LEAST_BACKLOG_BYTES}");
-                return Err(keys.complaint(&key, &format!("{bytes} is too small"), &remedy));
+                let remedy = format!("set at least {MIN_BACKLOG_BYTES}");
+                return Err(keys.error_at(&key, &format!("{bytes} is too small"), &remedy));
             }
             if let Some(host) =
                 config.advertised_address.filter(|it| !is_name(it) && it.parse::<std::net::IpAddr>().is_err())
             {
                 let key = format!("clients.listeners.{}.advertisedAddress", kind.key);
-                return Err(keys.complaint(
+                return Err(keys.error_at(
                     &key,
                     &format!("`{host}` is not a host"),
                     "put its port into advertisedPort",
@@ -223,7 +223,7 @@ impl Config {
 mod tests {
     use super::*;
 
-    fn parse(kafka: &str, variable: &str) -> Result<Config, Complaint> {
+    fn parse(kafka: &str, variable: &str) -> Result<Config, ConfigError> {
         let text = "member: {name: m}\ndataDir: /d\nadvertise: {peer: 'm:1'}\ntls: {ca: a, cert: c, key: k}\n";
         let text = format!("{text}clients: {{listeners: {{kafka: {{{kafka}}}}}}}");
         Config::parse(&text, &|key| (key == VARIABLE).then(|| variable.to_owned()))

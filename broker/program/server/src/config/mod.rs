@@ -18,10 +18,10 @@ pub mod canary;
 pub mod compression;
 pub mod kafka_topics;
 pub mod listeners;
-pub(crate) mod live;
-pub mod proxies;
+pub mod proxy_protocol;
+pub(crate) mod reloadable;
 pub mod shovels;
-mod text;
+mod yaml_errors;
 
 pub use holdfast_store::text_file;
 
@@ -32,10 +32,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use holdfast_admin::LiveLimits;
-use holdfast_admin::authentication::Authentication;
+use holdfast_admin::authentication_config::Authentication;
 use holdfast_engine::CertificateUsers;
 use holdfast_engine::Compression;
-use holdfast_engine::MOST_WORKERS;
+use holdfast_engine::MAX_WORKERS;
 use serde::de::value::MapDeserializer;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -43,8 +43,8 @@ use serde_json::Value;
 use crate::config::archive::{ArchiveConfig, SourceConfig};
 use crate::config::canary::CanaryConfig;
 use crate::config::shovels::ShovelsConfig;
-use crate::config::text::{Complaint, Node};
-use crate::failure::{ExitKind, Failure};
+use crate::config::yaml_errors::{ConfigError, Node};
+use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::logging::LogLevel;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -190,7 +190,7 @@ pub struct ClientsConfig {
     #[serde(deserialize_with = "section", skip_serializing_if = "BTreeMap::is_empty")]
     pub listeners: BTreeMap<String, listeners::ListenerConfig>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub proxy_protocol: Option<proxies::Proxies>,
+    pub proxy_protocol: Option<proxy_protocol::Proxies>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kafka_topics: Option<kafka_topics::KafkaTopics>,
 }
@@ -222,7 +222,7 @@ impl ClientTls {
     }
 
     /// The file of the authorities, unless clients are not asked for a certificate.
-    pub fn authorities(&self) -> Option<&Path> {
+    pub fn ca_path(&self) -> Option<&Path> {
         self.ca.as_deref().filter(|_| self.login != Some(CertificateLogin::Off))
     }
 
@@ -433,17 +433,17 @@ impl Config {
                 "check the path given with --config, and that this user may read the file",
             )
         })?;
-        let text =
-            text_file::decode(&bytes).map_err(|problem| Complaint::new(problem.to_string(), "save the file as UTF-8"));
+        let text = text_file::decode(&bytes)
+            .map_err(|problem| ConfigError::new(problem.to_string(), "save the file as UTF-8"));
         text.and_then(|text| Self::parse_with(&text, environment, limits)).map_err(|complaint| complaint.of_file(path))
     }
 
     #[cfg(test)]
-    fn parse(text: &str, environment: Environment) -> Result<Self, Complaint> {
+    fn parse(text: &str, environment: Environment) -> Result<Self, ConfigError> {
         Self::parse_with(text, environment, None)
     }
 
-    fn parse_with(text: &str, environment: Environment, limits: Option<LiveLimits>) -> Result<Self, Complaint> {
+    fn parse_with(text: &str, environment: Environment, limits: Option<LiveLimits>) -> Result<Self, ConfigError> {
         let known = every_key();
         let keys = Node::of(text, &known)?;
         let mut config: Self = keys.read(text, &known)?;
@@ -457,7 +457,8 @@ impl Config {
         }
         if let Some(text) = environment("HOLDFAST_AVOID_SLOW_MEMBERS") {
             let problem = format!("HOLDFAST_AVOID_SLOW_MEMBERS: `{text}` is not a boolean");
-            config.avoid_slow_members = Some(text.parse().map_err(|_| Complaint::new(problem, "write true or false"))?);
+            config.avoid_slow_members =
+                Some(text.parse().map_err(|_| ConfigError::new(problem, "write true or false"))?);
         }
         config.add_listeners_of(environment)?;
         config.add_extra_listeners_of(environment)?;
@@ -480,12 +481,12 @@ impl Config {
 
     /// Adds listeners and certificates from environment variables, unless the file has them. The operator sets them as
     /// variables, since members of an earlier version refuse a file with unknown keys.
-    fn add_listeners_of(&mut self, environment: Environment) -> Result<(), Complaint> {
+    fn add_listeners_of(&mut self, environment: Environment) -> Result<(), ConfigError> {
         let listen = |name: &str| match environment(name) {
             None => Ok(Listen::Off),
             Some(address) => match address.parse() {
                 Ok(address) => Ok(Listen::At(address)),
-                Err(_) => Err(Complaint::new(
+                Err(_) => Err(ConfigError::new(
                     format!("{name}: `{address}` is not an address with a port"),
                     "write an address such as [::]:15672",
                 )),
@@ -505,14 +506,14 @@ impl Config {
         if let Some(login) = environment("HOLDFAST_CERTIFICATE_LOGIN") {
             let login = serde_json::from_value(Value::String(login.to_lowercase())).map_err(|_| {
                 let problem = format!("HOLDFAST_CERTIFICATE_LOGIN: `{login}` is not known");
-                Complaint::new(problem, "write off, optional or required")
+                ConfigError::new(problem, "write off, optional or required")
             })?;
             let of_member = ClientTls::new(self.tls.cert.clone(), self.tls.key.clone());
             let tls = self.clients.get_or_insert_default().tls.get_or_insert(of_member);
             tls.login = Some(login);
             if let Some(part) = environment("HOLDFAST_CERTIFICATE_LOGIN_FROM") {
                 tls.login_from = serde_json::from_value(Value::String(part)).map_err(|error| {
-                    Complaint::new(format!("HOLDFAST_CERTIFICATE_LOGIN_FROM: {error}"), "write one of those")
+                    ConfigError::new(format!("HOLDFAST_CERTIFICATE_LOGIN_FROM: {error}"), "write one of those")
                 })?;
             }
             tls.ca = environment("HOLDFAST_CLIENT_AUTHORITIES").map(PathBuf::from).or(tls.ca.take());
@@ -522,19 +523,19 @@ impl Config {
     }
 
     /// Takes `limits.queues` from a variable, unless the file has it. The reason is the same as for listeners.
-    fn add_queue_limit_of(&mut self, environment: Environment) -> Result<(), Complaint> {
+    fn add_queue_limit_of(&mut self, environment: Environment) -> Result<(), ConfigError> {
         let Some(text) = environment("HOLDFAST_QUEUE_LIMIT") else { return Ok(()) };
         let most = text.trim().parse().ok().filter(|most| *most > 0).ok_or_else(|| {
-            Complaint::new(format!("HOLDFAST_QUEUE_LIMIT: `{text}` is no number of queues"), "write a number above 0")
+            ConfigError::new(format!("HOLDFAST_QUEUE_LIMIT: `{text}` is no number of queues"), "write a number above 0")
         })?;
         self.limits.queues.get_or_insert(most);
         Ok(())
     }
 
-    fn check(&self, keys: &Node, name_from: &str) -> Result<(), Complaint> {
+    fn check(&self, keys: &Node, name_from: &str) -> Result<(), ConfigError> {
         let need = |ok: bool, key: &str, problem: &str, remedy: &str| match ok {
             true => Ok(()),
-            false => Err(keys.complaint(key, problem, remedy)),
+            false => Err(keys.error_at(key, problem, remedy)),
         };
         let name = &self.member.name;
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
@@ -593,10 +594,10 @@ impl Config {
             "write a number of bytes, or leave the key out",
         )?;
         need(
-            self.limits.workers.is_none_or(|workers| (1..=MOST_WORKERS).contains(&workers)),
+            self.limits.workers.is_none_or(|workers| (1..=MAX_WORKERS).contains(&workers)),
             "limits.workers",
             "is out of range",
-            &format!("write a number from 1 to {MOST_WORKERS}, or leave the key out"),
+            &format!("write a number from 1 to {MAX_WORKERS}, or leave the key out"),
         )?;
         need(
             (1..=1 << 20).contains(&self.limits.copy_mib_per_second),
@@ -677,7 +678,7 @@ fn every_key() -> Value {
             anonymous_password: Some(String::new()),
             listeners: listeners::with_every_key(),
             kafka_topics: Some(kafka_topics::KafkaTopics::with_every_key()),
-            proxy_protocol: Some(proxies::Proxies::default()),
+            proxy_protocol: Some(proxy_protocol::Proxies::default()),
         }),
         authentication: Some(authentication::with_every_key()),
         archive: Some(ArchiveConfig::with_every_key()),
@@ -865,7 +866,7 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
         let with =
             |keys: &str| Config::parse(&format!("{GOOD}clients: {{tls: {{cert: c, key: k, {keys}}}}}"), &nothing);
         assert_eq!(with("ca: a").unwrap().client_tls().unwrap().users(), CertificateUsers::WithoutPassword);
-        assert_eq!(with("ca: a, login: off").unwrap().client_tls().unwrap().authorities(), None);
+        assert_eq!(with("ca: a, login: off").unwrap().client_tls().unwrap().ca_path(), None);
         assert!(with("login: optional, defaultUser: u").unwrap_err().problem.starts_with("clients.tls.ca: missing"));
         assert!(with("ca: a, login: required").unwrap_err().problem.starts_with("clients.tls.defaultUser: missing"));
 
@@ -877,7 +878,7 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
         };
         let config = Config::parse(GOOD, &environment).unwrap();
         let tls = config.client_tls().unwrap();
-        assert_eq!((&tls.cert, tls.authorities()), (&config.tls.cert, Some(Path::new("/logins/ca.crt"))));
+        assert_eq!((&tls.cert, tls.ca_path()), (&config.tls.cert, Some(Path::new("/logins/ca.crt"))));
         assert_eq!(tls.login, Some(CertificateLogin::Required));
         assert_eq!(tls.users(), CertificateUsers::AllBut("holdfast".into()));
     }
@@ -949,7 +950,8 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
             let complaint = Config::parse(&format!("{GOOD}{more}"), &nothing).unwrap_err();
             assert_eq!(complaint.line, line, "{more}: {complaint}");
         }
-        let failure = Complaint { line: Some(8), ..Complaint::new("is 0", "write more") }.of_file(Path::new("/c.yaml"));
+        let failure =
+            ConfigError { line: Some(8), ..ConfigError::new("is 0", "write more") }.of_file(Path::new("/c.yaml"));
         assert_eq!(failure.problem, "/c.yaml, line 8: is 0");
     }
 

@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
-use holdfast_shovel::guard::{BadRule, Guard, Rule};
+use holdfast_shovel::egress_guard::{BadRule, Guard, Rule};
 use serde::{Deserialize, Serialize};
 
 use crate::config::archive::section_of;
-use crate::config::text::{Complaint, Node};
+use crate::config::yaml_errors::{ConfigError, Node};
 use crate::config::{Config, Environment, Listen};
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 
 const VARIABLE: &str = "HOLDFAST_SHOVELS";
 /// Where the operator mounts the Secrets.
@@ -37,7 +37,7 @@ impl ShovelsConfig {
     }
 
     /// Adds what the variable has to the section of the file.
-    pub(super) fn with_variable(file: Option<Self>, environment: Environment) -> Result<Option<Self>, Complaint> {
+    pub(super) fn with_variable(file: Option<Self>, environment: Environment) -> Result<Option<Self>, ConfigError> {
         let Some(more) = section_of::<Self>(VARIABLE, environment)? else { return Ok(file) };
         let file = file.unwrap_or_default();
         Ok(Some(Self {
@@ -51,17 +51,17 @@ impl ShovelsConfig {
         Self { secrets_path: Some(PathBuf::new()), ..Self::default() }
     }
 
-    pub(super) fn check(&self, keys: &Node) -> Result<(), Complaint> {
+    pub(super) fn check(&self, keys: &Node) -> Result<(), ConfigError> {
         if let Some(error) = self.allow.iter().find_map(|entry| entry.parse::<Rule>().err()) {
-            return Err(keys.complaint("shovels.allow", &error.to_string(), BadRule::ADVICE));
+            return Err(keys.error_at("shovels.allow", &error.to_string(), BadRule::ADVICE));
         }
         if let Some(name) = self.secret_names.iter().find(|it| it.is_empty() || it.starts_with('.') || it.contains('/'))
         {
             let remedy = "write the name of a folder in shovels.secretsPath";
-            return Err(keys.complaint("shovels.secretNames", &format!("`{name}` is not a name"), remedy));
+            return Err(keys.error_at("shovels.secretNames", &format!("`{name}` is not a name"), remedy));
         }
         match self.secrets_path.as_ref().filter(|path| !path.is_absolute()) {
-            Some(path) => Err(keys.complaint(
+            Some(path) => Err(keys.error_at(
                 "shovels.secretsPath",
                 &format!("`{}` is not an absolute path", path.display()),
                 &format!("write a directory such as {SECRETS_PATH}"),
@@ -96,7 +96,7 @@ impl Config {
 mod tests {
     use super::*;
 
-    fn parse(more: &str, variable: Option<&str>) -> Result<Config, Complaint> {
+    fn parse(more: &str, variable: Option<&str>) -> Result<Config, ConfigError> {
         let text = "member: {name: m}\ndataDir: /d\nadvertise: {peer: 'm:1'}\ntls: {ca: a, cert: c, key: k}\n";
         Config::parse(&format!("{text}{more}\n"), &|key| variable.filter(|_| key == VARIABLE).map(Into::into))
     }

@@ -10,12 +10,12 @@ use prometheus_client::metrics::counter::Counter;
 use serde::Serialize;
 
 use crate::config::Config;
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::log_output::Backlog;
 
-const MOST_WAITING_BYTES: usize = 8 << 20;
+const MAX_WAITING_BYTES: usize = 8 << 20;
 /// A longer text is cut.
-const MOST_TEXT_BYTES: usize = 4 << 10;
+const MAX_TEXT_BYTES: usize = 4 << 10;
 
 pub(super) static DROPPED_LINES: LazyLock<Counter> = LazyLock::new(Counter::default);
 static IS_ON: AtomicBool = AtomicBool::new(false);
@@ -87,7 +87,7 @@ impl AuditLog {
 
     fn write(&self, record: AuditRecord) {
         // Anybody can cause refusals. They must not crowd out the changes.
-        let room = MOST_WAITING_BYTES / if record.outcome == AuditOutcome::Denied { 2 } else { 1 };
+        let room = MAX_WAITING_BYTES / if record.outcome == AuditOutcome::Denied { 2 } else { 1 };
         let dropped = self.unreported.swap(0, Ordering::Relaxed);
         if !self.backlog.offer(self.line(record, dropped).into_bytes(), room) {
             self.count_dropped(dropped);
@@ -105,8 +105,8 @@ impl AuditLog {
             record.user = "(a token)".into();
         }
         for text in [&mut record.user, &mut record.vhost, &mut record.object, &mut record.detail] {
-            if text.len() > MOST_TEXT_BYTES {
-                text.replace_range(text.floor_char_boundary(MOST_TEXT_BYTES).., "…");
+            if text.len() > MAX_TEXT_BYTES {
+                text.replace_range(text.floor_char_boundary(MAX_TEXT_BYTES).., "…");
             }
         }
         let (time, dropped) = (format!("{:.3}", jiff::Timestamp::now()), (dropped > 0).then_some(dropped));
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn refusals_leave_room_for_changes_and_dropped_lines_are_reported() {
         let log: &AuditLog = Box::leak(Box::new(AuditLog::new("m")));
-        assert!(log.backlog.offer(vec![b' '; MOST_WAITING_BYTES / 2], usize::MAX));
+        assert!(log.backlog.offer(vec![b' '; MAX_WAITING_BYTES / 2], usize::MAX));
         for outcome in [AuditOutcome::Denied, AuditOutcome::Denied, AuditOutcome::Success] {
             log.write(AuditRecord { outcome, ..AuditRecord::default() });
         }

@@ -11,7 +11,7 @@ use holdfast_access::{Identity, LoginRefusal};
 use holdfast_engine::{AuditOutcome, AuditRecord};
 
 use crate::monitoring::audit;
-use crate::network::http_server::Visitor;
+use crate::network::http_server::HttpConnection;
 
 /// An extension of each request while the audit log is on.
 #[derive(Clone)]
@@ -86,7 +86,7 @@ async fn audited(prefix: &str, caller: Option<Identity>, request: Request, next:
         _ => (path, false),
     };
     let record = AuditRecord {
-        address: parts.extensions.get::<Visitor>().map(|visitor| visitor.from.to_string()).unwrap_or_default(),
+        address: parts.extensions.get::<HttpConnection>().map(|visitor| visitor.from.to_string()).unwrap_or_default(),
         protocol: "HTTP",
         action: match parts.method {
             Method::GET | Method::HEAD => "http.get",

@@ -3,8 +3,8 @@
 
 use std::fmt::{self, Write};
 
-use holdfast_engine::admin::{LinkSums, OwnLink};
-use holdfast_shovel::plan::{LinkKind, LinkName};
+use holdfast_engine::admin::{LinkTotals, OwnLink};
+use holdfast_shovel::link_config::{LinkKind, LinkName};
 use holdfast_shovel::status::{State, Status};
 
 use crate::monitoring::queue_metrics::escaped;
@@ -13,15 +13,15 @@ use crate::monitoring::queue_metrics::escaped;
 pub const FAMILY: &str = "link_metrics";
 
 /// One of RabbitMQ's states, and those that it stands for.
-type Their = (&'static str, &'static [State]);
+type RabbitmqState = (&'static str, &'static [State]);
 
 const CONNECTED: &[State] = &[State::Running, State::Blocked];
-const OF_SHOVELS: &[Their] = &[
+const OF_SHOVELS: &[RabbitmqState] = &[
     ("starting", &[State::Starting]),
     ("running", CONNECTED),
     ("terminated", &[State::Down, State::Paused, State::Ended]),
 ];
-const OF_FEDERATION: &[Their] = &[
+const OF_FEDERATION: &[RabbitmqState] = &[
     ("starting", &[State::Starting]),
     ("running", CONNECTED),
     ("error", &[State::Down]),
@@ -32,10 +32,10 @@ pub(super) fn describe(out: &mut String, name: &str, kind: &str, help: &str) -> 
     writeln!(out, "# HELP {name} {help}.\n# TYPE {name} {kind}")
 }
 
-pub fn write_sums(out: &mut String, sums: &LinkSums) -> fmt::Result {
+pub fn write_sums(out: &mut String, sums: &LinkTotals) -> fmt::Result {
     describe(out, "holdfast_links", "gauge", "Shovels and federation links that this member has to run")?;
-    for (kind, counts) in LinkSums::KINDS.iter().zip(sums.by_state) {
-        for ((_, state), count) in LinkSums::STATES.iter().zip(counts) {
+    for (kind, counts) in LinkTotals::KINDS.iter().zip(sums.by_state) {
+        for ((_, state), count) in LinkTotals::STATES.iter().zip(counts) {
             writeln!(out, "holdfast_links{{kind=\"{kind}\",state=\"{state}\"}} {count}")?;
         }
     }
@@ -56,7 +56,7 @@ pub fn write_sums(out: &mut String, sums: &LinkSums) -> fmt::Result {
     ] {
         describe(out, name, "gauge", help)?;
         for (status, states) in theirs {
-            let counts = kinds.iter().flat_map(|kind| states.iter().map(|it| kind[LinkSums::place_of_state(*it)]));
+            let counts = kinds.iter().flat_map(|kind| states.iter().map(|it| kind[LinkTotals::place_of_state(*it)]));
             writeln!(out, "{name}{{status=\"{status}\"}} {}", counts.sum::<u64>())?;
         }
     }
@@ -70,7 +70,7 @@ fn labels(LinkName { vhost, name, kind }: &LinkName) -> String {
             (escaped(local), escaped(upstream))
         }
     };
-    let (vhost, name, kind) = (escaped(vhost), escaped(name), LinkSums::KINDS[LinkSums::place_of_kind(kind)]);
+    let (vhost, name, kind) = (escaped(vhost), escaped(name), LinkTotals::KINDS[LinkTotals::place_of_kind(kind)]);
     format!("vhost=\"{vhost}\",name=\"{name}\",kind=\"{kind}\",resource=\"{local}\",upstream_resource=\"{upstream}\"")
 }
 
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn links_are_counted_by_our_states_and_by_rabbitmqs() {
-        let mut sums = LinkSums::default();
+        let mut sums = LinkTotals::default();
         [State::Running, State::Blocked, State::Down].into_iter().for_each(|state| sums.add(&LinkKind::Shovel, state));
         sums.add(&queue("q"), State::Down);
         sums.counts.duplicates = 7;

@@ -12,7 +12,7 @@ use prometheus_client::metrics::counter::Counter;
 /// has caught up.
 const LINE_WITHIN: Duration = Duration::from_millis(50);
 const FLUSH_WITHIN: Duration = Duration::from_secs(2);
-const MOST_WAITING_BYTES: usize = 1 << 20;
+const MAX_WAITING_BYTES: usize = 1 << 20;
 
 pub(super) static DROPPED_LINES: LazyLock<Counter> = LazyLock::new(Counter::default);
 static STDERR: Backlog = Backlog::new();
@@ -74,7 +74,7 @@ impl Backlog {
 
     fn push(&self, line: &[u8]) {
         let mut waiting = self.lock();
-        if waiting.bytes >= MOST_WAITING_BYTES {
+        if waiting.bytes >= MAX_WAITING_BYTES {
             DROPPED_LINES.inc();
             return;
         }
@@ -86,10 +86,10 @@ impl Backlog {
         }
     }
 
-    /// Never waits. Returns false, and drops the line, if `most_bytes` are waiting already.
-    pub(super) fn offer(&self, line: Vec<u8>, most_bytes: usize) -> bool {
+    /// Never waits. Returns false, and drops the line, if `max_bytes` are waiting already.
+    pub(super) fn offer(&self, line: Vec<u8>, max_bytes: usize) -> bool {
         let mut waiting = self.lock();
-        let has_room = waiting.bytes < most_bytes;
+        let has_room = waiting.bytes < max_bytes;
         if has_room {
             waiting.bytes += line.len();
             waiting.lines.push_back(line);
@@ -102,8 +102,8 @@ impl Backlog {
         self.wait_until_written(self.lock(), FLUSH_WITHIN);
     }
 
-    fn wait_until_written(&self, waiting: MutexGuard<'_, Waiting>, patience: Duration) {
-        if let Ok((mut waiting, _)) = self.changed.wait_timeout_while(waiting, patience, |it| it.bytes > 0) {
+    fn wait_until_written(&self, waiting: MutexGuard<'_, Waiting>, timeout: Duration) {
+        if let Ok((mut waiting, _)) = self.changed.wait_timeout_while(waiting, timeout, |it| it.bytes > 0) {
             waiting.is_behind = waiting.bytes > 0;
         }
     }
@@ -137,6 +137,6 @@ mod tests {
         for _ in 0..1030 {
             backlog.push(&[b'x'; 1024]);
         }
-        assert_eq!((backlog.lock().bytes, DROPPED_LINES.get()), (MOST_WAITING_BYTES, 6));
+        assert_eq!((backlog.lock().bytes, DROPPED_LINES.get()), (MAX_WAITING_BYTES, 6));
     }
 }

@@ -63,7 +63,7 @@ fn filter(directives: Option<&str>, level: &str) -> EnvFilter {
 }
 
 /// Logs a panic in one line if it affects only one replica. The engine then logs how it reacts.
-pub fn tell_of_guarded_panics() {
+pub fn log_guarded_panics() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if !holdfast_engine::is_guarded() {

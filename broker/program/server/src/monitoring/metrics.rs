@@ -9,8 +9,8 @@ use std::time::Instant;
 use crate::RABBITMQ_VERSION;
 use crate::monitoring::log_output::DROPPED_LINES;
 use crate::security::providers::status::ProviderStatus;
-use crate::storage::measured_files::DiskMeter;
-use holdfast_engine::{Metrics, PeerTraffic, Sizes};
+use crate::storage::disk_metrics::DiskMeter;
+use holdfast_engine::{MessageSizeHistogram, Metrics, PeerTraffic};
 use holdfast_journal::Usage;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text::encode, text::encode_registry};
@@ -38,7 +38,7 @@ pub struct NodeMetrics {
     /// Time from when the core hands over a batch until its write begins, in seconds.
     pub journal_wait_seconds: Histogram,
     /// Time that the journal's thread needs between two writes, in seconds.
-    pub journal_upkeep_seconds: Histogram,
+    pub journal_maintenance_seconds: Histogram,
     /// Time from the end of a write until the core handles the report, in seconds.
     pub journal_report_seconds: Histogram,
     /// Disk operations of the journal, on all of its threads.
@@ -86,7 +86,7 @@ impl NodeMetrics {
             sync_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
             sync_batches: Histogram::new(exponential_buckets(1.0, 2.0, 8)),
             journal_wait_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
-            journal_upkeep_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
+            journal_maintenance_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
             journal_report_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
             disk: DiskMeter::default(),
             round_seconds: Histogram::new(exponential_buckets(0.000_01, 4.0, 10)),
@@ -198,7 +198,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
         ("holdfast_journal_wait", "From handing a batch over to the begin of its write", &m.journal_wait_seconds),
         ("holdfast_journal_sync", "One write and fdatasync of everything that had arrived", &m.sync_seconds),
         ("holdfast_journal_report", "From the end of a write until the core hears of it", &m.journal_report_seconds),
-        ("holdfast_journal_upkeep", "What the journal does between two writes", &m.journal_upkeep_seconds),
+        ("holdfast_journal_upkeep", "What the journal does between two writes", &m.journal_maintenance_seconds),
         ("holdfast_core_round", "Handling all waiting inputs and their outputs once", &m.round_seconds),
         ("holdfast_disk_sync", "Each fdatasync of a file, of the log and all others", &m.disk.sync_seconds),
         ("holdfast_disk_directory_sync", "Each fsync of the data directory", &m.disk.directory_sync_seconds),
@@ -262,13 +262,14 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
 /// The last line of the format.
 pub const END: &str = "# EOF";
 
-fn write_sizes(out: &mut String, sizes: &Sizes) -> fmt::Result {
+fn write_sizes(out: &mut String, sizes: &MessageSizeHistogram) -> fmt::Result {
     let name = "rabbitmq_message_size_bytes";
     writeln!(out, "# HELP {name} Size of messages received from publishers.\n# TYPE {name} histogram")?;
     let mut sum = 0;
     for (place, count) in sizes.counts.iter().enumerate() {
         sum += count;
-        let limit = Sizes::LIMITS.get(place).map_or_else(|| "+Inf".to_owned(), |limit| bucket_end(*limit));
+        let limit =
+            MessageSizeHistogram::LIMITS.get(place).map_or_else(|| "+Inf".to_owned(), |limit| bucket_end(*limit));
         writeln!(out, "{name}_bucket{{le=\"{limit}\"}} {sum}")?;
     }
     writeln!(out, "{name}_count {sum}\n{name}_sum {}", sizes.bytes)
@@ -583,12 +584,12 @@ impl Snapshot {
                 "Replicas of which records were found to be damaged while they ran",
                 e.journal_damages,
             ),
-            ("holdfast_journal_mended", "Entries that the disk had lost and peers gave back", e.journal_mended),
+            ("holdfast_journal_mended", "Entries that the disk had lost and peers gave back", e.journal_repaired),
             ("holdfast_repacked_bytes", "Old messages written again to free their log entries", e.repacked_bytes),
             (
                 "holdfast_replicas_mended",
                 "Replicas that had lost records and have them again, from peers",
-                e.replicas_mended,
+                e.replicas_repaired,
             ),
             (
                 "holdfast_replicas_panicked",

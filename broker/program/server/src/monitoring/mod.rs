@@ -13,8 +13,8 @@ mod peer_metrics;
 pub(crate) mod probes;
 pub(crate) mod queue_metrics;
 mod quota_metrics;
-pub(crate) mod startup;
+pub(crate) mod resource_usage;
+pub(crate) mod startup_progress;
 mod stream_metrics;
-pub(crate) mod usage;
 
 pub use memory::limit_bytes as memory_limit_bytes;

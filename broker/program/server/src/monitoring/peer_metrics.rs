@@ -2,12 +2,12 @@
 
 use std::fmt::{self, Write};
 
-use holdfast_engine::{PeerTraffic, Savings};
+use holdfast_engine::{PeerTraffic, TrafficSavings};
 
 use crate::monitoring::link_metrics::describe;
 use crate::monitoring::queue_metrics::escaped;
 
-pub fn write(out: &mut String, peers: &[PeerTraffic], savings: &Savings) -> fmt::Result {
+pub fn write(out: &mut String, peers: &[PeerTraffic], savings: &TrafficSavings) -> fmt::Result {
     let name = "holdfast_peer_sent_bytes";
     describe(out, name, "counter", "Sent to another member, after compression")?;
     for PeerTraffic { peer, from_zone, to_zone, sent_bytes } in peers {
@@ -44,7 +44,7 @@ mod tests {
             sent_bytes: 5,
         };
         let savings =
-            Savings { local_delivery_bytes: 1, pack_bytes: 2, compression_bytes: 3, local_delivery_misses: 4 };
+            TrafficSavings { local_delivery_bytes: 1, pack_bytes: 2, compression_bytes: 3, local_delivery_misses: 4 };
         let mut text = String::new();
         write(&mut text, &[to("m1", "a"), to("m2", "b\"")], &savings).unwrap();
         let expected = [

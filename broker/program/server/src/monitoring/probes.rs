@@ -12,7 +12,7 @@ use axum::routing::get;
 use crate::clock::Clock;
 use crate::monitoring::metrics::{self, Endpoint, NodeMetrics};
 use crate::monitoring::quota_metrics;
-use crate::storage::disk_figures::DiskFigures;
+use crate::storage::disk_stats::DiskStats;
 use crate::threads::inbox::Inbox;
 
 /// A core thread that finishes no round for this long hangs, and the process should be restarted.
@@ -22,10 +22,10 @@ struct Probes {
     inbox: Inbox,
     metrics: Arc<NodeMetrics>,
     clock: Clock,
-    disk: DiskFigures,
+    disk: DiskStats,
 }
 
-pub fn router(inbox: Inbox, metrics: Arc<NodeMetrics>, clock: Clock, disk: DiskFigures) -> Router {
+pub fn router(inbox: Inbox, metrics: Arc<NodeMetrics>, clock: Clock, disk: DiskStats) -> Router {
     Router::new()
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
@@ -75,7 +75,7 @@ mod tests {
     /// Regression: the thread that serves these requests waited for the disk. While the disk hung, none was answered.
     #[tokio::test]
     async fn probes_and_metrics_answer_while_the_disk_and_the_core_hang() {
-        let disk = DiskFigures::start(|| {
+        let disk = DiskStats::start(|| {
             loop {
                 std::thread::park();
             }

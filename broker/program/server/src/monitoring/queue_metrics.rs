@@ -11,31 +11,31 @@ use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{OwnLink, OwnQueue};
 use tokio::sync::Semaphore;
 
 use crate::monitoring::metrics::{END, Endpoint, NodeMetrics, render, render_identity};
 use crate::monitoring::{link_metrics, stream_metrics};
-use crate::storage::disk_figures::DiskFigures;
+use crate::storage::disk_stats::DiskStats;
 use crate::threads::inbox::Inbox;
 use crate::threads::runtimes::long_work;
 
 /// How many scrapes have the figures of all queues in memory at the same time. Further ones wait.
 const AT_A_TIME: usize = 2;
 
-struct Asked {
+struct ScrapeState {
     inbox: Inbox,
     metrics: Arc<NodeMetrics>,
-    disk: DiskFigures,
-    room: Semaphore,
+    disk: DiskStats,
+    permits: Semaphore,
 }
 
-pub fn router(inbox: Inbox, metrics: Arc<NodeMetrics>, disk: DiskFigures) -> Router {
+pub fn router(inbox: Inbox, metrics: Arc<NodeMetrics>, disk: DiskStats) -> Router {
     Router::new()
         .route("/metrics/per-object", get(per_object))
         .route("/metrics/detailed", get(detailed))
-        .with_state(Arc::new(Asked { inbox, metrics, disk, room: Semaphore::new(AT_A_TIME) }))
+        .with_state(Arc::new(ScrapeState { inbox, metrics, disk, permits: Semaphore::new(AT_A_TIME) }))
 }
 
 /// One kind of series: the families by which `/metrics/detailed` selects it, its name, its type and its value,
@@ -73,33 +73,33 @@ fn count(count: u64) -> Option<f64> {
 
 /// 0 without ready messages, and `None` while the age is unknown.
 fn oldest_age_s(queue: &OwnQueue) -> Option<f64> {
-    count(if queue.figures.ready == 0 { 0 } else { queue.figures.oldest_age_ms? / 1000 })
+    count(if queue.stats.ready == 0 { 0 } else { queue.stats.oldest_age_ms? / 1000 })
 }
 
 const KINDS: &[Kind] = &[
-    gauge(COARSE, "queue_messages_ready", |it| count(it.figures.ready)),
-    gauge(COARSE, "queue_messages_unacked", |it| count(it.figures.unacked)),
-    gauge(COARSE, "queue_messages", |it| count(it.figures.messages())),
-    gauge(COARSE, "queue_messages_dlx", |it| count(it.figures.dead_letters?)),
-    of_readers(gauge(&["queue_consumer_count", "queue_metrics"], "queue_consumers", |it| count(it.figures.consumers))),
+    gauge(COARSE, "queue_messages_ready", |it| count(it.stats.ready)),
+    gauge(COARSE, "queue_messages_unacked", |it| count(it.stats.unacked)),
+    gauge(COARSE, "queue_messages", |it| count(it.stats.messages())),
+    gauge(COARSE, "queue_messages_dlx", |it| count(it.stats.dead_letters?)),
+    of_readers(gauge(&["queue_consumer_count", "queue_metrics"], "queue_consumers", |it| count(it.stats.consumers))),
     gauge(METRICS, "queue_consumer_capacity", |it| Some(it.usage.capacity())),
     gauge(METRICS, "queue_consumer_utilisation", |it| Some(it.usage.capacity())),
-    gauge(METRICS, "queue_messages_bytes", |it| count(it.figures.ready_bytes + it.figures.unacked_bytes)),
-    gauge(METRICS, "queue_messages_ready_bytes", |it| count(it.figures.ready_bytes)),
-    gauge(METRICS, "queue_messages_unacked_bytes", |it| count(it.figures.unacked_bytes)),
+    gauge(METRICS, "queue_messages_bytes", |it| count(it.stats.ready_bytes + it.stats.unacked_bytes)),
+    gauge(METRICS, "queue_messages_ready_bytes", |it| count(it.stats.ready_bytes)),
+    gauge(METRICS, "queue_messages_unacked_bytes", |it| count(it.stats.unacked_bytes)),
     gauge(METRICS, "queue_head_message_timestamp", |it| count(it.usage.head_timestamp??)),
     gauge(METRICS, "queue_oldest_message_age_seconds", oldest_age_s),
     gauge(COARSE, "queue_paused_seconds", |it| count(it.usage.paused_for_ms? / 1000)),
-    counter(RATES, "queue_messages_published", |it| count(it.figures.published.total)),
-    of_readers(counter(RATES, "queue_messages_delivered", |it| count(it.figures.delivered.total))),
-    of_readers(counter(RATES, "queue_messages_redelivered", |it| count(it.figures.redelivered.total))),
-    of_readers(counter(RATES, "queue_messages_acked", |it| count(it.figures.acknowledged.total))),
+    counter(RATES, "queue_messages_published", |it| count(it.stats.published.total)),
+    of_readers(counter(RATES, "queue_messages_delivered", |it| count(it.stats.delivered.total))),
+    of_readers(counter(RATES, "queue_messages_redelivered", |it| count(it.stats.redelivered.total))),
+    of_readers(counter(RATES, "queue_messages_acked", |it| count(it.stats.acknowledged.total))),
 ];
 
-async fn per_object(State(asked): State<Arc<Asked>>) -> Response {
+async fn per_object(State(asked): State<Arc<ScrapeState>>) -> Response {
     let disk_free = asked.disk.get().await.free_bytes;
     asked.inbox.count().await;
-    let _turn = asked.room.acquire().await;
+    let _turn = asked.permits.acquire().await;
     let Some(queues) = asked.queues().await else { return unavailable() };
     let links = asked.links().await;
     let quotas = super::quota_metrics::series(&asked.inbox).await;
@@ -111,18 +111,18 @@ async fn per_object(State(asked): State<Arc<Asked>>) -> Response {
         stream_metrics::write_each(&mut text, &queues)?;
         write_series(&mut text, "rabbitmq_", KINDS.iter(), &queues).map(|()| text)
     });
-    answer(text.await)
+    response(text.await)
 }
 
 /// The parameters `family` select the series, and the parameters `vhost` the queues. Both can be given several times.
-async fn detailed(State(asked): State<Arc<Asked>>, Query(query): Query<Vec<(String, String)>>) -> Response {
+async fn detailed(State(asked): State<Arc<ScrapeState>>, Query(query): Query<Vec<(String, String)>>) -> Response {
     let values = |name: &str| -> Vec<String> {
         query.iter().filter(|(key, _)| key == name).map(|(_, value)| value.clone()).collect()
     };
     let (families, vhosts) = (values("family"), values("vhost"));
     // The cluster's name is copied with the counters.
     asked.inbox.count().await;
-    let _turn = asked.room.acquire().await;
+    let _turn = asked.permits.acquire().await;
     let Some(mut queues) = asked.queues().await else { return unavailable() };
     let mut links = if families.iter().any(|it| it == link_metrics::FAMILY) { asked.links().await } else { Vec::new() };
     let text = long_work(|| {
@@ -136,10 +136,10 @@ async fn detailed(State(asked): State<Arc<Asked>>, Query(query): Query<Vec<(Stri
         }
         write_series(&mut text, "rabbitmq_detailed_", kinds, &queues).map(|()| text)
     });
-    answer(text.await)
+    response(text.await)
 }
 
-impl Asked {
+impl ScrapeState {
     /// Returns the queues that this member leads, or `None` if it does not belong to a cluster yet.
     async fn queues(&self) -> Option<Vec<OwnQueue>> {
         self.inbox.ask(None, manage::OwnQueues {}).await.ok()?.ok()
@@ -154,7 +154,7 @@ fn unavailable() -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, "this member has not joined a cluster yet\n").into_response()
 }
 
-fn answer(text: Result<String, fmt::Error>) -> Response {
+fn response(text: Result<String, fmt::Error>) -> Response {
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     match text {
         Ok(text) => ([(header::CONTENT_TYPE, kind)], text + END + "\n").into_response(),
@@ -191,14 +191,14 @@ pub(super) fn escaped(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_engine::admin::QueueFigures;
+    use holdfast_engine::admin::LeaderQueueStats;
 
     use super::*;
 
     #[test]
     fn queue_names_are_escaped_in_metrics() {
-        let figures = QueueFigures { ready: 3, ..QueueFigures::default() };
-        let queue = OwnQueue { vhost: "/".into(), name: "a\"b\\c\nd".into(), figures, ..OwnQueue::default() };
+        let stats = LeaderQueueStats { ready: 3, ..LeaderQueueStats::default() };
+        let queue = OwnQueue { vhost: "/".into(), name: "a\"b\\c\nd".into(), stats, ..OwnQueue::default() };
         let mut text = String::new();
         write_series(&mut text, "rabbitmq_", KINDS.iter().take(1), &[queue]).expect("text");
         let expected = "# TYPE rabbitmq_queue_messages_ready gauge\n\

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use holdfast_engine::admin::QuotaUse;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::typed_request::manage;
 
 use crate::monitoring::queue_metrics::escaped;
 use crate::threads::inbox::Inbox;
 
 /// The other metrics must be served even if the core thread hangs.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Empty if no quota is set.
 pub(super) async fn series(inbox: &Inbox) -> String {
-    match tokio::time::timeout(PATIENCE, inbox.ask(None, manage::Quotas {})).await {
+    match tokio::time::timeout(TIMEOUT, inbox.ask(None, manage::Quotas {})).await {
         Ok(Ok(Ok(uses))) if !uses.is_empty() => {
             gauge("holdfast_quota_limit", "A quota of a virtual host or a user", &uses, |it| it.limit)
                 + &gauge("holdfast_quota_used", "What the whole cluster uses of a quota", &uses, |it| it.used)

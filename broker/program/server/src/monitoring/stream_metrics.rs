@@ -11,7 +11,7 @@ use super::queue_metrics::escaped;
 pub(super) const FAMILY: &str = "stream_metrics";
 
 pub(super) fn write_sums(out: &mut String, metrics: &Metrics) -> fmt::Result {
-    let (room, lags, producers) = (&metrics.stream_room, &metrics.stream_lags, &metrics.kafka_producers);
+    let (room, lags, producers) = (&metrics.stream_disk_usage, &metrics.stream_lags, &metrics.kafka_producers);
     let sums = [
         ("holdfast_streams", "Streams with a replica on this member", room.streams),
         ("holdfast_streams_without_limit", "Those with neither max-age nor max-length-bytes", room.without_limit),
@@ -20,8 +20,8 @@ pub(super) fn write_sums(out: &mut String, metrics: &Metrics) -> fmt::Result {
         ("holdfast_streams_claimed_bytes", "Their limits of size, or their sizes if larger", room.claimed_bytes),
         ("holdfast_disk_size_bytes", "Size of the volume of the journal", room.volume_bytes),
         ("holdfast_streams_named_consumers", "Stored offsets of the streams led by this member", lags.names),
-        ("holdfast_streams_max_lag_messages", "The most messages after one of these offsets", lags.most_messages),
-        ("holdfast_streams_max_lag_seconds", "Age of the oldest message at one of them", lags.most_ms / 1000),
+        ("holdfast_streams_max_lag_messages", "The most messages after one of these offsets", lags.max_messages),
+        ("holdfast_streams_max_lag_seconds", "Age of the oldest message at one of them", lags.max_ms / 1000),
         ("holdfast_kafka_producers_bytes", "Memory of Kafka's producers and transactions here", producers.bytes),
         ("holdfast_kafka_producers_limit_bytes", "The limit of that memory", producers.limit_bytes),
         (

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_engine::admin::SocketDetails;
-use holdfast_engine::{ConnId, Input, InsideClient, ListenerClient, TaggedPosition};
+use holdfast_engine::{ConnId, InProcessClient, Input, ListenerClient, TaggedPosition};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -23,18 +23,18 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::LoginFrom;
 use crate::config::listeners::ExtraListener;
-use crate::config::proxies::Proxies;
+use crate::config::proxy_protocol::Proxies;
 use crate::monitoring::metrics::NodeMetrics;
-use crate::network::handshakes::Handshakes;
-use crate::network::incoming::{BusyReaders, READ_MAX_BYTES, Reader};
+use crate::network::dead_connections::until_dead;
 use crate::network::listen::accept;
-use crate::network::outgoing::{self, Sender, Writer};
 use crate::network::proxy_header;
 use crate::network::socket_details::describe;
-use crate::network::strangers::{Lobby, Stranger};
-use crate::network::unanswered::until_unanswered;
+use crate::network::socket_reader::{BusyReaders, READ_MAX_BYTES, Reader};
+use crate::network::socket_writer::{self, Sender, Writer};
+use crate::network::tls_handshake_limiter::HandshakeLimiter;
+use crate::network::unauthenticated_limit::{PendingLoginSlot, PendingLogins};
+use crate::security::certificate_reload::CurrentTls;
 use crate::security::certificate_user::user_of;
-use crate::security::renewal::CurrentTls;
 use crate::threads::inbox::{Arrival, CoreGone, Inbox};
 
 /// At most this many beginnings and ends of connections wait for room in the clients' lane. The bytes of connected
@@ -45,7 +45,7 @@ const COMING_AND_GOING: usize = 32;
 const LINGER: Duration = Duration::from_secs(2);
 /// After the core has closed a connection, the client still has to get the last bytes. A client that takes none of them
 /// for this long is dropped.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a new connection waits for the end of the one that it replaces.
 const REPLACED_WITHIN: Duration = Duration::from_secs(1);
@@ -63,7 +63,7 @@ pub(crate) struct ClientHandle {
     /// True while the engine does not want the client to be read.
     pub paused: watch::Sender<bool>,
     /// The core removes this once the client has logged in.
-    pub stranger: Option<Stranger>,
+    pub pending_login: Option<PendingLoginSlot>,
     /// Ends the connection at once.
     pub reset: CancellationToken,
 }
@@ -81,13 +81,13 @@ pub struct Clients {
     inbox: Inbox,
     metrics: Arc<NodeMetrics>,
     next: Arc<AtomicU64>,
-    room: Arc<Semaphore>,
-    lobby: Lobby,
+    permits: Arc<Semaphore>,
+    pending_logins: PendingLogins,
     memory_limit_bytes: Arc<AtomicU64>,
     readers: BusyReaders,
-    handshakes: Arc<Handshakes>,
+    handshakes: Arc<HandshakeLimiter>,
     coming_and_going: Arc<Semaphore>,
-    patience: Duration,
+    timeout: Duration,
     /// The part of a client's certificate that names its user.
     login_from: LoginFrom,
     /// The listener that this copy serves, unless it is one for AMQP.
@@ -103,13 +103,13 @@ impl Clients {
             inbox,
             metrics,
             next: Arc::new(AtomicU64::new(1)),
-            room,
-            lobby: Lobby::default(),
+            permits: room,
+            pending_logins: PendingLogins::default(),
             memory_limit_bytes: Arc::new(AtomicU64::new(u64::MAX)),
             readers: BusyReaders::default(),
-            handshakes: Handshakes::new().into(),
+            handshakes: HandshakeLimiter::new().into(),
             coming_and_going: Semaphore::new(COMING_AND_GOING).into(),
-            patience: PATIENCE,
+            timeout: TIMEOUT,
             login_from: LoginFrom::default(),
             extra: None,
             proxies: Arc::default(),
@@ -134,7 +134,7 @@ impl Clients {
     }
 
     pub(crate) fn raise_limit(&self, by: usize) {
-        self.room.add_permits(by);
+        self.permits.add_permits(by);
     }
 
     pub(crate) fn set_memory_limit(&self, bytes: Option<u64>) {
@@ -149,8 +149,8 @@ impl Clients {
     pub(crate) async fn serve(self, listener: TcpListener, tls: Option<CurrentTls>) {
         loop {
             let (mut stream, from) = accept(&listener).await;
-            self.lobby.keep_within(self.memory_limit_bytes.load(Ordering::Relaxed)).await;
-            let Some(permit) = self.make_room().await else {
+            self.pending_logins.keep_within(self.memory_limit_bytes.load(Ordering::Relaxed)).await;
+            let Some(permit) = self.acquire_permit().await else {
                 tracing::warn!(
                     client = %from,
                     "closed a connection without an answer: there are more than limits.connections or the file descriptors \
@@ -160,7 +160,7 @@ impl Clients {
             };
             self.metrics.connections_opened.inc();
             let (clients, tls) = (self.clone(), tls.as_ref().map(CurrentTls::from_client));
-            let stranger = self.lobby.enter(self.next.fetch_add(1, Ordering::Relaxed));
+            let stranger = self.pending_logins.enter(self.next.fetch_add(1, Ordering::Relaxed));
             tokio::spawn(async move {
                 let _permit = permit;
                 match (clients.client_behind(from, &mut stream, &stranger).await, tls) {
@@ -180,7 +180,12 @@ impl Clients {
     }
 
     /// The client's address. `None` if the peer is a proxy, and has sent no valid header.
-    async fn client_behind(&self, peer: SocketAddr, stream: &mut TcpStream, stranger: &Stranger) -> Option<SocketAddr> {
+    async fn client_behind(
+        &self,
+        peer: SocketAddr,
+        stream: &mut TcpStream,
+        stranger: &PendingLoginSlot,
+    ) -> Option<SocketAddr> {
         if !self.proxies.contains(peer.ip()) {
             return Some(peer);
         }
@@ -196,25 +201,25 @@ impl Clients {
     }
 
     /// At the limit, a new connection replaces the oldest one that has not logged in.
-    pub(super) async fn make_room(&self) -> Option<OwnedSemaphorePermit> {
-        match self.room.clone().try_acquire_owned() {
-            Err(_) if self.lobby.replace_oldest() => {
-                timeout(REPLACED_WITHIN, self.room.clone().acquire_owned()).await.ok()?.ok()
+    pub(super) async fn acquire_permit(&self) -> Option<OwnedSemaphorePermit> {
+        match self.permits.clone().try_acquire_owned() {
+            Err(_) if self.pending_logins.replace_oldest() => {
+                timeout(REPLACED_WITHIN, self.permits.clone().acquire_owned()).await.ok()?.ok()
             }
             free => free.ok(),
         }
     }
 
-    async fn plain(&self, stream: TcpStream, from: SocketAddr, stranger: Stranger) {
-        let gone = until_unanswered(stream.as_raw_fd(), UNANSWERED);
+    async fn plain(&self, stream: TcpStream, from: SocketAddr, stranger: PendingLoginSlot) {
+        let gone = until_dead(stream.as_raw_fd(), UNANSWERED);
         let socket = describe(&stream, None);
         let port = self.port_of(Port::Plain, &stream, None);
         let (reader, writer) = stream.into_split();
         self.connection(reader, writer, ClientOrigin { from, socket: Some(socket), port }, gone, Some(stranger)).await;
     }
 
-    async fn encrypted(&self, acceptor: TlsAcceptor, stream: TcpStream, from: SocketAddr, stranger: Stranger) {
-        let gone = until_unanswered(stream.as_raw_fd(), UNANSWERED);
+    async fn encrypted(&self, acceptor: TlsAcceptor, stream: TcpStream, from: SocketAddr, stranger: PendingLoginSlot) {
+        let gone = until_dead(stream.as_raw_fd(), UNANSWERED);
         let handshake = self.handshakes.run(stream, |stream| acceptor.accept(stream));
         let Some(handshake) = stranger.replaced.run_until_cancelled(handshake).await else { return };
         match handshake {
@@ -241,9 +246,9 @@ impl Clients {
     }
 
     /// Opens a connection from inside this process, which is served like any other. `None` if there are too many.
-    pub fn connect_inside(&self, client: InsideClient) -> Option<InsideConnection> {
-        let permit = self.room.clone().try_acquire_owned().ok();
-        if permit.is_none() && !self.lobby.replace_oldest() {
+    pub fn connect_in_process(&self, client: InProcessClient) -> Option<InProcessConnection> {
+        let permit = self.permits.clone().try_acquire_owned().ok();
+        if permit.is_none() && !self.pending_logins.replace_oldest() {
             return None;
         }
         let (near, far) = tokio::io::duplex(READ_MAX_BYTES);
@@ -253,10 +258,10 @@ impl Clients {
             let _permit = permit;
             let (reader, writer) = tokio::io::split(far);
             let port = Port::Inside { client: client.into(), positions: told };
-            let origin = ClientOrigin { from: InsideClient::SHOWN_AS, socket: None, port };
+            let origin = ClientOrigin { from: InProcessClient::SHOWN_AS, socket: None, port };
             clients.connection(reader, writer, origin, std::future::pending(), None).await;
         });
-        Some(InsideConnection { stream: near, positions })
+        Some(InProcessConnection { stream: near, positions })
     }
 
     /// Carries bytes between the client and the core until the connection ends. The connection also ends when `gone` is
@@ -267,14 +272,14 @@ impl Clients {
         writer: impl AsyncWrite + Send + 'static,
         ClientOrigin { from, socket, port }: ClientOrigin<impl Display>,
         gone: impl Future<Output = ()>,
-        stranger: Option<Stranger>,
+        stranger: Option<PendingLoginSlot>,
     ) {
         let conn = ConnId(self.next.fetch_add(1, Ordering::Relaxed));
-        let (out, mut queue) = outgoing::queue();
+        let (out, mut queue) = socket_writer::queue();
         let mut writer = queue.share(writer).await;
         let (paused, pause) = watch::channel(false);
         let replaced = stranger.as_ref().map(|stranger| stranger.replaced.clone()).unwrap_or_default();
-        let handle = ClientHandle { out, paused, stranger, reset: replaced.clone() };
+        let handle = ClientHandle { out, paused, pending_login: stranger, reset: replaced.clone() };
         let arrival = Arrival::Client { conn, peer: from.to_string(), port, socket: socket.map(Box::new), handle };
         if self.come_or_go(arrival).await.is_err() {
             return;
@@ -286,21 +291,21 @@ impl Clients {
             if ended.is_err() {
                 // The socket may still hold what the client sent before it hung up.
                 broken.cancel();
-                tokio::time::sleep(self.patience).await;
+                tokio::time::sleep(self.timeout).await;
             }
             ended
         };
         let ended = tokio::select! {
             ended = self.read(conn, &mut reader, pause, &broken) => ended,
             ended = writing => ended,
-            () = level.stuck_at_the_end(self.patience) => Err(io::ErrorKind::TimedOut.into()),
+            () = level.until_close_stalls(self.timeout) => Err(io::ErrorKind::TimedOut.into()),
             () = gone => Err(io::Error::new(io::ErrorKind::TimedOut, "its host does not answer")),
             () = replaced.cancelled() => Err(io::Error::other("others need its room")),
         };
         let orderly = matches!(ended, Ok(ClosedBy::Core));
         let _ = self.come_or_go(Arrival::Input(Input::ClientClosed { conn })).await;
         drop(queue);
-        if orderly && matches!(timeout(self.patience, writer.shutdown()).await, Ok(Ok(()))) {
+        if orderly && matches!(timeout(self.timeout, writer.shutdown()).await, Ok(Ok(()))) {
             // Reads and ignores what the client still sends. Otherwise closing the socket would reset it, and the
             // client could lose the last frames.
             let _ = timeout(LINGER, tokio::io::copy(&mut reader, &mut tokio::io::sink())).await;
@@ -355,7 +360,7 @@ impl Clients {
 }
 
 /// The client's end of a connection from inside this process.
-pub struct InsideConnection {
+pub struct InProcessConnection {
     pub stream: DuplexStream,
     /// Each is here before the bytes of its delivery.
     pub positions: UnboundedReceiver<TaggedPosition>,
@@ -367,7 +372,7 @@ pub(crate) enum Port {
     Plain,
     /// From this process, for a caller who is authenticated already.
     Inside {
-        client: Box<InsideClient>,
+        client: Box<InProcessClient>,
         positions: UnboundedSender<TaggedPosition>,
     },
     /// For another protocol than AMQP, `over` a plain or a TLS connection.
@@ -386,7 +391,7 @@ impl Port {
     /// What the member is told of a new connection.
     pub(crate) fn connected(&self, conn: ConnId, peer: String) -> Input {
         if let Port::Inside { client, .. } = self {
-            return Input::InsideConnected { conn, client: client.clone() };
+            return Input::InProcessConnected { conn, client: client.clone() };
         }
         let transport = if let Port::Extra { over, .. } = self { &**over } else { self };
         let (plain_port, tls_subject) =
@@ -415,7 +420,7 @@ fn gone(_: CoreGone) -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::authority::Authority;
+    use crate::security::local_ca::LocalCa;
     use crate::security::tls::Certificates;
     use crate::threads::inbox::Lanes;
     use bytes::Bytes;
@@ -423,10 +428,10 @@ mod tests {
     use tokio::io::AsyncReadExt;
     use tokio_rustls::TlsConnector;
 
-    const PATIENCE: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
 
     async fn next(lanes: &mut Lanes) -> Arrival {
-        timeout(PATIENCE, lanes.clients.recv()).await.expect("an arrival in time").unwrap().arrival
+        timeout(TIMEOUT, lanes.clients.recv()).await.expect("an arrival in time").unwrap().arrival
     }
 
     /// Sends `ping` as a client. Checks that the core gets it, and that the client can read the whole answer before the
@@ -447,7 +452,7 @@ mod tests {
         // The client must get the answer although it has sent bytes that are never read.
         writer.write_all(&[0; 1000]).await.unwrap();
         let mut answer = Vec::new();
-        timeout(PATIENCE, reader.read_to_end(&mut answer)).await.expect("an end in time").unwrap();
+        timeout(TIMEOUT, reader.read_to_end(&mut answer)).await.expect("an end in time").unwrap();
         assert_eq!((answer.len(), &answer[..9]), (100_009, &b"refused: "[..]));
     }
 
@@ -465,7 +470,7 @@ mod tests {
     #[tokio::test]
     async fn bytes_pass_with_and_without_tls_until_the_close() {
         let dir = tempfile::tempdir().unwrap();
-        let files = Authority::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
+        let files = LocalCa::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
         let certificates = Certificates::load(&files).unwrap();
         for tls in [false, true] {
             let (inbox, mut lanes) = Inbox::new();
@@ -537,7 +542,7 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_never_reads_is_dropped_soon_after_a_close() {
         let (inbox, mut lanes) = Inbox::new();
-        let clients = Clients { patience: Duration::from_millis(50), ..Clients::new(inbox, NodeMetrics::new(), 10) };
+        let clients = Clients { timeout: Duration::from_millis(50), ..Clients::new(inbox, NodeMetrics::new(), 10) };
         let (_client, handle) = piped(clients, &mut lanes).await;
         handle.out.write(vec![Bytes::from(vec![b'x'; 20 << 20])]);
         handle.out.close();
@@ -555,15 +560,17 @@ mod tests {
         for has_logged_in in [true, false, false] {
             let stream = TcpStream::connect(address).await.unwrap();
             let Arrival::Client { conn, mut handle, .. } = next(&mut lanes).await else { panic!("a new client") };
-            handle.stranger.take_if(|_| has_logged_in);
+            handle.pending_login.take_if(|_| has_logged_in);
             open.push((conn, stream, handle));
         }
         let _new = TcpStream::connect(address).await.unwrap();
         assert!(matches!(next(&mut lanes).await, Arrival::Input(Input::ClientClosed { conn }) if conn == open[1].0));
         let Arrival::Client { handle: _handle, .. } = next(&mut lanes).await else { panic!("the new client") };
-        let client =
-            InsideClient { identity: holdfast_access::Identity::broker(), purpose: holdfast_engine::Purpose::Request };
-        assert!(clients.connect_inside(client).is_some(), "the management API gets a session, too");
+        let client = InProcessClient {
+            identity: holdfast_access::Identity::broker(),
+            purpose: holdfast_engine::Purpose::Request,
+        };
+        assert!(clients.connect_in_process(client).is_some(), "the management API gets a session, too");
     }
 
     #[tokio::test]

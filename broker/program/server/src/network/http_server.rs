@@ -18,7 +18,7 @@ use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt;
 
 use crate::network::listen::accept;
-use crate::network::strangers::{Known, Strangers};
+use crate::network::unauthenticated_limit::{AuthenticatedFlag, UnauthenticatedConnections};
 
 const TLS_HANDSHAKE: Duration = Duration::from_secs(5);
 /// Time limit for the head of a request. It also closes idle connections.
@@ -34,7 +34,7 @@ const LINGER_BYTES: u64 = 64 << 20;
 pub struct ByCertificate;
 
 /// Serves the management API and the admin API on the same port.
-pub(crate) fn beside(admin: Router, management: Router) -> Router {
+pub(crate) fn share_port(admin: Router, management: Router) -> Router {
     Router::new().fallback(async move |mut request: axum::extract::Request| {
         let is_managements = request.uri().path().starts_with("/api/");
         request.extensions_mut().insert(ByCertificate);
@@ -48,22 +48,22 @@ pub type Acceptor = Box<dyn Fn() -> TlsAcceptor + Send>;
 
 /// The connection of a request, which is in the request's extensions.
 #[derive(Clone)]
-pub struct Visitor {
+pub struct HttpConnection {
     pub from: SocketAddr,
-    known: Known,
+    known: AuthenticatedFlag,
     /// The seats for known connections, and the one that this connection has.
     seats: Arc<Semaphore>,
-    seat: Arc<OnceLock<OwnedSemaphorePermit>>,
+    permit: Arc<OnceLock<OwnedSemaphorePermit>>,
 }
 
-impl Visitor {
+impl HttpConnection {
     /// From now on, strangers do not replace this connection. Returns false if too many connections are known already;
     /// this one then stays among the strangers.
-    pub fn has_logged_in(&self) -> bool {
-        if self.seat.get().is_none() {
+    pub fn mark_logged_in(&self) -> bool {
+        if self.permit.get().is_none() {
             let Ok(seat) = self.seats.clone().try_acquire_owned() else { return false };
-            self.seat.get_or_init(|| seat);
-            self.known.is_known();
+            self.permit.get_or_init(|| seat);
+            self.known.mark_authenticated();
         }
         true
     }
@@ -78,38 +78,44 @@ pub(crate) struct Limits {
 
 /// What makes a connection known.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Proof {
+enum AuthenticatedBy {
     Handshake,
-    LogIn,
+    Login,
 }
 
 /// Serves `router` for ever, to a limited number of connections. `tls` must require a client's certificate. At the
 /// limit, a new connection without TLS replaces the oldest one, so that the kubelet's probes always get through.
 pub async fn serve(listener: TcpListener, tls: Option<Acceptor>, router: Router, connections: usize) {
-    serve_with(Proof::Handshake, listener, tls, router, Limits { connections, fits_tokens: false }).await;
+    serve_with(AuthenticatedBy::Handshake, listener, tls, router, Limits { connections, fits_tokens: false }).await;
 }
 
-/// As [`serve`], but a connection is a stranger until a request calls [`Visitor::has_logged_in`], also with TLS. There
+/// As [`serve`], but a connection is a stranger until a request calls [`HttpConnection::mark_logged_in`], also with TLS. There
 /// can be `connections` strangers, and as many that are known.
 pub(crate) async fn serve_users(listener: TcpListener, tls: Option<Acceptor>, router: Router, limits: Limits) {
-    serve_with(Proof::LogIn, listener, tls, router, limits).await;
+    serve_with(AuthenticatedBy::Login, listener, tls, router, limits).await;
 }
 
-async fn serve_with(proof: Proof, listener: TcpListener, tls: Option<Acceptor>, router: Router, limits: Limits) {
+async fn serve_with(
+    proof: AuthenticatedBy,
+    listener: TcpListener,
+    tls: Option<Acceptor>,
+    router: Router,
+    limits: Limits,
+) {
     let Limits { connections, fits_tokens } = limits;
     let head_bytes = HEAD_BYTES + if fits_tokens { MAX_TOKEN_BYTES } else { 0 };
     let seats = Arc::new(Semaphore::new(connections));
-    let mut strangers = Strangers::new(connections);
+    let mut strangers = UnauthenticatedConnections::new(connections);
     loop {
         let (stream, from) = accept(&listener).await;
         let (tls, router, seats) = (tls.as_ref().map(|acceptor| acceptor()), router.clone(), seats.clone());
         strangers.serve(|known| async move {
-            let visitor = Visitor { from, known, seats, seat: Arc::default() };
+            let visitor = HttpConnection { from, known, seats, permit: Arc::default() };
             match tls {
                 None => connection(stream, router, visitor, head_bytes).await,
                 Some(acceptor) => match timeout(TLS_HANDSHAKE, acceptor.accept(stream)).await {
                     Ok(Ok(stream)) => {
-                        if proof == Proof::LogIn || visitor.has_logged_in() {
+                        if proof == AuthenticatedBy::Login || visitor.mark_logged_in() {
                             connection(stream, router, visitor, head_bytes).await;
                         }
                     }
@@ -124,7 +130,7 @@ async fn serve_with(proof: Proof, listener: TcpListener, tls: Option<Acceptor>, 
 async fn connection(
     mut stream: impl AsyncRead + AsyncWrite + Unpin + Send,
     router: Router,
-    visitor: Visitor,
+    visitor: HttpConnection,
     head_bytes: usize,
 ) {
     let own = visitor.clone();
@@ -147,8 +153,8 @@ async fn connection(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::authority::Authority;
-    use crate::security::renewal::CurrentTls;
+    use crate::security::certificate_reload::CurrentTls;
+    use crate::security::local_ca::LocalCa;
     use crate::security::tls::Certificates;
     use axum::Extension;
     use axum::routing::get;
@@ -180,10 +186,11 @@ mod tests {
     #[tokio::test]
     async fn strangers_neither_replace_users_nor_keep_them_out() {
         let dir = tempfile::tempdir().unwrap();
-        let files = Authority::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
+        let files = LocalCa::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
         let certificates = Certificates::load(&files).unwrap();
         for has_tls in [false, true] {
-            let log_in = |Extension(visitor): Extension<Visitor>| async move { assert!(visitor.has_logged_in()) };
+            let log_in =
+                |Extension(visitor): Extension<HttpConnection>| async move { assert!(visitor.mark_logged_in()) };
             let router = Router::new().route("/log-in", get(log_in)).route("/", get(|| async {}));
             let listener = crate::network::listen::listen("127.0.0.1:0".parse().unwrap(), "management").unwrap();
             let (address, current) = (listener.local_addr().unwrap(), CurrentTls::fixed(&certificates).unwrap());

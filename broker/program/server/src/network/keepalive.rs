@@ -14,25 +14,25 @@ use holdfast_queue::codec::Pieces;
 use tokio::io::AsyncRead;
 use tokio::time::{Interval, MissedTickBehavior, interval_at, sleep_until};
 
-use crate::network::beat::beat_within;
-use crate::network::framing::{FrameError, FrameReader};
-use crate::network::outgoing::Sender;
+use crate::network::peer_framing::{FrameError, FrameReader};
+use crate::network::socket_writer::Sender;
+use crate::network::timer_coalescing::tick_within;
 
 const EVERY: Duration = Duration::from_millis(500);
 /// A connection is silent after this many intervals without a byte. A pause of this process counts as one interval.
-const MOST_MISSED: u32 = 6;
+const MAX_MISSED: u32 = 6;
 
 /// Sends the frames of the core thread, and keepalives between them.
 #[derive(Clone)]
 pub struct FrameSender {
     out: Sender,
     /// A frame may be written in two steps, and no other frame may come between them.
-    turn: Arc<Mutex<()>>,
+    write_lock: Arc<Mutex<()>>,
 }
 
 impl FrameSender {
     pub fn new(out: Sender) -> Self {
-        Self { out, turn: Arc::default() }
+        Self { out, write_lock: Arc::default() }
     }
 
     pub fn queued(&self) -> usize {
@@ -44,7 +44,7 @@ impl FrameSender {
     }
 
     pub fn write_frames(&self, payloads: Vec<Pieces>) {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.write_lock.lock().unwrap_or_else(PoisonError::into_inner);
         self.out.write_frames(payloads);
     }
 
@@ -57,7 +57,7 @@ impl FrameSender {
     pub async fn keep_alive(&self) -> Infallible {
         loop {
             let before = self.out.written();
-            sleep_until(beat_within(EVERY)).await;
+            sleep_until(tick_within(EVERY)).await;
             if self.out.written() == before {
                 self.write_keepalive();
             }
@@ -76,7 +76,7 @@ pub struct WatchedReader<S> {
 
 impl<S: AsyncRead + Unpin> WatchedReader<S> {
     pub fn new(stream: S) -> Self {
-        let mut checks = interval_at(beat_within(EVERY), EVERY);
+        let mut checks = interval_at(tick_within(EVERY), EVERY);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self { stream, frames: FrameReader::default(), checks, gets_keepalives: None }
     }
@@ -84,7 +84,7 @@ impl<S: AsyncRead + Unpin> WatchedReader<S> {
     /// As [`FrameReader::next`], but fails with [`io::ErrorKind::TimedOut`] if the connection is silent.
     pub async fn next(&mut self) -> Result<Option<Bytes>, FrameError> {
         let mut missed = 0;
-        while missed <= MOST_MISSED {
+        while missed <= MAX_MISSED {
             let before = self.frames.buffered();
             tokio::select! {
                 biased;
@@ -101,7 +101,7 @@ impl<S: AsyncRead + Unpin> WatchedReader<S> {
                 }
             }
         }
-        let text = format!("nothing has arrived for {} s", (EVERY * MOST_MISSED).as_secs());
+        let text = format!("nothing has arrived for {} s", (EVERY * MAX_MISSED).as_secs());
         Err(io::Error::new(io::ErrorKind::TimedOut, text).into())
     }
 }
@@ -111,7 +111,7 @@ mod tests {
     use tokio::io::{AsyncWriteExt, duplex};
 
     use super::*;
-    use crate::network::framing::framed;
+    use crate::network::peer_framing::framed;
 
     /// Sends the frame `first`, and then a frame byte by byte, with a pause before each. Tells whether that one arrives.
     async fn arrives(first: &'static [u8], pause: Duration) -> bool {

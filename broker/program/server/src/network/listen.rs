@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::config::Config;
 use crate::config::listeners::KINDS;
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 
 const BACKLOG: i32 = 1024;
 /// The `purpose` that [`listen`] gets for the management API. The address is in the section `management` of the
@@ -46,7 +46,7 @@ pub fn listener_protocol(asked: &str) -> &str {
 }
 
 /// The address at which a listener of this machine can be reached from here.
-pub fn from_here(listens: SocketAddr) -> SocketAddr {
+pub fn local_address(listens: SocketAddr) -> SocketAddr {
     match listens.ip().is_unspecified() {
         // A dual-stack listener accepts IPv4, which also works if IPv6 is turned off.
         true => SocketAddr::new(Ipv4Addr::LOCALHOST.into(), listens.port()),

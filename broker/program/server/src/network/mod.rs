@@ -1,20 +1,20 @@
 //! Sockets: listeners, AMQP clients, links between members, connections to other brokers and HTTP, with the limits that
 //! all of them share.
 
-mod beat;
 pub mod clients;
-pub mod descriptors;
-mod framing;
-mod handshakes;
+mod dead_connections;
+pub mod fd_budget;
 pub mod http_server;
-mod incoming;
 mod keepalive;
 pub mod listen;
-mod outgoing;
+mod peer_framing;
 pub(crate) mod peers;
 mod proxy_header;
-pub(crate) mod remote;
+pub(crate) mod remote_brokers;
 mod shared_socket;
 mod socket_details;
-mod strangers;
-mod unanswered;
+mod socket_reader;
+mod socket_writer;
+mod timer_coalescing;
+mod tls_handshake_limiter;
+mod unauthenticated_limit;

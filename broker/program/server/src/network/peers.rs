@@ -37,19 +37,19 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::random_u64;
 use crate::config::host_and_port;
-use crate::network::framing::{FrameError, HEADER_BYTES, MAX_PAYLOAD_BYTES};
+use crate::network::dead_connections::until_dead;
 use crate::network::keepalive::{FrameSender, WatchedReader};
 use crate::network::listen::accept;
-use crate::network::outgoing::{self, Writer};
-use crate::network::strangers::{Known, Strangers};
-use crate::network::unanswered::until_unanswered;
-use crate::security::renewal::CurrentTls;
+use crate::network::peer_framing::{FrameError, HEADER_BYTES, MAX_PAYLOAD_BYTES};
+use crate::network::socket_writer::{self, Writer};
+use crate::network::unauthenticated_limit::{AuthenticatedFlag, UnauthenticatedConnections};
+use crate::security::certificate_reload::CurrentTls;
 use crate::security::tls::is_for_any_host;
 use crate::threads::inbox::{Arrival, Inbox};
 
 /// A link is cut if more than this waits for it and the other side has read nothing for [`STUCK`].
 const QUEUED_HIGH_BYTES: usize = 64 << 20;
-/// The highest and the lowest value of [`most_queued`], however much memory there is.
+/// The highest and the lowest value of [`max_queued`], however much memory there is.
 const QUEUED_MAX_BYTES: u64 = 512 << 20;
 const QUEUED_LEAST_BYTES: u64 = 32 << 20;
 const STUCK: Duration = Duration::from_secs(5);
@@ -81,17 +81,17 @@ pub struct LinkHandle {
     stop: CancellationToken,
     clock: Instant,
     /// The link is cut if more bytes than this wait for it, not counting large frames.
-    most_queued: Arc<AtomicUsize>,
+    max_queued: Arc<AtomicUsize>,
     /// Bytes queued since the link was established.
     sent: u64,
     /// Large frames that may still wait: the value of `sent` after each, and its size. They do not count towards
-    /// `most_queued`, since accepted messages must get through however little memory there is.
+    /// `max_queued`, since accepted messages must get through however little memory there is.
     large: VecDeque<(u64, usize)>,
 }
 
 /// Number of bytes that may wait for one link: an eighth of the memory watermark, since a member has several links. A
 /// watermark of 0 means that there is none.
-pub fn most_queued(high_watermark_bytes: u64) -> usize {
+pub fn max_queued(high_watermark_bytes: u64) -> usize {
     let share = if high_watermark_bytes == 0 { QUEUED_MAX_BYTES } else { high_watermark_bytes / 8 };
     share.clamp(QUEUED_LEAST_BYTES, QUEUED_MAX_BYTES) as usize
 }
@@ -106,8 +106,8 @@ impl LinkHandle {
         let mut queued = self.out.queued();
         let last = Duration::from_millis(self.progress.load(Ordering::Relaxed));
         let stuck = self.clock.elapsed().saturating_sub(last) > STUCK;
-        let most_queued = self.most_queued.load(Ordering::Relaxed);
-        if queued > most_queued + self.large_queued(queued) || (queued > QUEUED_HIGH_BYTES && stuck) {
+        let max_queued = self.max_queued.load(Ordering::Relaxed);
+        if queued > max_queued + self.large_queued(queued) || (queued > QUEUED_HIGH_BYTES && stuck) {
             self.cut();
             return false;
         }
@@ -121,7 +121,7 @@ impl LinkHandle {
                 tracing::error!(bytes = payload.len(), "dropped a frame for another member, which is too large");
                 continue;
             }
-            if is_large && queued > most_queued && is_sent_again(payload.first()) {
+            if is_large && queued > max_queued && is_sent_again(payload.first()) {
                 continue;
             }
             let len = HEADER_BYTES + payload.len();
@@ -166,13 +166,13 @@ pub struct Peers {
     own_host: Arc<str>,
     next: Arc<AtomicU64>,
     clock: Instant,
-    most_queued: Arc<AtomicUsize>,
+    max_queued: Arc<AtomicUsize>,
 }
 
 impl Peers {
-    /// `own_host` is the host at which other members reach this one. `most_queued` is the number of bytes that may wait
+    /// `own_host` is the host at which other members reach this one. `max_queued` is the number of bytes that may wait
     /// for each link.
-    pub fn new(inbox: Inbox, tls: CurrentTls, own_host: &str, most_queued: usize) -> Self {
+    pub fn new(inbox: Inbox, tls: CurrentTls, own_host: &str, max_queued: usize) -> Self {
         Self {
             inbox,
             tls,
@@ -180,17 +180,17 @@ impl Peers {
             own_host: own_host.into(),
             next: Arc::new(AtomicU64::new(1)),
             clock: Instant::now(),
-            most_queued: Arc::new(most_queued.into()),
+            max_queued: Arc::new(max_queued.into()),
         }
     }
 
-    pub fn most_queued(&self) -> usize {
-        self.most_queued.load(Ordering::Relaxed)
+    pub fn max_queued(&self) -> usize {
+        self.max_queued.load(Ordering::Relaxed)
     }
 
     /// Also applies to established connections.
     pub fn set_most_queued(&self, bytes: usize) {
-        self.most_queued.store(bytes, Ordering::Relaxed);
+        self.max_queued.store(bytes, Ordering::Relaxed);
     }
 
     /// Keeps a link to `address` until [`Peers::undial`]. Needs a tokio runtime. A second call has no effect.
@@ -214,7 +214,7 @@ impl Peers {
     /// Accepts links for ever. At most `unproven` links may be open that have not proven yet that they come from a
     /// member. Anybody can open such a connection, and each one needs a file descriptor.
     pub async fn serve(self, listener: TcpListener, unproven: usize) {
-        let mut strangers = Strangers::new(unproven);
+        let mut strangers = UnauthenticatedConnections::new(unproven);
         loop {
             let (stream, from) = accept(&listener).await;
             let (peers, acceptor) = (self.clone(), self.tls.from_peer());
@@ -235,7 +235,7 @@ impl Peers {
         acceptor: TlsAcceptor,
         stream: TcpStream,
         from: SocketAddr,
-        known: Known,
+        known: AuthenticatedFlag,
     ) -> io::Result<()> {
         try_when_idle(&stream)?;
         let socket = stream.as_raw_fd();
@@ -245,7 +245,7 @@ impl Peers {
         if !self.is_for_a_member(&chain) {
             return Err(io::Error::other("its certificate is valid for no member of this cluster"));
         }
-        known.is_known();
+        known.mark_authenticated();
         let origin = LinkOrigin::Accepted { from: from.to_string() };
         self.link(stream, socket, origin, CancellationToken::new()).await;
         Ok(())
@@ -332,7 +332,7 @@ impl Peers {
         stop: CancellationToken,
     ) {
         let link = LinkId(self.next.fetch_add(1, Ordering::Relaxed));
-        let (out, queue) = outgoing::queue();
+        let (out, queue) = socket_writer::queue();
         let out = FrameSender::new(out);
         out.write_keepalive();
         let progress = Arc::new(AtomicU64::new(self.clock.elapsed().as_millis() as u64));
@@ -341,7 +341,7 @@ impl Peers {
             progress: progress.clone(),
             stop: stop.clone(),
             clock: self.clock,
-            most_queued: self.most_queued.clone(),
+            max_queued: self.max_queued.clone(),
             sent: 0,
             large: VecDeque::new(),
         };
@@ -354,7 +354,7 @@ impl Peers {
             reason = self.receive(link, &origin, reader) => reason,
             never = out.keep_alive() => match never {},
             reason = self.transmit(writer, queue, &progress) => reason,
-            () = until_unanswered(socket, UNANSWERED) => "nothing answers".into(),
+            () = until_dead(socket, UNANSWERED) => "nothing answers".into(),
             () = stop.cancelled() => "closed here".into(),
         };
         let _ = self.inbox.peers.send(Arrival::Input(Input::LinkDown { link, reason }), 0).await;
@@ -438,7 +438,7 @@ fn jittered(time: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::authority::Authority;
+    use crate::security::local_ca::LocalCa;
     use crate::security::tls::Certificates;
     use crate::threads::inbox::Lanes;
     use bytes::Bytes;
@@ -450,10 +450,10 @@ mod tests {
         address: String,
     }
 
-    async fn side(authority: &Authority, name: &str, host: &str) -> Side {
+    async fn side(authority: &LocalCa, name: &str, host: &str) -> Side {
         let certificates = Certificates::load(&authority.issue(name, &[host]).unwrap()).unwrap();
         let (inbox, lanes) = Inbox::new();
-        let peers = Peers::new(inbox, CurrentTls::fixed(&certificates).unwrap(), "127.0.0.1", most_queued(0));
+        let peers = Peers::new(inbox, CurrentTls::fixed(&certificates).unwrap(), "127.0.0.1", max_queued(0));
         let listener = crate::network::listen::listen("127.0.0.1:0".parse().unwrap(), "peer").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         tokio::spawn(peers.clone().serve(listener, 8));
@@ -473,16 +473,16 @@ mod tests {
 
     #[test]
     fn the_queue_of_a_link_uses_a_small_part_of_the_memory() {
-        let mib = |of_watermark: u64| most_queued(of_watermark << 20) >> 20;
+        let mib = |of_watermark: u64| max_queued(of_watermark << 20) >> 20;
         assert_eq!([0, 153, 614, 2_458, 100_000].map(mib), [512, 32, 76, 307, 512]);
     }
 
-    fn handle(most_queued: usize) -> (LinkHandle, Writer) {
-        let (out, queue) = outgoing::queue();
+    fn handle(max_queued: usize) -> (LinkHandle, Writer) {
+        let (out, queue) = socket_writer::queue();
         let (stop, clock) = (CancellationToken::new(), Instant::now());
         let (progress, large) = (Arc::default(), VecDeque::new());
-        let most_queued = Arc::new(most_queued.into());
-        (LinkHandle { out: FrameSender::new(out), progress, stop, clock, most_queued, sent: 0, large }, queue)
+        let max_queued = Arc::new(max_queued.into());
+        (LinkHandle { out: FrameSender::new(out), progress, stop, clock, max_queued, sent: 0, large }, queue)
     }
 
     /// Regression: while large messages waited, the next small frame cut the link. The large messages were sent again
@@ -515,7 +515,7 @@ mod tests {
     #[tokio::test]
     async fn frames_pass_both_ways_and_a_cut_link_is_dialled_again() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = Authority::load_or_create(dir.path()).unwrap();
+        let authority = LocalCa::load_or_create(dir.path()).unwrap();
         let (mut a, mut b) = (side(&authority, "a", "127.0.0.1").await, side(&authority, "b", "127.0.0.1").await);
         a.peers.dial(b.address.clone());
         let (_, mut to_b) = next_handle(&mut a).await;
@@ -553,7 +553,7 @@ mod tests {
     #[tokio::test]
     async fn a_link_stays_up_while_the_other_member_does_not_read() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = Authority::load_or_create(dir.path()).unwrap();
+        let authority = LocalCa::load_or_create(dir.path()).unwrap();
         let (mut a, mut b) = (side(&authority, "a", "127.0.0.1").await, side(&authority, "b", "127.0.0.1").await);
         a.peers.dial(b.address.clone());
         let (_, mut to_b) = next_handle(&mut a).await;
@@ -575,7 +575,7 @@ mod tests {
     #[tokio::test]
     async fn a_link_without_answers_is_dropped_and_dialled_again() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = Authority::load_or_create(dir.path()).unwrap();
+        let authority = LocalCa::load_or_create(dir.path()).unwrap();
         let (mut a, b) = (side(&authority, "a", "127.0.0.1").await, side(&authority, "b", "127.0.0.1").await);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         a.peers.dial(listener.local_addr().unwrap().to_string());
@@ -586,11 +586,11 @@ mod tests {
         let mut far = accepted.await;
         let (_, mut to_b) = next_handle(&mut a).await;
         // The other side begins like an older build, so that missing keepalives cannot end the link first.
-        let hello: Vec<Bytes> = crate::network::framing::framed(Bytes::from_static(b"hello").into()).collect();
+        let hello: Vec<Bytes> = crate::network::peer_framing::framed(Bytes::from_static(b"hello").into()).collect();
         far.write_all(&hello.concat()).await.unwrap();
         far.flush().await.unwrap();
         next(&mut a).await;
-        if !crate::network::unanswered::tests::cut(far.get_ref().0) {
+        if !crate::network::dead_connections::tests::cut(far.get_ref().0) {
             return;
         }
         assert!(to_b.send(vec![Bytes::from_static(b"hello")]));
@@ -603,7 +603,7 @@ mod tests {
     #[tokio::test]
     async fn a_certificate_for_another_host_makes_no_link() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = Authority::load_or_create(dir.path()).unwrap();
+        let authority = LocalCa::load_or_create(dir.path()).unwrap();
         let mut member = side(&authority, "a", "127.0.0.1").await;
         let stranger = side(&authority, "b", "elsewhere.example").await;
         stranger.peers.dial(member.address.clone());

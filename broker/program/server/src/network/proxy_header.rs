@@ -8,7 +8,7 @@ use ppp::{v1, v2};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 const ARRIVES_WITHIN: Duration = Duration::from_secs(5);
-const V1_MOST_BYTES: usize = 107;
+const V1_MAX_BYTES: usize = 107;
 /// The last two of these are the length of the rest.
 const V2_FIXED_BYTES: usize = 16;
 
@@ -29,7 +29,7 @@ pub(super) async fn client_of(stream: &mut (impl AsyncRead + Unpin)) -> io::Resu
 }
 
 async fn read_v1(stream: &mut (impl AsyncRead + Unpin), mut header: Vec<u8>) -> io::Result<Option<SocketAddr>> {
-    while !header.ends_with(b"\r\n") && header.len() < V1_MOST_BYTES {
+    while !header.ends_with(b"\r\n") && header.len() < V1_MAX_BYTES {
         header.push(stream.read_u8().await?);
     }
     Ok(match v1::Header::try_from(&header[..]).map_err(io::Error::other)?.addresses {

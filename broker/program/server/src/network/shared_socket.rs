@@ -14,18 +14,18 @@ type Socket = Pin<Box<dyn AsyncWrite + Send>>;
 pub struct SharedSocket(Arc<Mutex<Socket>>);
 
 /// The core's end.
-pub struct Shortcut {
+pub struct DirectWriter {
     socket: Weak<Mutex<Socket>>,
     /// A socket wakes only the last one who waited for it. The core therefore writes in the name of the task.
     task: Waker,
 }
 
 impl SharedSocket {
-    pub async fn new(socket: impl AsyncWrite + Send + 'static) -> (Self, Shortcut) {
+    pub async fn new(socket: impl AsyncWrite + Send + 'static) -> (Self, DirectWriter) {
         let task = std::future::poll_fn(|context| Poll::Ready(context.waker().clone())).await;
         let shared = Self(Arc::new(Mutex::new(Box::pin(socket))));
         let socket = Arc::downgrade(&shared.0);
-        (shared, Shortcut { socket, task })
+        (shared, DirectWriter { socket, task })
     }
 
     fn lock(&self) -> MutexGuard<'_, Socket> {
@@ -33,7 +33,7 @@ impl SharedSocket {
     }
 }
 
-impl Shortcut {
+impl DirectWriter {
     /// Writes without waiting, and removes what the socket has taken from `bytes`. Returns true if all has left.
     /// Otherwise the task must write the rest and flush, and will meet any error itself.
     pub fn write(&self, bytes: &mut Bytes) -> bool {

@@ -1,7 +1,7 @@
 //! Changes a running member's settings: on request, when the operator's live settings change, and when the memory
 //! limit does.
 
-pub mod targets;
+pub mod apply_settings;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,18 +10,18 @@ use std::time::Duration;
 use holdfast_admin::{LiveSettings, Reloaded, SettingsStatus};
 use tokio::sync::{Mutex, watch};
 
-use crate::config::{Config, live};
-use crate::failure::{ExitKind, Failure};
+use crate::config::{Config, reloadable};
+use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::memory;
-use targets::Targets;
+use apply_settings::Targets;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The configuration with which a member starts. Rejected live settings do not prevent that; its health reports them.
 pub fn initial_config(file: &Path) -> Result<Config, Failure> {
-    live::read_settings(file)
-        .and_then(|settings| live::load_and_set_log_level(file, settings.as_ref()))
-        .or_else(|_| live::load_and_set_log_level(file, None))
+    reloadable::read_settings(file)
+        .and_then(|settings| reloadable::load_and_set_log_level(file, settings.as_ref()))
+        .or_else(|_| reloadable::load_and_set_log_level(file, None))
 }
 
 pub struct Reconfiguration {
@@ -43,7 +43,7 @@ struct State {
 impl Reconfiguration {
     pub fn new(file: Option<&Path>, config: &Config, memory_limit: Option<u64>, targets: Targets) -> Arc<Self> {
         // Even the first health report must say that this member follows the file, or the operator would restart it.
-        let has_settings = file.is_some_and(|file| live::read_settings(file) != Ok(None));
+        let has_settings = file.is_some_and(|file| reloadable::read_settings(file) != Ok(None));
         Arc::new(Self {
             file: file.map(Path::to_owned),
             at_start: config.clone(),
@@ -61,7 +61,7 @@ impl Reconfiguration {
         let Some(file) = &self.file else {
             return Err(Failure::new(ExitKind::Config, "this member has no configuration file", "restart it instead"));
         };
-        self.load(&mut *self.state.lock().await, file, live::read_settings(file)?).await
+        self.load(&mut *self.state.lock().await, file, reloadable::read_settings(file)?).await
     }
 
     pub async fn watch(self: Arc<Self>) {
@@ -75,7 +75,7 @@ impl Reconfiguration {
     async fn follow_settings(&self) {
         let Some(file) = &self.file else { return };
         let mut state = self.state.lock().await;
-        let (revision, failure) = match live::read_settings(file) {
+        let (revision, failure) = match reloadable::read_settings(file) {
             Ok(None) => return drop(self.status.send_replace(None)),
             Ok(Some(settings)) if state.settings.as_ref() == Some(&settings) => (settings.revision, None),
             Ok(Some(settings)) => (settings.revision.clone(), self.load(&mut state, file, Some(settings)).await.err()),
@@ -97,8 +97,8 @@ impl Reconfiguration {
     }
 
     async fn load(&self, state: &mut State, file: &Path, settings: Option<LiveSettings>) -> Result<Reloaded, Failure> {
-        let mut config = live::load_and_set_log_level(file, settings.as_ref())?;
-        let changes = live::changes(&self.at_start, &state.config, &config);
+        let mut config = reloadable::load_and_set_log_level(file, settings.as_ref())?;
+        let changes = reloadable::changes(&self.at_start, &state.config, &config);
         // The default disk limit depends on the size of the segments that are being written.
         config.limits.journal_segment_mib = self.at_start.limits.journal_segment_mib;
         if !changes.applied.is_empty() {

@@ -1,4 +1,4 @@
 //! Forced recovery after a lost majority, as the admin API and the command `recover` both do it.
 
-pub mod dirs;
+pub mod data_dirs;
 pub mod plan;

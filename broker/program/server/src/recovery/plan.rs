@@ -1,11 +1,11 @@
 //! The plan of a forced recovery, with its hash, made from the contents of data directories.
 
-use holdfast_admin::{PersonNeeded, RecoveryPlan};
-use holdfast_recovery::recovery::{GroupPlan, Plan, PlanError, Survey, has_come, name_of, plan};
+use holdfast_admin::{ApprovalNeeded, RecoveryPlan};
+use holdfast_recovery::forced_recovery::{DiskInventory, GroupPlan, Plan, PlanError, has_rejoined, name_of, plan};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::recovery::dirs::{OLD_JOURNAL, Record, Surveyed};
+use crate::recovery::data_dirs::{DirInventory, OLD_JOURNAL, Record};
 
 /// A plan, and the hash that is needed to carry it out.
 #[derive(Clone, Debug)]
@@ -17,7 +17,7 @@ pub struct HashedPlan {
     /// another disk has changed since, and more would be lost than the user has agreed to.
     pub begun_as: String,
     /// The surveys that the plan was made from.
-    surveys: Vec<Survey>,
+    surveys: Vec<DiskInventory>,
 }
 
 impl HashedPlan {
@@ -26,7 +26,7 @@ impl HashedPlan {
     ///
     /// Other members may have run since the recovery was begun, and changed their disks. The plan differs only if some
     /// of these changes may be lost.
-    pub fn make(found: &[Surveyed], begun: Option<&str>) -> Result<Self, PlanError> {
+    pub fn make(found: &[DirInventory], begun: Option<&str>) -> Result<Self, PlanError> {
         let now = || found.iter().map(|one| &one.survey);
         let anew = || Self::made_from(now().cloned().collect());
         let Some(record) = last_recovery(found)? else { return anew() };
@@ -38,7 +38,7 @@ impl HashedPlan {
                 other => other,
             })
         };
-        let surveys: Vec<&Survey> = now().collect();
+        let surveys: Vec<&DiskInventory> = now().collect();
         let (old_copies, waiting) = parts_that_are_behind(record, &surveys);
         let is_done = waiting.is_empty();
         if is_done && (begun != Some(record.plan_hash.as_str()) || !old_copies.is_empty()) {
@@ -48,18 +48,19 @@ impl HashedPlan {
         let Some(mut again) = again else {
             return if is_done { anew() } else { Err(PlanError::OtherVersion(names(&waiting, record))) };
         };
-        if again.plan.look_again(&again.surveys, &surveys) {
+        if again.plan.reassess(&again.surveys, &surveys) {
             again.hash = hash_of(&again.plan, &again.surveys);
         }
         if let Some(missing) = again.plan.missing_source(&surveys).filter(|_| !is_done) {
-            let done: Vec<&Survey> = surveys.iter().copied().filter(|survey| survey.epoch == record.epoch).collect();
+            let done: Vec<&DiskInventory> =
+                surveys.iter().copied().filter(|survey| survey.epoch == record.epoch).collect();
             let missing = name_of(missing, &record.made_from);
             return Err(PlanError::SourceGone { missing, done: names(&done, record), before });
         }
         Ok(again)
     }
 
-    fn made_from(mut surveys: Vec<Survey>) -> Result<Self, PlanError> {
+    fn made_from(mut surveys: Vec<DiskInventory>) -> Result<Self, PlanError> {
         // `came` tells only about the previous recovery. It is removed, since versions that do not know this field must
         // make the same plan.
         surveys.iter_mut().filter_map(|survey| survey.metadata.as_mut()).for_each(|metadata| metadata.came.clear());
@@ -85,16 +86,16 @@ impl HashedPlan {
             plan_hash: self.hash.clone(),
             needed: self.plan.is_needed,
             may_lose: self.plan.groups.iter().any(GroupPlan::may_lose),
-            person_needed: PersonNeeded {
-                on_failure: self.plan.needs_a_person(false),
-                on_shutdown: self.plan.needs_a_person(true),
+            person_needed: ApprovalNeeded {
+                on_failure: self.plan.needs_manual_decision(false),
+                on_shutdown: self.plan.needs_manual_decision(true),
             },
             plan: &self.plan,
         })
     }
 }
 
-fn hash_of(plan: &Plan, surveys: &[Survey]) -> String {
+fn hash_of(plan: &Plan, surveys: &[DiskInventory]) -> String {
     let hash = Sha256::digest(json!([plan, surveys]).to_string());
     hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -107,7 +108,7 @@ pub fn nonce_of(plan_hash: &str) -> u64 {
 }
 
 /// The recovery that began the latest epoch of these directories.
-fn last_recovery(found: &[Surveyed]) -> Result<Option<&Record>, PlanError> {
+fn last_recovery(found: &[DirInventory]) -> Result<Option<&Record>, PlanError> {
     let newest = found.iter().map(|one| one.survey.epoch).max();
     let records = found.iter().filter_map(|one| Some((one.survey.member, one.record.as_ref()?)));
     let mut last = records.filter(|(_, record)| Some(record.epoch) == newest);
@@ -122,12 +123,15 @@ fn last_recovery(found: &[Surveyed]) -> Result<Option<&Record>, PlanError> {
 
 /// Returns the disks that belong to the recovery but have an earlier epoch: first outdated copies of disks that were
 /// recovered, then disks that are not recovered yet.
-fn parts_that_are_behind<'a>(recovery: &Record, found: &[&'a Survey]) -> (Vec<&'a Survey>, Vec<&'a Survey>) {
-    let is_part = |survey: &&Survey| recovery.parts.contains(&survey.uuid) && survey.epoch < recovery.epoch;
-    found.iter().copied().filter(is_part).partition(|survey| has_come(&survey.uuid, recovery.epoch, found))
+fn parts_that_are_behind<'a>(
+    recovery: &Record,
+    found: &[&'a DiskInventory],
+) -> (Vec<&'a DiskInventory>, Vec<&'a DiskInventory>) {
+    let is_part = |survey: &&DiskInventory| recovery.parts.contains(&survey.uuid) && survey.epoch < recovery.epoch;
+    found.iter().copied().filter(is_part).partition(|survey| has_rejoined(&survey.uuid, recovery.epoch, found))
 }
 
-fn names(of: &[&Survey], recovery: &Record) -> String {
+fn names(of: &[&DiskInventory], recovery: &Record) -> String {
     let names: Vec<String> = of.iter().map(|survey| name_of(survey.member, &recovery.made_from)).collect();
     names.join(", ")
 }
@@ -136,8 +140,8 @@ fn names(of: &[&Survey], recovery: &Record) -> String {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use holdfast_recovery::recovery::{
-        CopySurvey, GroupIncarnation, MetadataSurvey, Outcome, PlacedGroup, QueueSurvey, Replica, Role,
+    use holdfast_recovery::forced_recovery::{
+        CopyInventory, GroupIncarnation, MetadataInventory, Outcome, PlacedGroup, QueueInventory, Replica, Role,
     };
 
     use super::*;
@@ -146,18 +150,18 @@ mod tests {
     const AS_THE_OPERATOR_READS_IT: &str = include_str!("../../../../../tests/support/recovery-plan.json");
 
     /// One of three disks, with a queue whose policy lets the operator recover it.
-    fn left_of_three() -> Surveyed {
+    fn left_of_three() -> DirInventory {
         let voters = || (1..=3).map(|member| Replica { member, generation: 0 }).collect::<Vec<_>>();
-        let queue = |messages| QueueSurvey {
+        let queue = |messages| QueueInventory {
             id: 1,
             vhost: "/".into(),
             name: "orders".into(),
             messages,
             promote_on_failure: true,
             promote_on_shutdown: false,
-            ..QueueSurvey::default()
+            ..QueueInventory::default()
         };
-        let copy = |group, queues| CopySurvey {
+        let copy = |group, queues| CopyInventory {
             group,
             incarnation: GroupIncarnation::default(),
             last_term: 2,
@@ -166,10 +170,10 @@ mod tests {
             stamped_ms: 1_795_390_812_999,
             memberships: vec![vec![voters()]],
             queues,
-            ..CopySurvey::default()
+            ..CopyInventory::default()
         };
         let placed = |queues| PlacedGroup { voters: voters(), preferred_leader: 1, queues, ..PlacedGroup::default() };
-        let metadata = MetadataSurvey {
+        let metadata = MetadataInventory {
             members: (1..=3).map(|id| (id, (format!("demo-{}-0", id - 1), format!("uuid-{id}")))).collect(),
             groups: BTreeMap::from([(0, placed(Vec::new())), (1, placed(vec![queue(0)]))]),
             last_member: 3,
@@ -177,35 +181,35 @@ mod tests {
             last_queue: 1,
             came: BTreeSet::new(),
         };
-        let survey = Survey {
+        let survey = DiskInventory {
             uuid: "uuid-1".into(),
             cluster_id: "c".into(),
             epoch: 1,
             member: 1,
             copies: vec![copy(0, Vec::new()), copy(1, vec![queue(5)])],
             metadata: Some(metadata),
-            ..Survey::default()
+            ..DiskInventory::default()
         };
-        Surveyed { survey, record: None }
+        DirInventory { survey, record: None }
     }
 
     /// The disk of another member, with equal copies.
-    fn of_member(member: u64) -> Surveyed {
+    fn of_member(member: u64) -> DirInventory {
         let mut disk = left_of_three();
         (disk.survey.member, disk.survey.uuid) = (member, format!("uuid-{member}"));
         disk
     }
 
     /// A disk after its recovery by this plan.
-    fn recovered(disk: Surveyed, by: &HashedPlan) -> Surveyed {
-        let survey = Survey { epoch: by.plan.next_epoch(), copies: Vec::new(), metadata: None, ..disk.survey };
-        Surveyed { survey, record: Some(by.record(7)) }
+    fn recovered(disk: DirInventory, by: &HashedPlan) -> DirInventory {
+        let survey = DiskInventory { epoch: by.plan.next_epoch(), copies: Vec::new(), metadata: None, ..disk.survey };
+        DirInventory { survey, record: Some(by.record(7)) }
     }
 
     /// A disk from which the metadata continued after the recovery. `came` are the members that have joined the new
     /// epoch since.
-    fn gone_on(disk: Surveyed, by: &HashedPlan, came: &[u64]) -> Surveyed {
-        let Surveyed { mut survey, record } = Surveyed { record: Some(by.record(7)), ..disk };
+    fn gone_on(disk: DirInventory, by: &HashedPlan, came: &[u64]) -> DirInventory {
+        let DirInventory { mut survey, record } = DirInventory { record: Some(by.record(7)), ..disk };
         let incarnations: BTreeMap<u64, GroupIncarnation> =
             by.plan.groups.iter().map(|group| (group.group, group.next_incarnation(7).into())).collect();
         (survey.epoch, survey.incarnation) = (by.plan.next_epoch(), incarnations[&0]);
@@ -214,7 +218,7 @@ mod tests {
         metadata.groups.iter_mut().for_each(|(id, group)| group.incarnation = incarnations[id]);
         metadata.members.retain(|_, (_, uuid)| by.plan.parts().any(|part| part == uuid));
         metadata.came = came.iter().copied().collect();
-        Surveyed { survey, record }
+        DirInventory { survey, record }
     }
 
     /// Regression: a disk died months after a recovery, and was replaced by a copy from before that recovery. The old
@@ -277,12 +281,15 @@ mod tests {
         (placed.queues[0].id, placed.queues[0].name) = (2, "bills".into());
         metadata.groups.insert(2, placed.clone());
         (metadata.last_group, metadata.last_queue) = (2, 2);
-        survey.copies.push(CopySurvey { group: 2, queues: placed.queues, ..survey.copies[1].clone() });
+        survey.copies.push(CopyInventory { group: 2, queues: placed.queues, ..survey.copies[1].clone() });
         let now = HashedPlan::make(&[recovered(of_member(1), &begun), gone_on], None).expect("a plan");
         let newer = now.plan.groups.last().expect("groups");
         assert_eq!((newer.group, newer.queues[0].name.as_str()), (2, "bills"));
         assert!(newer.may_lose() && newer.position.is_none());
-        assert!(now.plan.needs_a_person(false).is_some_and(|why| why.contains("bills")), "whatever the policies say");
+        assert!(
+            now.plan.needs_manual_decision(false).is_some_and(|why| why.contains("bills")),
+            "whatever the policies say"
+        );
     }
 
     /// A member leads a queue alone if no other member has a replica. Messages that it confirms before its part of the
@@ -302,7 +309,7 @@ mod tests {
     #[test]
     fn damage_to_a_disk_that_waits_for_its_part_changes_the_plan() {
         let begun = HashedPlan::make(&[of_member(1), of_member(2)], None).expect("a plan");
-        let plan_of = |change: &dyn Fn(&mut CopySurvey)| {
+        let plan_of = |change: &dyn Fn(&mut CopyInventory)| {
             let mut waits = of_member(1);
             waits.survey.copies[1].damage = Some("a bad block".into());
             change(&mut waits.survey.copies[1]);

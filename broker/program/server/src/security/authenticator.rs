@@ -9,13 +9,13 @@
 use std::sync::Arc;
 
 use holdfast_access::{Identity, LoginAttempt, LoginRefusal};
-use holdfast_engine::admin::Which;
-use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::NameSelector;
+use holdfast_engine::admin::typed_request::manage;
 use holdfast_queue::meta::UserInfo;
 use tokio::time::{Instant, sleep_until};
 
 use crate::canary::CanaryLogin;
-use crate::security::passwords::{Door, Passwords, REFUSED_AFTER};
+use crate::security::passwords::{LoginPort, Passwords, REFUSED_AFTER};
 use crate::security::providers::{LoginError, Providers, Verdict};
 use crate::threads::inbox::Inbox;
 
@@ -41,11 +41,13 @@ impl Authenticator {
     /// `refused` is called as soon as a refusal is certain. The result follows after a fixed delay.
     pub async fn authenticate(
         &self,
-        door: Door,
+        door: LoginPort,
         attempt: LoginAttempt,
         refused: impl FnOnce(&LoginRefusal),
     ) -> Result<Identity, LoginRefusal> {
-        if let Some(canary) = self.canary.as_ref().filter(|_| door == Door::Amqp).and_then(|it| it.accept(&attempt)) {
+        if let Some(canary) =
+            self.canary.as_ref().filter(|_| door == LoginPort::Amqp).and_then(|it| it.accept(&attempt))
+        {
             return Ok(canary);
         }
         let refusal_at = Instant::now() + REFUSED_AFTER;
@@ -70,7 +72,7 @@ impl Authenticator {
 
     async fn check_hash(
         &self,
-        door: Door,
+        door: LoginPort,
         attempt: LoginAttempt,
         refusal: LoginRefusal,
         refused: impl FnOnce(&LoginRefusal),
@@ -84,7 +86,7 @@ impl Authenticator {
 
     /// The name is the provider's, so the attempt's stored user may be somebody else.
     async fn admit(&self, identity: Identity) -> Result<Identity, LoginError> {
-        let ask = manage::AccessOf { users: Which::named(&identity.name), vhosts: Which::None };
+        let ask = manage::AccessOf { users: NameSelector::named(&identity.name), vhosts: NameSelector::None };
         let Ok(Ok(mut found)) = self.inbox.ask(None, ask).await else {
             return Err(LoginError::UsersUnavailable);
         };

@@ -11,8 +11,8 @@ use rustls::{RootCertStore, ServerConfig};
 
 use crate::config::text_file;
 use crate::config::{CertificateLogin, ClientTls};
-use crate::failure::Failure;
-use crate::security::tls::{Ends, bad, certificates, ends, fingerprint, mismatch, provider};
+use crate::fatal_error::Failure;
+use crate::security::tls::{CertificateExpiries, bad, certificates, expiries, fingerprint, mismatch, provider};
 
 /// The contents of the files that a [`ClientTls`] names, all read at one time.
 #[derive(Clone, PartialEq, Eq)]
@@ -27,15 +27,15 @@ impl ClientPem {
     pub fn read(files: &ClientTls) -> Result<Self, Failure> {
         let text = |bytes: Vec<u8>| text_file::decode(&bytes).map_or(bytes, String::into_bytes);
         let read = |path: &Path| std::fs::read(path).map(text).map_err(|error| bad(path, &error.to_string()));
-        let ca = files.authorities().map(read).transpose()?;
+        let ca = files.ca_path().map(read).transpose()?;
         Ok(Self { cert: read(&files.cert)?, key: read(&files.key)?, ca })
     }
 
     /// When the certificates and their authorities end.
-    pub fn ends(&self, files: &ClientTls) -> Result<Ends, Failure> {
-        let authorities = files.authorities().zip(self.ca.as_deref());
+    pub fn expiries(&self, files: &ClientTls) -> Result<CertificateExpiries, Failure> {
+        let authorities = files.ca_path().zip(self.ca.as_deref());
         let authorities = authorities.map_or_else(|| Ok(Vec::new()), |(path, pem)| certificates(path, pem))?;
-        Ok(Ends { own: ends(&certificates(&files.cert, &self.cert)?), authorities: ends(&authorities) })
+        Ok(CertificateExpiries { own: expiries(&certificates(&files.cert, &self.cert)?), cas: expiries(&authorities) })
     }
 
     pub(crate) fn fingerprint(&self, files: &ClientTls) -> Option<String> {
@@ -44,7 +44,7 @@ impl ClientPem {
 
     /// The configuration of the listener for AMQP. If authorities are given, it asks clients for a certificate.
     pub fn amqp_server(&self, files: &ClientTls) -> Result<Arc<ServerConfig>, Failure> {
-        let Some((path, pem)) = files.authorities().zip(self.ca.as_deref()) else { return self.http_server(files) };
+        let Some((path, pem)) = files.ca_path().zip(self.ca.as_deref()) else { return self.http_server(files) };
         let mut authorities = RootCertStore::empty();
         for certificate in certificates(path, pem)? {
             authorities.add(certificate).map_err(|error| bad(path, &error.to_string()))?;

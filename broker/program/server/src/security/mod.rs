@@ -1,12 +1,12 @@
 //! Who is at the other end: TLS, certificates, passwords and identity providers.
 
 pub mod authenticator;
-pub mod authority;
+pub mod certificate_reload;
 pub(crate) mod certificate_user;
 mod client_tls;
+pub mod local_ca;
 mod mosquitto_hash;
-mod password_turns;
+mod password_hash_scheduler;
 pub mod passwords;
 pub mod providers;
-pub mod renewal;
 pub mod tls;

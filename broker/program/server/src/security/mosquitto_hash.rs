@@ -8,10 +8,10 @@ use ring::pbkdf2;
 use sha2::{Digest, Sha512};
 
 /// Enough for what OWASP recommends. Anybody who knows a user's name can make a member compute them.
-pub(super) const MOST_ITERATIONS: u32 = 250_000;
+pub(super) const MAX_ITERATIONS: u32 = 250_000;
 /// These take less than a millisecond.
 const QUICK_ITERATIONS: u32 = 1000;
-const MOST_SALT_BYTES: usize = 64;
+const MAX_SALT_BYTES: usize = 64;
 
 pub(super) struct MosquittoHash {
     /// `None` for SHA-512.
@@ -25,13 +25,13 @@ impl MosquittoHash {
         let (iterations, salt, hash) = match Vec::from_iter(text.split('$'))[..] {
             ["", "6", salt, hash] => (None, salt, hash),
             ["", "7", count, salt, hash] => {
-                (Some(NonZero::new(count.parse().ok().filter(|count| *count <= MOST_ITERATIONS)?)?), salt, hash)
+                (Some(NonZero::new(count.parse().ok().filter(|count| *count <= MAX_ITERATIONS)?)?), salt, hash)
             }
             _ => return None,
         };
         Some(Self {
             iterations,
-            salt: STANDARD.decode(salt).ok().filter(|salt| salt.len() <= MOST_SALT_BYTES)?,
+            salt: STANDARD.decode(salt).ok().filter(|salt| salt.len() <= MAX_SALT_BYTES)?,
             hash: STANDARD.decode(hash).ok().filter(|hash| hash.len() == Sha512::output_size())?,
         })
     }

@@ -15,9 +15,9 @@ use holdfast_queue::meta::StoredPassword;
 use sha2::{Digest, Sha256, Sha512};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::security::mosquitto_hash::{MOST_ITERATIONS, MosquittoHash};
-pub use crate::security::password_turns::Door;
-use crate::security::password_turns::Turns;
+use crate::security::mosquitto_hash::{MAX_ITERATIONS, MosquittoHash};
+use crate::security::password_hash_scheduler::HashScheduler;
+pub use crate::security::password_hash_scheduler::LoginPort;
 
 /// The least number of users whose log-ins are remembered, and for how long after the last one.
 const REMEMBERED: usize = 1024;
@@ -25,7 +25,7 @@ const REMEMBERED_FOR: Duration = Duration::from_secs(300);
 /// Every refusal takes this long, which is longer than a hash. Its time then does not tell whether the user exists.
 pub(super) const REFUSED_AFTER: Duration = Duration::from_millis(500);
 /// A check that has not had its turn by then is refused. An AMQP client has lost its connection long before.
-const TURN_WITHIN: Duration = Duration::from_secs(60);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Memory in KiB and iterations of a hash. This is the pair with the least memory among those that OWASP recommends.
 const MEMORY_KIB: u32 = 7168;
 const PASSES: u32 = 5;
@@ -38,19 +38,19 @@ struct Cost {
 }
 
 /// Enough for what OWASP recommends, and for the second recommendation of RFC 9106.
-const MOST_IMPORTED: Cost = Cost { memory_kib: 64 << 10, work_kib: 256 << 10 };
+const MAX_IMPORTED: Cost = Cost { memory_kib: 64 << 10, work_kib: 256 << 10 };
 /// Earlier releases have imported any hash. Their users can log in unless that would endanger the member.
-const MOST_STORED: Cost = Cost { memory_kib: 256 << 10, work_kib: 4 << 20 };
+const MAX_STORED: Cost = Cost { memory_kib: 256 << 10, work_kib: 4 << 20 };
 
 /// Checks passwords. Clones share everything.
 #[derive(Clone)]
 pub struct Passwords {
-    turns: Arc<Turns>,
+    scheduler: Arc<HashScheduler>,
     /// By hash.
     checked: Arc<Mutex<HashMap<String, Checked>>>,
     /// Key for the remembered digests, so that they are useless outside this process.
     secret: [u8; 16],
-    most_remembered: Arc<AtomicUsize>,
+    max_remembered: Arc<AtomicUsize>,
 }
 
 /// The right password for a hash or, while that is not known, the last wrong one.
@@ -64,24 +64,24 @@ impl Passwords {
     /// `secret` must be random.
     pub fn new(secret: u128) -> Self {
         Self {
-            turns: Arc::default(),
+            scheduler: Arc::default(),
             checked: Arc::default(),
             secret: secret.to_be_bytes(),
-            most_remembered: Arc::new(REMEMBERED.into()),
+            max_remembered: Arc::new(REMEMBERED.into()),
         }
     }
 
     /// Remembers a user for each of so many connections.
     pub fn set_connections(&self, connections: usize) {
-        self.most_remembered.store(connections.max(REMEMBERED), Ordering::Relaxed);
+        self.max_remembered.store(connections.max(REMEMBERED), Ordering::Relaxed);
     }
 
     /// Whether `password` matches `hash`, a PHC string. An invalid hash matches nothing, such as the empty one that
     /// stands for an unknown user. `refused` is called as soon as the password is known to be wrong, but the answer
     /// comes only after [`REFUSED_AFTER`].
-    pub async fn check(&self, door: Door, hash: String, password: Vec<u8>, refused: impl FnOnce()) -> bool {
+    pub async fn check(&self, door: LoginPort, hash: String, password: Vec<u8>, refused: impl FnOnce()) -> bool {
         let refusal_at = Instant::now() + REFUSED_AFTER;
-        let is_right = timeout(TURN_WITHIN, self.is_right(door, hash, password)).await.unwrap_or(false);
+        let is_right = timeout(PERMIT_TIMEOUT, self.is_right(door, hash, password)).await.unwrap_or(false);
         if !is_right {
             refused();
             sleep_until(refusal_at).await;
@@ -89,7 +89,7 @@ impl Passwords {
         is_right
     }
 
-    async fn is_right(&self, door: Door, mut hash: String, password: Vec<u8>) -> bool {
+    async fn is_right(&self, door: LoginPort, mut hash: String, password: Vec<u8>) -> bool {
         StoredPassword::drop_verifiers(&mut hash);
         if !hash.starts_with('$') || MosquittoHash::parse(&hash).is_some_and(|it| it.is_quick()) {
             // RabbitMQ's hashes take no time, nor do Mosquitto's usual ones.
@@ -99,11 +99,11 @@ impl Passwords {
         if let Some(is_right) = self.remembers(&hash, &digest) {
             return is_right;
         }
-        let Some(front) = self.turns.front(door, &hash, password.len()).await else { return false };
+        let Some(front) = self.scheduler.front(door, &hash, password.len()).await else { return false };
         if let Some(is_right) = self.remembers(&hash, &digest) {
             return is_right;
         }
-        let (turn, passwords) = (self.turns.turn(door, front).await, self.clone());
+        let (turn, passwords) = (self.scheduler.permit(door, front).await, self.clone());
         // The thread has the turn, since it goes on if the client hangs up.
         let compute = move || {
             let _turn = turn;
@@ -146,9 +146,9 @@ impl Passwords {
             return;
         }
         all.insert(hash, Checked { digest, is_right, until: Instant::now() + REMEMBERED_FOR });
-        if all.len() > self.most_remembered.load(Ordering::Relaxed) {
-            let least_useful = all.iter().min_by_key(|(_, checked)| (checked.is_right, checked.until));
-            if let Some(hash) = least_useful.map(|(hash, _)| hash.clone()) {
+        if all.len() > self.max_remembered.load(Ordering::Relaxed) {
+            let min_useful = all.iter().min_by_key(|(_, checked)| (checked.is_right, checked.until));
+            if let Some(hash) = min_useful.map(|(hash, _)| hash.clone()) {
                 all.remove(&hash);
             }
         }
@@ -163,15 +163,15 @@ pub enum UnusableHash {
     #[error("not a hash: {0}")]
     Parameters(argon2::password_hash::Error),
     #[error(
-        "the argon2 hash has m={memory_kib} and t={passes}, but m may be at most {most_memory_kib}, and m times t at \
-         most {most_work_kib}: set the password itself, or hash it with smaller parameters"
+        "the argon2 hash has m={memory_kib} and t={passes}, but m may be at most {max_memory_kib}, and m times t at \
+         most {max_work_kib}: set the password itself, or hash it with smaller parameters"
     )]
-    TooCostly { memory_kib: u64, passes: u64, most_memory_kib: u64, most_work_kib: u64 },
+    TooCostly { memory_kib: u64, passes: u64, max_memory_kib: u64, max_work_kib: u64 },
     #[error("the hashing algorithm '{0}' is not supported")]
     UnknownAlgorithm(String),
     #[error("the password hash is not the base64 of {bytes} bytes")]
     NotBase64 { bytes: usize },
-    #[error("not a hash of mosquitto_passwd with at most {MOST_ITERATIONS} iterations")]
+    #[error("not a hash of mosquitto_passwd with at most {MAX_ITERATIONS} iterations")]
     NotOfMosquitto,
 }
 
@@ -187,8 +187,8 @@ impl Cost {
         Err(UnusableHash::TooCostly {
             memory_kib,
             passes,
-            most_memory_kib: self.memory_kib,
-            most_work_kib: self.work_kib,
+            max_memory_kib: self.memory_kib,
+            max_work_kib: self.work_kib,
         })
     }
 }
@@ -261,7 +261,7 @@ pub fn salted_sha256(salt: [u8; RABBITMQ_SALT_BYTES], password: &[u8]) -> Vec<u8
 /// `algorithm` says otherwise.
 pub fn imported(hash: &str, algorithm: Option<&str>) -> Result<String, UnusableHash> {
     if hash.starts_with("$argon2") {
-        return MOST_IMPORTED.read(hash).map(|_| hash.to_owned());
+        return MAX_IMPORTED.read(hash).map(|_| hash.to_owned());
     }
     if StoredPassword::parse(hash).is_of_mosquitto() {
         return MosquittoHash::parse(hash).map(|_| hash.to_owned()).ok_or(UnusableHash::NotOfMosquitto);
@@ -295,7 +295,7 @@ pub fn matches(hash: &str, password: &[u8]) -> bool {
     {
         return matches;
     }
-    MOST_STORED.read(hash).is_ok_and(|hash| Argon2::default().verify_password(password, &hash).is_ok())
+    MAX_STORED.read(hash).is_ok_and(|hash| Argon2::default().verify_password(password, &hash).is_ok())
 }
 
 #[cfg(test)]
@@ -306,7 +306,7 @@ mod tests {
     async fn only_the_right_password_passes_also_when_cached() {
         let hash = hash(b"guest").unwrap();
         let passwords = Passwords::new(7);
-        let check = |hash: &str, password: &str| passwords.is_right(Door::Amqp, hash.into(), password.into());
+        let check = |hash: &str, password: &str| passwords.is_right(LoginPort::Amqp, hash.into(), password.into());
         let remembers = |password: &str| passwords.remembers(&hash, &passwords.digest(&hash, password.as_bytes()));
         assert!(!check(&hash, "wrong").await);
         assert_eq!(["wrong", "guest"].map(remembers), [Some(false), None]);
@@ -320,11 +320,14 @@ mod tests {
     #[tokio::test]
     async fn every_refusal_takes_its_time_and_an_unknown_user_takes_no_turn() {
         let (passwords, known) = (Passwords::new(7), hash(b"guest").unwrap());
-        let _taken = passwords.turns.turn(Door::Http, passwords.turns.front(Door::Http, "$", 0).await.unwrap()).await;
-        for (door, hash) in [(Door::Http, String::new()), (Door::Amqp, known)] {
+        let _taken = passwords
+            .scheduler
+            .permit(LoginPort::Http, passwords.scheduler.front(LoginPort::Http, "$", 0).await.unwrap())
+            .await;
+        for (door, hash) in [(LoginPort::Http, String::new()), (LoginPort::Amqp, known)] {
             let (began, mut is_told) = (Instant::now(), false);
             assert!(!passwords.check(door, hash, Vec::new(), || is_told = true).await);
-            assert!(is_told && (REFUSED_AFTER..TURN_WITHIN).contains(&began.elapsed()));
+            assert!(is_told && (REFUSED_AFTER..PERMIT_TIMEOUT).contains(&began.elapsed()));
         }
     }
 

@@ -17,7 +17,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::config::TlsFiles;
 use crate::config::text_file;
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 
 /// The contents of the certificate files, read at one time.
 #[derive(Clone, PartialEq, Eq)]
@@ -39,13 +39,13 @@ impl Pem {
 
 /// When the certificates of a listener end, in seconds since 1970.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ends {
+pub struct CertificateExpiries {
     pub own: Vec<i64>,
-    pub authorities: Vec<i64>,
+    pub cas: Vec<i64>,
 }
 
 /// Returns when each of the certificates ends, without those that cannot be read.
-pub(crate) fn ends(certificates: &[CertificateDer<'_>]) -> Vec<i64> {
+pub(crate) fn expiries(certificates: &[CertificateDer<'_>]) -> Vec<i64> {
     let end = |der: &CertificateDer<'_>| Some(X509Certificate::from_der(der).ok()?.1.validity().not_after.timestamp());
     certificates.iter().filter_map(end).collect()
 }
@@ -57,8 +57,8 @@ pub(crate) fn fingerprint(chain: &[CertificateDer<'_>]) -> Option<String> {
 
 /// The parsed certificate files.
 pub struct Certificates {
-    ends: Ends,
-    authorities: Arc<RootCertStore>,
+    ends: CertificateExpiries,
+    cas: Arc<RootCertStore>,
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 }
@@ -74,12 +74,12 @@ impl Certificates {
         let mut authorities = RootCertStore::empty();
         let trusted = certificates(&files.ca, &pem.ca)?;
         let chain = certificates(&files.cert, &pem.cert)?;
-        let ends = Ends { own: ends(&chain), authorities: ends(&trusted) };
+        let ends = CertificateExpiries { own: expiries(&chain), cas: expiries(&trusted) };
         for certificate in trusted {
             authorities.add(certificate).map_err(|error| bad(&files.ca, &error.to_string()))?;
         }
         let key = PrivateKeyDer::from_pem_slice(&pem.key).map_err(|error| bad(&files.key, &error.to_string()))?;
-        Ok(Self { ends, authorities: Arc::new(authorities), chain, key })
+        Ok(Self { ends, cas: Arc::new(authorities), chain, key })
     }
 
     /// Checks whether members that trust the same authorities accept the certificate now.
@@ -94,7 +94,7 @@ impl Certificates {
     }
 
     /// When the certificates and their authorities end.
-    pub fn ends(&self) -> Ends {
+    pub fn expiries(&self) -> CertificateExpiries {
         self.ends.clone()
     }
 
@@ -114,7 +114,7 @@ impl Certificates {
     }
 
     fn verify_at(&self, time: UnixTime) -> Result<(), rustls::Error> {
-        let verifier = WebPkiClientVerifier::builder_with_provider(self.authorities.clone(), provider())
+        let verifier = WebPkiClientVerifier::builder_with_provider(self.cas.clone(), provider())
             .build()
             .map_err(|error| rustls::Error::General(error.to_string()))?;
         let (own, intermediates) = self.chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
@@ -123,7 +123,7 @@ impl Certificates {
 
     /// For listeners that only members and administrators may use. ALPN offers `protocol`, if given.
     pub fn server_for_members(&self, protocol: Option<&[u8]>) -> Result<Arc<ServerConfig>, Failure> {
-        let verifier = WebPkiClientVerifier::builder_with_provider(self.authorities.clone(), provider())
+        let verifier = WebPkiClientVerifier::builder_with_provider(self.cas.clone(), provider())
             .build()
             .map_err(|error| mismatch(&error.to_string()))?;
         let mut config = ServerConfig::builder_with_provider(provider())
@@ -153,7 +153,7 @@ impl Certificates {
         let config = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| mismatch(&error.to_string()))?
-            .with_root_certificates(self.authorities.clone())
+            .with_root_certificates(self.cas.clone())
             .with_client_auth_cert(self.chain.clone(), self.key.clone_key())
             .map_err(|error| mismatch(&error.to_string()))?;
         Ok(Arc::new(config))
@@ -203,12 +203,12 @@ pub(crate) fn mismatch(why: &str) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::authority::Authority;
+    use crate::security::local_ca::LocalCa;
 
     #[test]
     fn a_certificate_is_valid_only_for_its_hosts_and_wildcards() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = Authority::load_or_create(dir.path()).unwrap();
+        let authority = LocalCa::load_or_create(dir.path()).unwrap();
         let files = authority.issue("m", &["*.demo-nodes.ns.svc", "127.0.0.1"]).unwrap();
         let chain = Certificates::load(&files).unwrap().chain;
         let is_for = |host: &str| is_for_any_host(&chain, [host].into_iter());
@@ -220,8 +220,7 @@ mod tests {
     #[test]
     fn a_certificate_needs_the_signature_of_a_listed_authority() {
         let dir = tempfile::tempdir().unwrap();
-        let issued =
-            |name: &str| Authority::load_or_create(&dir.path().join(name)).unwrap().issue("m", &["a"]).unwrap();
+        let issued = |name: &str| LocalCa::load_or_create(&dir.path().join(name)).unwrap().issue("m", &["a"]).unwrap();
         let (files, other) = (issued("one"), issued("other"));
         let certificates = Certificates::load(&files).unwrap();
         certificates.check().unwrap();
@@ -236,7 +235,7 @@ mod tests {
     #[test]
     fn certificate_files_may_have_a_byte_order_mark_or_be_utf_16() {
         let dir = tempfile::tempdir().unwrap();
-        let files = Authority::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
+        let files = LocalCa::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
         let expected = Certificates::load(&files).unwrap();
         for path in [&files.ca, &files.cert, &files.key] {
             let text = format!("\u{feff}{}", std::fs::read_to_string(path).unwrap().replace('\n', "\r\n"));
@@ -250,7 +249,7 @@ mod tests {
     #[test]
     fn a_missing_or_empty_certificate_file_is_named() {
         let dir = tempfile::tempdir().unwrap();
-        let files = Authority::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
+        let files = LocalCa::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
         let empty = dir.path().join("empty.pem");
         std::fs::write(&empty, "").unwrap();
         for path in [dir.path().join("absent.pem"), empty] {

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use rustix::fs::{FlockOperation, Mode, flock};
 use rustix::process::umask;
 
-use crate::failure::{ExitKind, Failure};
-use crate::storage::journal_replacement::{Names, RealNames, Replacement, finish_begun, journal_of};
+use crate::fatal_error::{ExitKind, Failure};
+use crate::storage::journal_replacement::{DirOperations, RealDirOperations, Replacement, finish_begun, journal_of};
 
 /// The lock file. It contains the process id of its holder, for error messages.
 const LOCK: &str = "LOCK";
@@ -37,13 +37,13 @@ pub struct DataDir {
 impl DataDir {
     /// Opens a member's directory: creates it if needed, waits up to `patience` for its lock, and checks the marker.
     /// Finishes a replacement of the journal if one was under way. Never deletes anything.
-    pub fn open(path: &Path, patience: Duration) -> Result<Self, Failure> {
+    pub fn open(path: &Path, timeout: Duration) -> Result<Self, Failure> {
         refuse_dev(path)?;
-        Self::take(path, patience)
+        Self::take(path, timeout)
     }
 
     /// The same as [`DataDir::open`], for the directory of a `dev` cluster.
-    pub fn open_for_dev(path: &Path, patience: Duration) -> Result<Self, Failure> {
+    pub fn open_for_dev(path: &Path, timeout: Duration) -> Result<Self, Failure> {
         let is_members = path.join(MARKER).is_file() && journal_of(path).is_ok_and(|journal| journal.is_dir());
         if is_members && !path.join(DEV_CLUSTER_ID).is_file() {
             let problem = format!("{} is the data directory of a member, not of a cluster", path.display());
@@ -51,10 +51,10 @@ impl DataDir {
                 "give the directory in which `dev` has put those of its members, or an empty one; nothing was changed";
             return Err(Failure::new(ExitKind::Data, problem, remedy));
         }
-        Self::take(path, patience)
+        Self::take(path, timeout)
     }
 
-    fn take(path: &Path, patience: Duration) -> Result<Self, Failure> {
+    fn take(path: &Path, timeout: Duration) -> Result<Self, Failure> {
         create(path).map_err(|error| unusable(path, "created", &error))?;
         refuse_foreign(path)?;
         let mut lock = OpenOptions::new()
@@ -65,22 +65,22 @@ impl DataDir {
             .mode(private_mode(path))
             .open(path.join(LOCK))
             .map_err(|error| unusable(path, "written", &error))?;
-        wait_for(&mut lock, path, patience, FlockOperation::NonBlockingLockExclusive)?;
+        wait_for(&mut lock, path, timeout, FlockOperation::NonBlockingLockExclusive)?;
         let note = |lock: &mut File| -> std::io::Result<()> {
             lock.set_len(0)?;
             lock.rewind()?;
             write!(lock, "{}", std::process::id())?;
             mark(path)?;
-            finish_begun(&RealNames, path)
+            finish_begun(&RealDirOperations, path)
         };
         note(&mut lock).map_err(|error| unusable(path, "written", &error))?;
         Ok(Self { path: path.to_path_buf(), journal: path.join(JOURNAL), _lock: lock })
     }
 
     /// The same as [`DataDir::open`], for a directory that a member has already used. Creates nothing.
-    pub fn open_existing(path: &Path, patience: Duration) -> Result<Self, Failure> {
+    pub fn open_existing(path: &Path, timeout: Duration) -> Result<Self, Failure> {
         need_marker(path)?;
-        Self::open(path, patience)
+        Self::open(path, timeout)
     }
 
     /// The same as [`DataDir::open_existing`], for reading only. Writes nothing, so the volume may be mounted
@@ -152,16 +152,16 @@ pub(crate) fn private_mode(dir: &Path) -> u32 {
 /// Writes the marker into a new directory, before anything else.
 fn mark(path: &Path) -> io::Result<()> {
     match path.join(MARKER).try_exists()? {
-        false => set_marker(&RealNames, path, MARKER_TEXT),
+        false => set_marker(&RealDirOperations, path, MARKER_TEXT),
         // An earlier process may have ended after it wrote the marker and before the marker was durable. So it is made
         // durable now.
-        true => RealNames.sync(path),
+        true => RealDirOperations.sync(path),
     }
 }
 
 /// Replaces the marker durably and atomically. Otherwise a power loss could leave an empty marker or none, and every
 /// later start would refuse the directory.
-pub(crate) fn set_marker(names: &impl Names, path: &Path, text: &str) -> io::Result<()> {
+pub(crate) fn set_marker(names: &impl DirOperations, path: &Path, text: &str) -> io::Result<()> {
     let fresh = path.join(FRESH_MARKER);
     names.write(&fresh, text.as_bytes())?;
     names.rename(&fresh, &path.join(MARKER))?;
@@ -274,7 +274,7 @@ fn refuse_foreign(path: &Path) -> Result<(), Failure> {
     }
 }
 
-fn wait_for(lock: &mut File, path: &Path, patience: Duration, how: FlockOperation) -> Result<(), Failure> {
+fn wait_for(lock: &mut File, path: &Path, timeout: Duration, how: FlockOperation) -> Result<(), Failure> {
     let start = Instant::now();
     let mut told = false;
     loop {
@@ -284,7 +284,7 @@ fn wait_for(lock: &mut File, path: &Path, patience: Duration, how: FlockOperatio
             Err(error) => return Err(unusable(path, "locked", &error.into())),
         }
         let holder = holder(lock);
-        if start.elapsed() >= patience {
+        if start.elapsed() >= timeout {
             return Err(Failure::new(
                 ExitKind::Temporary,
                 format!("the data directory {} is in use by {holder}", path.display()),

@@ -70,7 +70,7 @@ impl JournalPause {
     }
 
     /// Requests a freeze as [`JournalPause::freeze`] does, but does not wait until it begins.
-    pub fn ask(&self, at_least: Duration, wake: impl FnOnce()) {
+    pub fn request_freeze(&self, at_least: Duration, wake: impl FnOnce()) {
         let mut state = self.state();
         state.frozen_until = state.frozen_until.max(Some(Instant::now() + at_least));
         if !state.is_paused {

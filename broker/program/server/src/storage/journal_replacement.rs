@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 use crate::storage::data_dir::{JOURNAL, MARKER_TEXT, read_marker, set_marker};
 
 /// The first line of the marker during a replacement. The second line is the [`Replacement`] as JSON.
@@ -35,17 +35,17 @@ pub(crate) struct Replacement {
 }
 
 /// Changes of names on the disk. Tests interrupt them after each operation.
-pub(crate) trait Names {
-    /// Creates a file with this content, durably. Its name is durable after [`Names::sync`].
+pub(crate) trait DirOperations {
+    /// Creates a file with this content, durably. Its name is durable after [`DirOperations::sync`].
     fn write(&self, path: &Path, content: &[u8]) -> io::Result<()>;
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Makes the names in a directory durable.
     fn sync(&self, dir: &Path) -> io::Result<()>;
 }
 
-pub(crate) struct RealNames;
+pub(crate) struct RealDirOperations;
 
-impl Names for RealNames {
+impl DirOperations for RealDirOperations {
     fn write(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let mut file = File::create(path)?;
         file.write_all(content)?;
@@ -66,7 +66,7 @@ impl Names for RealNames {
 /// # Errors
 /// A disk error. The message says whether nothing has changed, or the next start will finish the replacement.
 pub(crate) fn replace_journal(data_dir: &Path, new: &Path, old: &Path) -> Result<(), Failure> {
-    replace(&RealNames, data_dir, new, old).map_err(|error| {
+    replace(&RealDirOperations, data_dir, new, old).map_err(|error| {
         let (place, is_begun) = (data_dir.display(), matches!(Replacement::begun_in(data_dir), Ok(Some(_))));
         let problem = format!("{place}: the journal cannot be replaced: {error}");
         let remedy = match is_begun {
@@ -77,7 +77,7 @@ pub(crate) fn replace_journal(data_dir: &Path, new: &Path, old: &Path) -> Result
     })
 }
 
-fn replace(names: &impl Names, data_dir: &Path, new: &Path, old: &Path) -> io::Result<()> {
+fn replace(names: &impl DirOperations, data_dir: &Path, new: &Path, old: &Path) -> io::Result<()> {
     for (path, is_expected) in [(new, true), (old, false)] {
         if path.try_exists()? != is_expected {
             let what = if is_expected { "is missing" } else { "is there already" };
@@ -94,7 +94,7 @@ fn replace(names: &impl Names, data_dir: &Path, new: &Path, old: &Path) -> io::R
 ///
 /// # Errors
 /// A disk error. The call can be repeated.
-pub(crate) fn finish_begun(names: &impl Names, data_dir: &Path) -> io::Result<()> {
+pub(crate) fn finish_begun(names: &impl DirOperations, data_dir: &Path) -> io::Result<()> {
     match Replacement::begun_in(data_dir)? {
         None => Ok(()),
         Some(begun) => {
@@ -123,7 +123,7 @@ impl Replacement {
         Ok(read_marker(data_dir)?.as_deref().and_then(Self::of_marker))
     }
 
-    fn finish(&self, names: &impl Names, data_dir: &Path) -> io::Result<()> {
+    fn finish(&self, names: &impl DirOperations, data_dir: &Path) -> io::Result<()> {
         let [journal, new, old] = [JOURNAL, &self.new, &self.old].map(|name| data_dir.join(name));
         if new.try_exists()? {
             // If `old` exists, an interrupted attempt has renamed the old journal already. If there is a `journal`
@@ -179,25 +179,25 @@ mod tests {
         }
     }
 
-    impl Names for CutOff {
+    impl DirOperations for CutOff {
         fn write(&self, path: &Path, content: &[u8]) -> io::Result<()> {
             if let Err(cut) = self.operate() {
                 std::fs::write(path, &content[..content.len() / 2]).unwrap();
                 return Err(cut);
             }
-            RealNames.write(path, content)
+            RealDirOperations.write(path, content)
         }
 
         fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
             self.operate()?;
             assert!(!self.is_unsynced.replace(true), "{} is renamed before the last rename is durable", from.display());
-            RealNames.rename(from, to)
+            RealDirOperations.rename(from, to)
         }
 
         fn sync(&self, dir: &Path) -> io::Result<()> {
             self.operate()?;
             self.is_unsynced.set(false);
-            RealNames.sync(dir)
+            RealDirOperations.sync(dir)
         }
     }
 

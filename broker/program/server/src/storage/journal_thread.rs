@@ -7,12 +7,14 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::Input;
-use holdfast_engine::backup::{HoldNews, HoldOrder};
-use holdfast_journal::{Batch, Chore, Done, FileSystem, HoldingFileSystem, Journal, JournalError, Op};
-use holdfast_recovery::holds::HoldNote;
+use holdfast_engine::backup::{HoldCommand, HoldResult};
+use holdfast_journal::{
+    Batch, CompletedTask, FileSystem, HoldingFileSystem, Journal, JournalError, MaintenanceTask, Op,
+};
+use holdfast_recovery::holds::HoldRecord;
 
-use crate::backup::holds::{HoldKeeper, NEARLY_FULL};
-use crate::failure::{ExitKind, Failure};
+use crate::backup::hold_manager::{HoldManager, NEARLY_FULL};
+use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::storage::journal_pause::{JournalPause, PauseError, WorkPause};
 use crate::threads::inbox::{Arrival, Lane};
@@ -33,7 +35,7 @@ const AGE_EVERY: Duration = Duration::from_secs(30);
 const FIRST_SCRUB: Duration = Duration::from_secs(3600);
 
 /// After small writes, the journal's upkeep is done at most this often. It costs about as much as such a write.
-const UPKEEP_EVERY: Duration = Duration::from_millis(10);
+const MAINTENANCE_EVERY: Duration = Duration::from_millis(10);
 const SMALL_BYTES: u64 = 64 << 10;
 
 /// While background work is behind, the next write waits for it to catch up. It waits at most as long as the last
@@ -51,11 +53,11 @@ enum Work {
     /// The batches of one round of the core, their size, and when they were sent.
     Write(Vec<Batch>, u64, Instant),
     /// A chore, which is background work of the journal, is done. Its outcome is in another channel.
-    ChoreDone,
+    TaskDone,
     /// An order about holds, to be carried out once everything before it is durable.
-    Hold(HoldOrder),
+    Hold(HoldCommand),
     /// An order that had to wait until another hold was removed.
-    LateHold(HoldOrder),
+    LateHold(HoldCommand),
     Limits {
         low_space_bytes: u64,
         scrub_interval: Duration,
@@ -75,21 +77,21 @@ pub struct JournalHandle {
 
 /// Pauses a running journal.
 #[derive(Clone)]
-pub struct JournalBrake {
+pub struct JournalPauser {
     queue: Sender<Work>,
     pause: JournalPause,
 }
 
-impl JournalBrake {
+impl JournalPauser {
     /// Pauses the journal for at least this long. Returns false if it did not pause in time. Blocks.
     pub fn freeze(&self, at_least: Duration) -> bool {
         self.pause.freeze(at_least, || drop(self.queue.send(Work::Pause)))
     }
 
-    /// As [`JournalBrake::freeze`], but does not wait until the journal is paused, since the core never waits for the
+    /// As [`JournalPauser::freeze`], but does not wait until the journal is paused, since the core never waits for the
     /// disk.
-    pub fn ask(&self, at_least: Duration) {
-        self.pause.ask(at_least, || drop(self.queue.send(Work::Pause)));
+    pub fn request_freeze(&self, at_least: Duration) {
+        self.pause.request_freeze(at_least, || drop(self.queue.send(Work::Pause)));
     }
 
     pub fn is_frozen(&self) -> bool {
@@ -122,8 +124,8 @@ impl JournalHandle {
     }
 
     /// A handle for the admin API.
-    pub fn brake(&self) -> JournalBrake {
-        JournalBrake { queue: self.queue.clone(), pause: self.pause.clone() }
+    pub fn pauser(&self) -> JournalPauser {
+        JournalPauser { queue: self.queue.clone(), pause: self.pause.clone() }
     }
 
     /// Sends the batches of a round, in order. One sync makes all of them durable.
@@ -135,7 +137,7 @@ impl JournalHandle {
     }
 
     /// Sends an order about holds, to be carried out once everything before it is durable.
-    pub fn hold(&self, order: HoldOrder) {
+    pub fn hold(&self, order: HoldCommand) {
         let _ = self.queue.send(Work::Hold(order));
     }
 
@@ -158,12 +160,12 @@ pub fn start<F: HoldingFileSystem>(
     journal: Journal<F>,
     inbox: Lane,
     metrics: Arc<NodeMetrics>,
-    holds: HoldKeeper<F>,
+    holds: HoldManager<F>,
     scrub_interval: Duration,
     failed: impl FnOnce(Failure) + Send + 'static,
 ) -> std::io::Result<(JournalHandle, JoinHandle<()>)> {
     let (queue, work) = channel();
-    let chores = Chores::start(queue.clone())?;
+    let tasks = MaintenanceThread::start(queue.clone())?;
     let pause = JournalPause::default();
     let handle = JournalHandle { queue: queue.clone(), metrics: metrics.clone(), pause: pause.clone() };
     let thread = std::thread::Builder::new().name("journal".into()).stack_size(512 << 10).spawn(move || {
@@ -176,7 +178,7 @@ pub fn start<F: HoldingFileSystem>(
             late_holds: 0,
             queue,
             metrics,
-            chores,
+            tasks,
             pause,
             is_low: false,
             busy: 0,
@@ -198,18 +200,18 @@ pub fn start<F: HoldingFileSystem>(
 }
 
 /// The thread that runs chores, one at a time.
-struct Chores<F: FileSystem> {
-    todo: Sender<Chore<F>>,
-    done: Receiver<Done<F>>,
+struct MaintenanceThread<F: FileSystem> {
+    todo: Sender<MaintenanceTask<F>>,
+    done: Receiver<CompletedTask<F>>,
 }
 
-impl<F: FileSystem> Chores<F> {
+impl<F: FileSystem> MaintenanceThread<F> {
     fn start(wake: Sender<Work>) -> std::io::Result<Self> {
-        let (todo, chores) = channel::<Chore<F>>();
+        let (todo, tasks) = channel::<MaintenanceTask<F>>();
         let (outcomes, done) = channel();
         std::thread::Builder::new().name("journal-chores".into()).stack_size(512 << 10).spawn(move || {
-            for chore in chores {
-                if outcomes.send(chore.run()).is_err() || wake.send(Work::ChoreDone).is_err() {
+            for task in tasks {
+                if outcomes.send(task.run()).is_err() || wake.send(Work::TaskDone).is_err() {
                     return;
                 }
             }
@@ -221,13 +223,13 @@ impl<F: FileSystem> Chores<F> {
 struct Writer<F: HoldingFileSystem> {
     journal: Journal<F>,
     inbox: Lane,
-    holds: HoldKeeper<F>,
+    holds: HoldManager<F>,
     /// Number of postponed orders about holds.
     late_holds: usize,
     /// Sends messages to this thread itself.
     queue: Sender<Work>,
     metrics: Arc<NodeMetrics>,
-    chores: Chores<F>,
+    tasks: MaintenanceThread<F>,
     pause: JournalPause,
     /// The disk is nearly full, so no holds are made.
     is_low: bool,
@@ -246,8 +248,8 @@ impl<F: HoldingFileSystem> Writer<F> {
         loop {
             let (mut bytes, mut ends, mut pauses, mut waiting_since) = (0, false, false, None);
             let mut order = None;
-            let patience = if self.journal.has_work() { GRANT_EVERY } else { IDLE };
-            let mut next = match work.recv_timeout(if is_put_off { UPKEEP_EVERY } else { patience }) {
+            let timeout = if self.journal.has_work() { GRANT_EVERY } else { IDLE };
+            let mut next = match work.recv_timeout(if is_put_off { MAINTENANCE_EVERY } else { timeout }) {
                 Ok(first) => Some(first),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
@@ -259,7 +261,7 @@ impl<F: HoldingFileSystem> Writer<F> {
                         together.append(&mut batches);
                         bytes += more;
                     }
-                    Work::ChoreDone => {}
+                    Work::TaskDone => {}
                     Work::Hold(one) => order = Some((one, false)),
                     Work::LateHold(one) => order = Some((one, true)),
                     Work::Limits { low_space_bytes, scrub_interval } => {
@@ -291,7 +293,7 @@ impl<F: HoldingFileSystem> Writer<F> {
             }
             let began = Instant::now();
             let is_small = (1..SMALL_BYTES).contains(&bytes) && self.busy == 0 && !pauses;
-            is_put_off = is_small && began - kept_up_at < UPKEEP_EVERY;
+            is_put_off = is_small && began - kept_up_at < MAINTENANCE_EVERY;
             if is_put_off {
                 continue;
             }
@@ -300,8 +302,8 @@ impl<F: HoldingFileSystem> Writer<F> {
             if !self.keep_up()? || (!pauses && !self.catch_up(deadline)?) {
                 return Ok(());
             }
-            self.metrics.journal_upkeep_seconds.observe(began.elapsed().as_secs_f64());
-            tell_if_slow("the journal's upkeep", began, 0);
+            self.metrics.journal_maintenance_seconds.observe(began.elapsed().as_secs_f64());
+            report_if_slow("the journal's upkeep", began, 0);
             if pauses {
                 self.pause()?;
             }
@@ -319,7 +321,7 @@ impl<F: HoldingFileSystem> Writer<F> {
         self.metrics.sync_seconds.observe(took.as_secs_f64());
         self.metrics.journal_writes.inc();
         self.metrics.journal_write_us.inc_by(took.as_micros() as u64);
-        tell_if_slow("writing and syncing what was to be confirmed", began, bytes);
+        report_if_slow("writing and syncing what was to be confirmed", began, bytes);
         self.metrics.sync_batches.observe(together.len() as f64);
         self.metrics.journal_backlog_bytes.fetch_sub(bytes, Ordering::Relaxed);
         together.clear();
@@ -329,36 +331,36 @@ impl<F: HoldingFileSystem> Writer<F> {
 
     /// Whether an order must wait until another thread has removed an older hold of the same name. All later orders
     /// wait too, so that they keep their sequence.
-    fn has_to_wait(&self, order: &HoldOrder) -> bool {
+    fn has_to_wait(&self, order: &HoldCommand) -> bool {
         let is_taken = |hold| self.journal.file_system().holds().is_ok_and(|names| names.contains(hold));
-        self.late_holds > 0 || matches!(order, HoldOrder::Make { hold, .. } if is_taken(hold))
+        self.late_holds > 0 || matches!(order, HoldCommand::Make { hold, .. } if is_taken(hold))
     }
 
     /// Postpones an order, while commits continue.
-    fn put_off(&mut self, order: HoldOrder) {
+    fn put_off(&mut self, order: HoldCommand) {
         self.late_holds += 1;
         let queue = self.queue.clone();
         self.holds.afterwards(move || drop(queue.send(Work::LateHold(order))));
     }
 
     /// Carries out an order about holds. Everything before it is durable. Returns false if the core has ended.
-    fn hold(&mut self, order: HoldOrder) -> bool {
-        let HoldOrder::Make { barrier, hold, member, expires_at_ms, places } = order else {
+    fn hold(&mut self, order: HoldCommand) -> bool {
+        let HoldCommand::Make { barrier, hold, member, expires_at_ms, places } = order else {
             self.holds.order(order);
             return true;
         };
         // When the disk becomes nearly full, all holds are ended. No new one is made until there is space again.
         if self.is_low {
-            let news = HoldNews::Described { barrier, part: Err(NEARLY_FULL.to_owned()) };
+            let news = HoldResult::Described { barrier, part: Err(NEARLY_FULL.to_owned()) };
             return self.inbox.send_blocking(Arrival::Input(Input::Hold(news))).is_ok();
         }
         let news = match self.journal.hold(&hold) {
             Ok((directory, files)) => {
-                let note = HoldNote { id: hold, member, barrier: format!("{barrier:016x}"), expires_at_ms };
+                let note = HoldRecord { id: hold, member, barrier: format!("{barrier:016x}"), expires_at_ms };
                 self.holds.describe(barrier, note, directory, files, places);
-                HoldNews::Held { barrier }
+                HoldResult::Held { barrier }
             }
-            Err(error) => HoldNews::Described { barrier, part: Err(error.to_string()) },
+            Err(error) => HoldResult::Described { barrier, part: Err(error.to_string()) },
         };
         self.inbox.send_blocking(Arrival::Input(Input::Hold(news))).is_ok()
     }
@@ -370,11 +372,11 @@ impl<F: HoldingFileSystem> Writer<F> {
             match last {
                 Work::Write(batches, ..) => drop(self.journal.write_many(&batches)?),
                 Work::Pause => return self.journal.close(),
-                Work::ChoreDone | Work::Hold(_) | Work::LateHold(_) | Work::Limits { .. } | Work::End => {}
+                Work::TaskDone | Work::Hold(_) | Work::LateHold(_) | Work::Limits { .. } | Work::End => {}
             }
         }
         if self.journal.has_pending_checkpoints() {
-            self.wait_for_chores()?;
+            self.wait_for_tasks()?;
             self.journal.finish_checkpoints(|| Instant::now() < until)?;
         }
         self.journal.close()
@@ -382,17 +384,17 @@ impl<F: HoldingFileSystem> Writer<F> {
 
     /// Pauses after all chores are done, since they change files too.
     fn pause(&mut self) -> Result<(), JournalError> {
-        self.wait_for_chores()?;
+        self.wait_for_tasks()?;
         self.pause.wait_while_paused();
         Ok(())
     }
 
-    fn wait_for_chores(&mut self) -> Result<(), JournalError> {
+    fn wait_for_tasks(&mut self) -> Result<(), JournalError> {
         while self.busy > 0
-            && let Ok(done) = self.chores.done.recv()
+            && let Ok(done) = self.tasks.done.recv()
         {
             self.busy -= 1;
-            self.journal.chore_done(done)?;
+            self.journal.task_done(done)?;
         }
         Ok(())
     }
@@ -403,9 +405,9 @@ impl<F: HoldingFileSystem> Writer<F> {
             && let Some(left) = deadline.checked_duration_since(Instant::now())
         {
             if self.busy > 0 {
-                let Ok(done) = self.chores.done.recv_timeout(left) else { break };
+                let Ok(done) = self.tasks.done.recv_timeout(left) else { break };
                 self.busy -= 1;
-                self.journal.chore_done(done)?;
+                self.journal.task_done(done)?;
             }
             if !self.keep_up()? {
                 return Ok(false);
@@ -416,9 +418,9 @@ impl<F: HoldingFileSystem> Writer<F> {
 
     /// Does the journal's background work, and reports its state to the core. Returns false if the core has ended.
     fn keep_up(&mut self) -> Result<bool, JournalError> {
-        while let Ok(done) = self.chores.done.try_recv() {
+        while let Ok(done) = self.tasks.done.try_recv() {
             self.busy -= 1;
-            self.journal.chore_done(done)?;
+            self.journal.task_done(done)?;
         }
         let now = Instant::now();
         if now >= self.scrub_at {
@@ -433,26 +435,26 @@ impl<F: HoldingFileSystem> Writer<F> {
             self.granted_at = now;
             self.journal.grant(GRANT_BYTES);
         }
-        if let Some(chore) = self.journal.next_chore() {
+        if let Some(task) = self.journal.next_task() {
             // Sending cannot fail, since the thread for chores ends only with this one.
-            let _ = self.chores.todo.send(chore);
+            let _ = self.tasks.todo.send(task);
             self.busy += 1;
         }
-        let upkeep = self.journal.upkeep()?;
+        let maintenance = self.journal.maintenance_report()?;
         *self.metrics.journal_usage.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.journal.usage());
-        let Some(upkeep) = upkeep else { return Ok(true) };
-        if let Some(space) = upkeep.space {
+        let Some(maintenance) = maintenance else { return Ok(true) };
+        if let Some(space) = maintenance.space {
             self.is_low = space.low;
             if space.low {
-                self.holds.make_room();
+                self.holds.free_space();
             }
         }
-        Ok(self.inbox.send_blocking(Arrival::Input(Input::Upkeep(upkeep))).is_ok())
+        Ok(self.inbox.send_blocking(Arrival::Input(Input::Maintenance(maintenance))).is_ok())
     }
 }
 
 /// Logs a slow disk, so that it can be found as the cause of late confirms.
-fn tell_if_slow(what: &str, began: Instant, bytes: u64) {
+fn report_if_slow(what: &str, began: Instant, bytes: u64) {
     let took = began.elapsed();
     if took >= SLOW {
         tracing::warn!(
@@ -467,7 +469,9 @@ fn tell_if_slow(what: &str, began: Instant, bytes: u64) {
 fn size_bytes(batch: &Batch) -> u64 {
     let op = |op: &Op| match op {
         Op::Entry { payload, .. } | Op::Body { payload, .. } => payload.len(),
-        Op::Checkpoint { conf, machine, .. } | Op::CheckpointAside { conf, machine, .. } => conf.len() + machine.len(),
+        Op::Checkpoint { conf, machine, .. } | Op::BackgroundCheckpoint { conf, machine, .. } => {
+            conf.len() + machine.len()
+        }
         Op::Compact { live: indexes, .. } | Op::Dead { indexes, .. } => indexes.len() * 8,
         Op::Identity(bytes) => bytes.len(),
         Op::HardState { .. }
@@ -486,8 +490,8 @@ mod tests {
     use super::*;
     use crate::threads::inbox::{Inbox, Lanes};
     use bytes::Bytes;
-    use holdfast_journal::{BatchId, GroupKey, JournalConfig, RealFileSystem};
-    use holdfast_recovery::holds::set_note;
+    use holdfast_journal::{BatchId, JournalConfig, RaftGroupKey, RealFileSystem};
+    use holdfast_recovery::holds::write_record;
     use tokio::time::timeout;
 
     /// Waits for the next arrival for which `wanted` is true.
@@ -504,11 +508,17 @@ mod tests {
     }
 
     fn is_held(wanted: u64) -> impl Fn(&Arrival) -> bool {
-        move |one| matches!(one, Arrival::Input(Input::Hold(HoldNews::Held { barrier })) if *barrier == wanted)
+        move |one| matches!(one, Arrival::Input(Input::Hold(HoldResult::Held { barrier })) if *barrier == wanted)
     }
 
-    fn make(barrier: u64, hold: &str) -> HoldOrder {
-        HoldOrder::Make { barrier, hold: hold.into(), member: "m".into(), expires_at_ms: u64::MAX, places: Vec::new() }
+    fn make(barrier: u64, hold: &str) -> HoldCommand {
+        HoldCommand::Make {
+            barrier,
+            hold: hold.into(),
+            member: "m".into(),
+            expires_at_ms: u64::MAX,
+            places: Vec::new(),
+        }
     }
 
     /// A journal on a blank disk, and what its thread works with.
@@ -518,7 +528,7 @@ mod tests {
         journal: Journal<RealFileSystem>,
         inbox: Inbox,
         lanes: Lanes,
-        holds: HoldKeeper<RealFileSystem>,
+        holds: HoldManager<RealFileSystem>,
     }
 
     fn config(nonce: u64) -> JournalConfig {
@@ -530,7 +540,7 @@ mod tests {
         let files = RealFileSystem::new(directory.path()).unwrap();
         let (journal, _) = Journal::open(files.clone(), config(0)).unwrap();
         let (inbox, lanes) = Inbox::new();
-        let holds = HoldKeeper::start(files.clone(), inbox.control.clone()).unwrap();
+        let holds = HoldManager::start(files.clone(), inbox.control.clone()).unwrap();
         Blank { directory, files, journal, inbox, lanes, holds }
     }
 
@@ -539,20 +549,20 @@ mod tests {
     #[tokio::test]
     async fn commits_continue_while_a_hold_is_removed() {
         let Blank { files, journal, inbox, mut lanes, holds, directory: _directory } = blank();
-        let note = |barrier| HoldNote { id: "a".into(), member: "m".into(), barrier, expires_at_ms: u64::MAX };
-        set_note(&files.make_hold("a").unwrap(), &note(format!("{:016x}", 7))).unwrap();
+        let note = |barrier| HoldRecord { id: "a".into(), member: "m".into(), barrier, expires_at_ms: u64::MAX };
+        write_record(&files.make_hold("a").unwrap(), &note(format!("{:016x}", 7))).unwrap();
         let (disk_is_done, disk) = channel::<()>();
         holds.afterwards(move || {
             let _ = disk.recv();
         });
-        holds.order(HoldOrder::Release { barrier: 7, hold: "a".into() });
+        holds.order(HoldCommand::Release { barrier: 7, hold: "a".into() });
         let (handle, _) =
             start(journal, inbox.control, NodeMetrics::new(), holds.clone(), FIRST_SCRUB, |_| {}).unwrap();
         handle.hold(make(8, "a"));
         handle.submit(vec![Batch { id: BatchId(1), ops: vec![Op::Identity(Bytes::from_static(b"m"))] }]);
         arrival(&mut lanes, |one| matches!(one, Arrival::Written { .. })).await;
         assert_eq!(files.holds().unwrap(), ["a"]);
-        handle.hold(HoldOrder::Release { barrier: 8, hold: "a".into() });
+        handle.hold(HoldCommand::Release { barrier: 8, hold: "a".into() });
         handle.hold(make(9, "b"));
         drop(disk_is_done);
         arrival(&mut lanes, is_held(8)).await;
@@ -565,10 +575,10 @@ mod tests {
     async fn a_shutdown_stores_the_checkpoints_of_its_last_round() {
         let Blank { files, journal, inbox, lanes: _lanes, holds, directory: _directory } = blank();
         let (handle, thread) = start(journal, inbox.control, NodeMetrics::new(), holds, FIRST_SCRUB, |_| {}).unwrap();
-        let (key, machine) = (GroupKey::default(), Bytes::from(vec![7; 10_000]));
+        let (key, machine) = (RaftGroupKey::default(), Bytes::from(vec![7; 10_000]));
         let ops = vec![
             Op::Entry { key, index: 1, term: 1, payload: Bytes::from_static(b"m") },
-            Op::CheckpointAside { key, id: 1, index: 1, term: 1, conf: Bytes::new(), machine: machine.clone() },
+            Op::BackgroundCheckpoint { key, id: 1, index: 1, term: 1, conf: Bytes::new(), machine: machine.clone() },
         ];
         handle.submit(vec![Batch { id: BatchId(1), ops }]);
         drop(handle);
@@ -585,7 +595,7 @@ mod tests {
         let (handle, thread) = start(journal, inbox.control, NodeMetrics::new(), holds, FIRST_SCRUB, |_| {}).unwrap();
         let op = |index| {
             let payload = Bytes::from(format!("confirmed {index}"));
-            Op::Entry { key: GroupKey::default(), index, term: 1, payload }
+            Op::Entry { key: RaftGroupKey::default(), index, term: 1, payload }
         };
         handle.submit(vec![Batch { id: BatchId(1), ops: vec![op(1), op(2)] }]);
         drop(handle);

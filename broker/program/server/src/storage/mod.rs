@@ -1,11 +1,11 @@
 //! The disk: the data directory, and the thread that writes the journal in it.
 
+pub(crate) mod clone_detection;
 pub mod data_dir;
-pub(crate) mod demoted;
-pub(crate) mod disk_figures;
+pub(crate) mod demotion_cleanup;
+pub(crate) mod disk_metrics;
+pub(crate) mod disk_stats;
 pub(crate) mod journal_pause;
 pub(crate) mod journal_replacement;
 pub(crate) mod journal_thread;
-pub(crate) mod measured_files;
 mod read_retries;
-pub(crate) mod whereabouts;

@@ -4,15 +4,15 @@
 //! the admin API), *peers* and *clients*. Each lane has a limit of arrivals, and those of peers and clients also have a
 //! limit of bytes. Senders wait while their lane is full, so a busy core stops the reading of sockets.
 //!
-//! Admin requests that are much work ([`Effort`]) have two more lanes, *checks* and *long*. A round takes only one
+//! Admin requests that are much work ([`RequestCost`]) have two more lanes, *checks* and *long*. A round takes only one
 //! arrival from each, so that the member sends its heartbeats in between, however many requests wait.
 
 use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
-use holdfast_engine::admin::{AdminError, AdminReply, AdminRequest, Ask, Effort, SocketDetails};
-use holdfast_engine::member::{Intake, ROUND_BYTES};
+use holdfast_engine::admin::{AdminError, AdminReply, AdminRequest, RequestCost, SocketDetails, TypedRequest};
+use holdfast_engine::member::{InputBudget, ROUND_BYTES};
 use holdfast_engine::{ConnId, Input, LinkId, LinkOrigin};
 use holdfast_journal::Written;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -70,12 +70,12 @@ pub(crate) enum Arrival {
 /// An arrival in a lane. Dropping it frees the space that it takes in the lane.
 pub(crate) struct Queued {
     pub arrival: Arrival,
-    _room: Option<OwnedSemaphorePermit>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl From<Arrival> for Queued {
     fn from(arrival: Arrival) -> Self {
-        Self { arrival, _room: None }
+        Self { arrival, _permit: None }
     }
 }
 
@@ -94,7 +94,7 @@ pub struct CoreGone;
 #[derive(Clone)]
 pub(crate) struct Lane {
     sender: mpsc::Sender<Queued>,
-    room: Arc<Semaphore>,
+    budget: Arc<Semaphore>,
     units: u32,
     core: CoreThread,
 }
@@ -106,7 +106,7 @@ impl Lane {
     fn new(bytes: usize, core: &CoreThread) -> (Self, mpsc::Receiver<Queued>) {
         let (sender, receiver) = mpsc::channel(LANE_ARRIVALS);
         let units = bytes / UNIT_BYTES;
-        (Self { sender, room: Arc::new(Semaphore::new(units)), units: units as u32, core: core.clone() }, receiver)
+        (Self { sender, budget: Arc::new(Semaphore::new(units)), units: units as u32, core: core.clone() }, receiver)
     }
 
     /// Sends an arrival that uses this many bytes. Waits while the lane is full.
@@ -114,9 +114,9 @@ impl Lane {
         let units = ((bytes / UNIT_BYTES) as u32).min(self.units);
         let room = match units {
             0 => None,
-            units => Some(self.room.clone().acquire_many_owned(units).await.map_err(|_| CoreGone)?),
+            units => Some(self.budget.clone().acquire_many_owned(units).await.map_err(|_| CoreGone)?),
         };
-        self.sender.send(Queued { arrival, _room: room }).await.map_err(|_| CoreGone)?;
+        self.sender.send(Queued { arrival, _permit: room }).await.map_err(|_| CoreGone)?;
         self.wake_core();
         Ok(())
     }
@@ -166,16 +166,16 @@ pub(crate) struct Lanes {
 
 /// Which lanes a round may read, besides those that it always reads.
 #[derive(Clone, Copy)]
-pub(crate) struct Open {
+pub(crate) struct ReadableLanes {
     pub peers: bool,
-    pub clients: Intake,
+    pub clients: InputBudget,
     pub long: bool,
 }
 
 impl Lanes {
-    fn take_of_clients(&mut self, mut intake: Intake, arrivals: &mut Vec<Queued>) {
+    fn take_of_clients(&mut self, mut intake: InputBudget, arrivals: &mut Vec<Queued>) {
         let mut waiting = waiting(&mut self.clients).take(ROUND);
-        while intake.has_room()
+        while intake.has_capacity()
             && let Some(queued) = waiting.next()
         {
             if let Arrival::Input(input) = &queued.arrival {
@@ -186,9 +186,9 @@ impl Lanes {
     }
 
     /// Adds the arrivals of one round. Blocks while there are none, at most for `patience`. Only one thread may call this.
-    pub fn take(&mut self, open: Open, patience: Duration, arrivals: &mut Vec<Queued>) {
+    pub fn take(&mut self, open: ReadableLanes, timeout: Duration, arrivals: &mut Vec<Queued>) {
         self.core.get_or_init(std::thread::current);
-        let until = Instant::now() + patience;
+        let until = Instant::now() + timeout;
         loop {
             arrivals.extend(waiting(&mut self.control).take(ROUND));
             if open.peers {
@@ -232,17 +232,21 @@ impl Inbox {
     }
 
     /// Sends an admin request to the core, and waits for the answer.
-    pub async fn ask<A: Ask>(&self, token: Option<u64>, ask: A) -> Result<Result<A::Reply, AdminError>, CoreGone> {
+    pub async fn ask<A: TypedRequest>(
+        &self,
+        token: Option<u64>,
+        ask: A,
+    ) -> Result<Result<A::Reply, AdminError>, CoreGone> {
         Ok(self.admin(AdminRequest { token, action: ask.into_action() }).await?.and_then(A::reply))
     }
 
     /// As [`Inbox::ask`], without the types of request and reply.
     pub async fn admin(&self, body: AdminRequest) -> Result<Result<AdminReply, AdminError>, CoreGone> {
         let (reply, answer) = oneshot::channel();
-        let lane = match body.action.effort() {
-            Effort::Short => &self.control,
-            Effort::Check => &self.checks,
-            Effort::Long => &self.long,
+        let lane = match body.action.cost() {
+            RequestCost::Short => &self.control,
+            RequestCost::Check => &self.checks,
+            RequestCost::Long => &self.long,
         };
         lane.send(Arrival::Admin { body, reply }, 0).await?;
         answer.await.map_err(|_| CoreGone)
@@ -292,14 +296,14 @@ mod tests {
         let (inbox, mut lanes) = Inbox::new();
         let last = 3 * LANE_ARRIVALS as u64;
         let core = tokio::task::spawn_blocking(move || {
-            let (mut arrivals, began, patience) = (Vec::new(), Instant::now(), Duration::from_secs(60));
+            let (mut arrivals, began, timeout) = (Vec::new(), Instant::now(), Duration::from_secs(60));
             while arrivals.len() as u64 <= last {
                 lanes.take(
-                    Open { peers: true, clients: Intake::of_bytes(ROUND_BYTES), long: true },
-                    patience,
+                    ReadableLanes { peers: true, clients: InputBudget::of_bytes(ROUND_BYTES), long: true },
+                    timeout,
                     &mut arrivals,
                 );
-                assert!(began.elapsed() < patience, "nothing has woken the core");
+                assert!(began.elapsed() < timeout, "nothing has woken the core");
             }
             arrivals
         });
@@ -324,7 +328,7 @@ mod tests {
         let round = |bytes| {
             let mut arrivals = Vec::new();
             lanes.take(
-                Open { peers: true, clients: Intake::of_bytes(bytes), long: true },
+                ReadableLanes { peers: true, clients: InputBudget::of_bytes(bytes), long: true },
                 Duration::ZERO,
                 &mut arrivals,
             );
@@ -351,17 +355,17 @@ mod tests {
             inbox.peers.send(closed(), 0).await.unwrap();
             let mut arrivals = Vec::new();
             lanes.take(
-                Open { peers: true, clients: Intake::of_bytes(ROUND_BYTES), long },
+                ReadableLanes { peers: true, clients: InputBudget::of_bytes(ROUND_BYTES), long },
                 Duration::ZERO,
                 &mut arrivals,
             );
             let count = |effort| {
                 let is_it =
-                    |it: &&Queued| matches!(&it.arrival, Arrival::Admin { body, .. } if body.action.effort() == effort);
+                    |it: &&Queued| matches!(&it.arrival, Arrival::Admin { body, .. } if body.action.cost() == effort);
                 arrivals.iter().filter(is_it).count()
             };
             assert!(arrivals.iter().any(|it| matches!(it.arrival, Arrival::Input(_))), "peers are read in each round");
-            [Effort::Short, Effort::Check, Effort::Long].map(count)
+            [RequestCost::Short, RequestCost::Check, RequestCost::Long].map(count)
         };
         assert_eq!(round(true).await, [4, 1, 1]);
         assert_eq!(round(false).await, [0, 1, 0], "a check does not wait for a list");

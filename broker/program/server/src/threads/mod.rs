@@ -1,10 +1,10 @@
 //! The threads around the [`holdfast_engine::Member`]: the core, which owns it, its inbox, and those that work for it.
 
-mod checkers;
-pub(crate) mod core;
-pub(crate) mod crew;
-pub(crate) mod encoder;
+pub(crate) mod disk_readers;
+pub(crate) mod event_loop;
 pub mod inbox;
-mod pace;
-pub(crate) mod readers;
+mod kafka_workers;
+pub(crate) mod raft_worker_pool;
 pub mod runtimes;
+mod scheduling_policy;
+pub(crate) mod snapshot_encoder;

@@ -48,10 +48,10 @@ impl Runtimes {
     }
 
     /// Waits at most `patience` for the work of each runtime.
-    pub fn end(self, patience: Duration) {
+    pub fn end(self, timeout: Duration) {
         self.logins.shutdown_background();
         for runtime in [self.sockets, self.http, self.links] {
-            runtime.shutdown_timeout(patience);
+            runtime.shutdown_timeout(timeout);
         }
     }
 }
@@ -59,8 +59,8 @@ impl Runtimes {
 /// Does work that may keep a thread busy for long, such as writing a long list. Other tasks go on meanwhile. Only one
 /// such work runs at a time, so that all of it together takes at most one processor.
 pub async fn long_work<T>(work: impl FnOnce() -> T) -> T {
-    static TURN: Semaphore = Semaphore::const_new(1);
-    let _turn = TURN.acquire().await;
+    static PERMITS: Semaphore = Semaphore::const_new(1);
+    let _turn = PERMITS.acquire().await;
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
         _ => work(),

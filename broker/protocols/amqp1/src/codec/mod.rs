@@ -5,16 +5,16 @@
 //! value:  │ 0x00, descriptor (optional) │ format code (1) │ size (0, 1 or 4) │ content │
 //! ```
 //!
-//! `reading` and `writing` hold the two directions, and `kind` the descriptors.
+//! `decode` and `encode` hold the two directions, and `descriptors` the descriptors.
 
-mod kind;
-mod reading;
-mod writing;
+mod decode;
+mod descriptors;
+mod encode;
 
-pub use kind::Kind;
-pub(crate) use reading::Scalar;
-pub use reading::{Frame, MOST_DEPTH, Value};
-pub use writing::{Out, write_frame};
+pub(crate) use decode::Scalar;
+pub use decode::{Frame, MAX_DEPTH, Value};
+pub use descriptors::Kind;
+pub use encode::{OutValue, write_frame};
 
 /// Protocol id 3, version 1.0.0. It begins the SASL layer (§5.3.1).
 pub const SASL_HEADER: &[u8] = b"AMQP\x03\x01\x00\x00";

@@ -1,5 +1,5 @@
 //! Messages are stored in the form of AMQP 0-9-1, converted by RabbitMQ's tables. What that loses is in the header
-//! [`holdfast_session::origin`]: the message's own bytes from its annotations on, without the body. A single data
+//! [`holdfast_session::origin_header`]: the message's own bytes from its annotations on, without the body. A single data
 //! section is there too, emptied, because it has several encodings.
 //!
 //! ```text
@@ -7,23 +7,23 @@
 //!                                               └───────────── bare message ─────────────────┘
 //! ```
 //!
-//! `storing` and `delivering` hold the two directions. `scheduling` refuses delayed delivery, and `text` shows a body
+//! `to_stored` and `from_stored` hold the two directions. `scheduled_delivery` refuses delayed delivery, and `text_body` shows a body
 //! that is a string to other protocols.
 
-mod delivering;
-mod scheduling;
-mod storing;
+mod from_stored;
+mod scheduled_delivery;
 #[cfg(test)]
 mod tests;
-mod text;
+mod text_body;
+mod to_stored;
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_session::Refusal;
 
-use crate::codec::{Kind, MOST_DEPTH, Value};
-pub(crate) use delivering::encode;
-pub(crate) use storing::{field_of, table_of};
-pub use text::{plain_text, text_properties};
+use crate::codec::{Kind, MAX_DEPTH, Value};
+pub(crate) use from_stored::encode;
+pub use text_body::{plain_text, text_properties};
+pub(crate) use to_stored::{field_of, table_of};
 
 /// The `type` of a stored message whose body consists of encoded sections.
 const ENCODED: &str = "amqp-1.0";
@@ -72,9 +72,9 @@ impl<'a> Sections<'a> {
     pub fn parse(message: &'a [u8]) -> Result<Self, Refusal> {
         Self::read(message).ok_or_else(|| {
             let text = format!(
-                "the message's sections are malformed, out of order, or nested more than {MOST_DEPTH} deep; or one outside its \
+                "the message's sections are malformed, out of order, or nested more than {MAX_DEPTH} deep; or one outside its \
                  body has more than {} KiB",
-                storing::MOST_BYTES >> 10
+                to_stored::MAX_BYTES >> 10
             );
             Refusal::new(ReplyCode::SyntaxError, text)
         })
@@ -99,7 +99,8 @@ impl<'a> Sections<'a> {
                 true => last == Some(kind) && kind != Kind::Value,
                 false => last < Some(kind),
             };
-            let is_readable = is_body || (section.raw.len() <= storing::MOST_BYTES && section.is_sound(MOST_DEPTH));
+            let is_readable =
+                is_body || (section.raw.len() <= to_stored::MAX_BYTES && section.is_well_formed(MAX_DEPTH));
             if !(is_in_order && is_readable && (has_its_type(section, kind) || section.is_null())) {
                 return None;
             }

@@ -1,11 +1,11 @@
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, Properties, ShortStr};
-use holdfast_session::dialect::Message;
-use holdfast_session::origin::without_origin;
+use holdfast_session::adapter::Message;
+use holdfast_session::origin_header::without_origin;
 use proptest::prelude::*;
 
 use super::{Sections, bytes_of, encode};
-use crate::codec::{Frame, Kind, MOST_DEPTH, Out, Value};
+use crate::codec::{Frame, Kind, MAX_DEPTH, OutValue, Value};
 
 fn stored(bytes: &[u8]) -> Option<Message> {
     let payload = Bytes::copy_from_slice(bytes);
@@ -18,13 +18,18 @@ fn bare(message: &[u8]) -> Vec<u8> {
 }
 
 fn sections() -> Vec<Vec<u8>> {
-    let map =
-        [Out::Symbol("x-a"), Out::List(&[Out::Uuid(7), Out::Array(&[Out::Text("t")])]), Out::Text("b"), Out::Ulong(1)];
-    let of = |kind| Out::Described(kind, &Out::Map(&map)).to_vec();
+    let map = [
+        OutValue::Symbol("x-a"),
+        OutValue::List(&[OutValue::Uuid(7), OutValue::Array(&[OutValue::Text("t")])]),
+        OutValue::Text("b"),
+        OutValue::Ulong(1),
+    ];
+    let of = |kind| OutValue::Described(kind, &OutValue::Map(&map)).to_vec();
     vec![
-        Out::Composite(Kind::Header, &[Out::Bool(true), Out::Ubyte(3), Out::Uint(9)]).to_vec(),
+        OutValue::Composite(Kind::Header, &[OutValue::Bool(true), OutValue::Ubyte(3), OutValue::Uint(9)]).to_vec(),
         of(Kind::MessageAnnotations),
-        Out::Composite(Kind::Properties, &[Out::Uuid(1), Out::Binary(b"ann"), Out::Text("to")]).to_vec(),
+        OutValue::Composite(Kind::Properties, &[OutValue::Uuid(1), OutValue::Binary(b"ann"), OutValue::Text("to")])
+            .to_vec(),
         of(Kind::ApplicationProperties),
         of(Kind::Footer),
     ]
@@ -71,9 +76,9 @@ fn a_forged_origin_names_no_user() {
 
 #[test]
 fn depth_and_counts_cost_no_more_than_their_bytes() {
-    let nested = |depth| (0..depth).fold(vec![0x40], |inner, _| Out::List(&[Out::Raw(&inner)]).to_vec());
-    let is_sound = |mut bytes: &[u8]| Value::take(&mut bytes).is_some_and(|it| it.is_sound(MOST_DEPTH));
-    assert!(is_sound(&nested(MOST_DEPTH)) && !is_sound(&nested(MOST_DEPTH + 1)) && !is_sound(&nested(5000)));
+    let nested = |depth| (0..depth).fold(vec![0x40], |inner, _| OutValue::List(&[OutValue::Raw(&inner)]).to_vec());
+    let is_sound = |mut bytes: &[u8]| Value::take(&mut bytes).is_some_and(|it| it.is_well_formed(MAX_DEPTH));
+    assert!(is_sound(&nested(MAX_DEPTH)) && !is_sound(&nested(MAX_DEPTH + 1)) && !is_sound(&nested(5000)));
     assert!(!is_sound(&vec![0; 1 << 20]) && !is_sound(&[0, 0x40].repeat(1 << 18)));
     assert!(!is_sound(b"\xd0\0\0\0\x05\xff\xff\xff\xff\x40"));
     assert_eq!(Value::take(&mut &b"\xf0\0\0\0\x05\xff\xff\xff\xff\x40"[..]).unwrap().items().count(), 0);

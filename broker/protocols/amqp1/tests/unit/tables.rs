@@ -4,16 +4,16 @@
 mod engine;
 
 use engine::Act::{self, *};
-use engine::{Engine, MOST_MESSAGE_BYTES};
+use engine::{Engine, MAX_MESSAGE_BYTES};
 
 use crate::Amqp1;
-use crate::codec::Out::{self, Binary, Bool, Composite, Described, Map, Null, Symbol, Text, Ubyte, Uint, Ulong};
+use crate::codec::OutValue::{self, Binary, Bool, Composite, Described, Map, Null, Symbol, Text, Ubyte, Uint, Ulong};
 use crate::codec::{AMQP_HEADER, EMPTY_FRAME, Frame, Kind, SASL_HEADER, Value, write_frame};
 use crate::message::Sections;
 
-const BODY: Out = Described(Kind::Data, &Binary(b"m"));
-const ACCEPTED: Out = Composite(Kind::Accepted, &[]);
-const QUEUE: &[Out] = &[Text("/queues/q")];
+const BODY: OutValue = Described(Kind::Data, &Binary(b"m"));
+const ACCEPTED: OutValue = Composite(Kind::Accepted, &[]);
+const QUEUE: &[OutValue] = &[Text("/queues/q")];
 
 fn condition(error: Value<'_>) -> &str {
     error.fields::<1>()[0].text().unwrap_or_default().trim_start_matches("amqp:")
@@ -55,38 +55,38 @@ fn read(mut bytes: &[u8]) -> Vec<String> {
     frames
 }
 
-fn with_payload(kind: Kind, fields: &[Out], sections: &[Out]) -> Act {
+fn with_payload(kind: Kind, fields: &[OutValue], sections: &[OutValue]) -> Act {
     let payload: Vec<u8> = sections.iter().flat_map(|it| it.to_vec()).collect();
     let mut bytes = Vec::new();
     write_frame(0, kind, fields, payload.len(), &mut bytes);
     Client([bytes, payload].concat())
 }
 
-fn frame(kind: Kind, fields: &[Out]) -> Act {
+fn frame(kind: Kind, fields: &[OutValue]) -> Act {
     with_payload(kind, fields, &[])
 }
 
 /// Attaches handle 0, on which the client sends.
-fn sender(target: &[Out]) -> Act {
+fn sender(target: &[OutValue]) -> Act {
     let (source, target) = (Composite(Kind::Source, &[]), Composite(Kind::Target, target));
     frame(Kind::Attach, &[Text("l"), Uint(0), Bool(false), Null, Null, source, target])
 }
 
 /// Attaches handle 1, on which it receives.
-fn receiver(source: &[Out]) -> Act {
+fn receiver(source: &[OutValue]) -> Act {
     let (source, target) = (Composite(Kind::Source, source), Composite(Kind::Target, &[]));
     frame(Kind::Attach, &[Text("l"), Uint(1), Bool(true), Null, Null, source, target])
 }
 
 /// The fields of a terminus, of which most are null.
-fn terminus<'a>(address: &'a str, others: &[(usize, Out<'a>)]) -> [Out<'a>; 11] {
+fn terminus<'a>(address: &'a str, others: &[(usize, OutValue<'a>)]) -> [OutValue<'a>; 11] {
     let mut fields = [Null; 11];
     fields[0] = Text(address);
     others.iter().for_each(|(at, value)| fields[*at] = *value);
     fields
 }
 
-fn transfer(id: u32, sections: &[Out]) -> Act {
+fn transfer(id: u32, sections: &[OutValue]) -> Act {
     with_payload(Kind::Transfer, &[Uint(0), Uint(id)], sections)
 }
 
@@ -95,7 +95,7 @@ fn credit(credit: u32) -> Act {
     frame(Kind::Flow, &[Uint(0), Uint(99), Uint(0), Uint(99), Uint(1), Uint(0), Uint(credit)])
 }
 
-fn settle(first: u32, last: u32, state: Out) -> Act {
+fn settle(first: u32, last: u32, state: OutValue) -> Act {
     frame(Kind::Disposition, &[Bool(true), Uint(first), Uint(last), Bool(true), state])
 }
 
@@ -239,7 +239,7 @@ fn outcomes_of_publishes() {
         (Alarm(Some("disk")), "", "Flow 5+0"),
         (Alarm(None), "", "Flow 5+4096"),
         (
-            transfer(10, &[Described(Kind::Data, &Binary(&[0; MOST_MESSAGE_BYTES]))]),
+            transfer(10, &[Described(Kind::Data, &Binary(&[0; MAX_MESSAGE_BYTES]))]),
             "close channel",
             "Detach link:message-size-exceeded",
         ),
@@ -331,7 +331,7 @@ fn the_window_counts_frames() {
 #[test]
 fn a_commit_publishes_before_it_settles_and_a_rollback_requeues() {
     let id = Binary(&[0, 0, 0, 0, 0, 0, 0, 1]);
-    let control = |number, kind, fields: &[Out]| {
+    let control = |number, kind, fields: &[OutValue]| {
         with_payload(Kind::Transfer, &[Uint(2), Uint(number)], &[Described(Kind::Value, &Composite(kind, fields))])
     };
     let prepared = || {

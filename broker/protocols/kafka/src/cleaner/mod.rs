@@ -19,26 +19,28 @@
 //! | file | holds |
 //! |---|---|
 //! | `offset_map` | the last offset of each key of a round |
-//! | `marks` | the records that earlier rounds have found replaced |
-//! | `survivors` | what replaces a chunk |
+//! | `obsolete_records` | the records that earlier rounds have found replaced |
+//! | `retained_records` | what replaces a chunk |
 
-mod marks;
+mod obsolete_records;
 mod offset_map;
-mod survivors;
+mod retained_records;
 
 use bytes::Bytes;
 use holdfast_queue::codec::{DecodeError, Message};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::TopicSettings;
 use holdfast_queue::planted_bug;
-use holdfast_queue::queue::{ClosedChunk, Hidden, Pack, Payload, QueueCommand, Stream, StreamMessage, stored_size};
+use holdfast_queue::queue::{
+    ClosedChunk, HiddenBatches, Pack, Payload, QueueCommand, Stream, StreamMessage, stored_size,
+};
 
-use crate::records::amqp::AsRecord;
-use crate::records::{MOST_BATCH_BYTES, Unpacked};
+use crate::records::amqp_conversion::AsRecord;
+use crate::records::{MAX_BATCH_BYTES, Unpacked};
 use crate::topics::settings::value_of;
-use marks::Marks;
+use obsolete_records::Marks;
 use offset_map::{BYTES_PER_KEY, OffsetMap};
-use survivors::Survivors;
+use retained_records::Survivors;
 
 /// Marks may take this part of a pass's memory, and the keys the rest.
 const MARKS_SHARE: usize = 4;
@@ -108,9 +110,9 @@ pub struct Pass {
     /// The oldest tombstone that stays. It makes a later pass due, even without new records.
     first_tombstone: Option<u64>,
     /// The longest time that one merged chunk may span.
-    most_run_ms: u64,
+    max_run_ms: u64,
     /// In the chunk that is being read.
-    aborted: Hidden,
+    aborted: HiddenBatches,
     run: Run,
     /// A finished run, which the next step proposes.
     ready: Option<Proposal>,
@@ -136,8 +138,8 @@ pub enum Step {
 
 /// Whether the open chunk must be closed, so that its records are compacted in time.
 pub fn must_close(stream: &Stream, settings: &TopicSettings, now_ms: u64) -> bool {
-    let most_ms = value_of::<u64>(settings, "segment.ms").min(value_of(settings, "max.compaction.lag.ms"));
-    stream.open_since_ms().is_some_and(|since_ms| now_ms.saturating_sub(since_ms) >= most_ms)
+    let max_ms = value_of::<u64>(settings, "segment.ms").min(value_of(settings, "max.compaction.lag.ms"));
+    stream.open_since_ms().is_some_and(|since_ms| now_ms.saturating_sub(since_ms) >= max_ms)
 }
 
 fn unpack(message: &Message) -> Result<Unpacked, PassError> {
@@ -203,8 +205,8 @@ impl Pass {
             mapped: clean_end,
             horizon,
             first_tombstone: None,
-            most_run_ms: stream.rules().max_age_ms.map_or(u64::MAX, |age_ms| age_ms / CHUNKS_PER_LIMIT),
-            aborted: Hidden::default(),
+            max_run_ms: stream.rules().max_age_ms.map_or(u64::MAX, |age_ms| age_ms / CHUNKS_PER_LIMIT),
+            aborted: HiddenBatches::default(),
             run: Run::default(),
             ready: None,
         })
@@ -360,14 +362,14 @@ impl Pass {
                 survivors.add_message(one, survives);
             }
             // The producer may have compressed far better than this crate does, and the result must fit into a command.
-            if survivors.bytes() > chunk.bytes as usize + 2 * MOST_BATCH_BYTES {
+            if survivors.bytes() > chunk.bytes as usize + 2 * MAX_BATCH_BYTES {
                 return Err(PassError::Growing { first: chunk.first });
             }
         }
         let messages = survivors.finish(chunk.end);
         let bytes = messages.iter().map(|one| stored_size(&one.message) as usize).sum();
         let next = Run { chunks: vec![chunk], messages, bytes, has_changed };
-        if !self.run.takes(&next, chunk, self.most_run_ms) {
+        if !self.run.takes(&next, chunk, self.max_run_ms) {
             self.ready = self.end_run();
         }
         self.run.extend(next);
@@ -403,11 +405,11 @@ impl Run {
     }
 
     /// Whether `next`, which is what survives of `chunk`, may be merged into this run.
-    fn takes(&self, next: &Run, chunk: ClosedChunk, most_ms: u64) -> bool {
+    fn takes(&self, next: &Run, chunk: ClosedChunk, max_ms: u64) -> bool {
         let Some((oldest, last)) = self.messages.first().zip(self.chunks.last()) else { return true };
         last.end == chunk.first
             && chunk.end - oldest.offset <= i32::MAX as u64
-            && chunk.last_ms.saturating_sub(oldest.arrived_ms) <= most_ms
+            && chunk.last_ms.saturating_sub(oldest.arrived_ms) <= max_ms
             && self.bytes + next.bytes <= RUN_BYTES
             && !(self.stays() || next.stays())
     }

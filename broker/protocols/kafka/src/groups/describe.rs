@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::classic::{self, Rebalance};
-use super::consumer::{self, Consumers, Share, by_topic};
-use super::group::Group;
+use super::classic_protocol::{self, Rebalance};
+use super::consumer_group::Group;
+use super::consumer_protocol::{self, Consumers, Share, by_topic};
 use super::{Caller, Coordinator, code_of};
 use crate::Code;
 use crate::messages::*;
@@ -12,7 +12,7 @@ use crate::messages::*;
 impl Group {
     /// Kafka's name for the group's state. Tools parse it.
     fn state(&self) -> String {
-        let is_settled = |it: &consumer::Member| it.epoch == self.consumers.epoch && it.assigned == it.target;
+        let is_settled = |it: &consumer_protocol::Member| it.epoch == self.consumers.epoch && it.assigned == it.target;
         let state = match self.classic.rebalance {
             _ if self.members() == 0 => "Empty",
             Some(Rebalance::Joining { .. }) => "PreparingRebalance",
@@ -34,8 +34,8 @@ impl Consumers {
         NamedAssignment { topics: by_topic(shares).into_iter().filter_map(named).collect() }
     }
 
-    fn described(&self, id: &str, member: &consumer::Member) -> ConsumerMember {
-        let consumer::Wishes { instance, rack, client, host, topics, pattern, .. } = member.wishes.clone();
+    fn described(&self, id: &str, member: &consumer_protocol::Member) -> ConsumerMember {
+        let consumer_protocol::Wishes { instance, rack, client, host, topics, pattern, .. } = member.wishes.clone();
         let (epoch, assignment, target) = (member.epoch, self.named(&member.assigned), self.named(&member.target));
         ConsumerMember {
             member: id.to_owned(),
@@ -92,7 +92,7 @@ impl Coordinator {
             // During a rebalance, the stored values are those of the last generation.
             let if_stable =
                 |bytes: Option<&bytes::Bytes>| bytes.filter(|_| classic.is_stable).cloned().unwrap_or_default();
-            let member = |(id, it): (&String, &classic::Member)| ClassicMember {
+            let member = |(id, it): (&String, &classic_protocol::Member)| ClassicMember {
                 member: id.clone(),
                 instance: it.instance.clone(),
                 client: it.client.clone(),

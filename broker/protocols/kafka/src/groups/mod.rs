@@ -4,54 +4,54 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `access` | what the gateway finds out about the client's permissions |
-//! | `patterns` | the topics that match a subscription |
-//! | `group`, `committed`, `records` | a group; its offsets; how both are stored |
-//! | `room`, `sweep` | who is charged for a group, and who is refused; what expires |
-//! | `restored` | the offsets of a topic that is restored in place |
-//! | `classic` | members of the classic protocol, whose subscriptions and assignments are opaque |
-//! | `consumer`, `assignors` | members of the consumer protocol (KIP-848), and their partitions |
-//! | `offsets` | commits, fetches and deletes offsets |
+//! | `authorization` | what the gateway finds out about the client's permissions |
+//! | `regex_subscriptions` | the topics that match a subscription |
+//! | `consumer_group`, `offset_table`, `stored_records` | a group; its offsets; how both are stored |
+//! | `memory_budget`, `expiration` | who is charged for a group, and who is refused; what expires |
+//! | `restored_offsets` | the offsets of a topic that is restored in place |
+//! | `classic_protocol` | members of the classic protocol, whose subscriptions and assignments are opaque |
+//! | `consumer_protocol`, `assignors` | members of the consumer protocol (KIP-848), and their partitions |
+//! | `offset_requests` | commits, fetches and deletes offsets |
 //! | `describe` | lists and describes groups |
 //! | `transactions` | transactional producers, whose offsets are stored in one write with their decisions |
 
-mod access;
 mod assignors;
-mod classic;
-mod committed;
-mod consumer;
+mod authorization;
+mod classic_protocol;
+mod consumer_group;
+mod consumer_protocol;
 mod describe;
-mod group;
-mod offsets;
-mod patterns;
-mod records;
-mod restored;
-mod room;
-mod sweep;
+mod expiration;
+mod memory_budget;
+mod offset_requests;
+mod offset_table;
+mod regex_subscriptions;
+mod restored_offsets;
+mod stored_records;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::GroupChange;
+use holdfast_queue::queue::ConsumerGroupChange;
 
 use crate::api::{Header, Request, Response};
 use crate::messages::*;
 use crate::topics::Topic;
 use crate::{Code, Failure};
-pub use access::{Access, Guards, groups_of, transactional_ids_of};
-use group::Group;
-pub use offsets::Position;
-pub use patterns::Matching;
-pub use restored::restored_record;
-use room::Charge;
-pub use room::{Part, Room, Rooms, Shortage};
+pub use authorization::{Access, Guards, groups_of, transactional_ids_of};
+use consumer_group::Group;
+use memory_budget::Charge;
+pub use memory_budget::{BudgetKind, GroupBudget, GroupBudgets, Shortage};
+pub use offset_requests::Position;
+pub use regex_subscriptions::PatternMatcher;
+pub use restored_offsets::restored_record;
 pub use transactions::{Enlisted, Marker, Verdict, Verification, commits_by_stream, committed_transactions};
 
-const MOST_ID_BYTES: usize = 255;
+const MAX_ID_BYTES: usize = 255;
 /// One DeleteGroups stores at most about this much. Clients retry the remaining groups.
-const MOST_DELETION_BYTES: usize = 16 << 20;
+const MAX_DELETION_BYTES: usize = 16 << 20;
 
 /// Stands for a request until it has its response.
 pub type Ticket = u64;
@@ -66,7 +66,7 @@ pub struct Caller<'a> {
 }
 
 /// The time and the metadata, which the coordinator gets with each call.
-pub struct Surroundings<'a> {
+pub struct CoordinatorContext<'a> {
     /// Monotonic.
     pub now_ms: u64,
     /// Since 1970. Only this time is stored.
@@ -79,7 +79,7 @@ pub struct Surroundings<'a> {
 
 /// A response to this request or an earlier one: one member's JoinGroup can end the wait of all others.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct CoordinatorResponse {
     pub ticket: Ticket,
     pub response: Response,
 }
@@ -88,11 +88,11 @@ pub struct Answer {
 #[derive(Debug, Default)]
 pub struct Output {
     /// Records to store or delete, in this order.
-    pub changes: Vec<GroupChange>,
+    pub changes: Vec<ConsumerGroupChange>,
     /// `changes` must be stored all or none.
     pub is_atomic: bool,
     /// They may leave once `changes`, and all earlier ones, are stored.
-    pub answers: Vec<Answer>,
+    pub responses: Vec<CoordinatorResponse>,
     /// These two wait like `answers`.
     pub verdicts: Vec<Verdict>,
     pub markers: Vec<Marker>,
@@ -107,10 +107,10 @@ pub struct Coordinator {
     /// The groups that have members, or expect some.
     active: BTreeSet<String>,
     transactions: transactions::Transactions,
-    pub rooms: Rooms,
+    pub budgets: GroupBudgets,
     /// When it took over, in monotonic time.
     loaded_ms: u64,
-    sweep: sweep::Sweep,
+    sweep: expiration::Sweep,
     /// What every request fails with.
     refusal: Code,
     pub output: Output,
@@ -122,23 +122,23 @@ fn code_of<T>(result: Result<T, Code>) -> Code {
 
 /// The response of a coordinator without groups, which fails every request with `refusal` unless that is `NONE`.
 pub fn respond_alone(header: &Header, request: Request, access: &Access, refusal: Code) -> Option<Response> {
-    let around = Surroundings { now_ms: 0, wall_ms: 0, topic: &|_| None, is_deleted: &|_| false };
+    let around = CoordinatorContext { now_ms: 0, wall_ms: 0, topic: &|_| None, is_deleted: &|_| false };
     let mut alone = Coordinator { refusal, ..Coordinator::default() };
     alone.respond(&Caller { ticket: 0, header, access, random: 0 }, request, &around)
 }
 
 impl Coordinator {
     /// Takes a request for which [`groups_of`] is `Some`. Its response appears in `output`, now or after a later call.
-    pub fn handle(&mut self, caller: &Caller<'_>, request: Request, around: &Surroundings<'_>) {
+    pub fn handle(&mut self, caller: &Caller<'_>, request: Request, around: &CoordinatorContext<'_>) {
         let named = groups_of(&request).into_iter().flatten();
         let ids: BTreeSet<String> = named.filter(|id| !caller.access.denied_groups.contains(*id)).cloned().collect();
         let response = self.respond(caller, request, around);
-        self.output.answers.extend(response.map(|response| Answer { ticket: caller.ticket, response }));
+        self.output.responses.extend(response.map(|response| CoordinatorResponse { ticket: caller.ticket, response }));
         ids.iter().for_each(|id| self.settle(id, Some(&caller.access.guards.user), around));
     }
 
     /// `None` if the response comes later.
-    fn respond(&mut self, caller: &Caller<'_>, request: Request, around: &Surroundings<'_>) -> Option<Response> {
+    fn respond(&mut self, caller: &Caller<'_>, request: Request, around: &CoordinatorContext<'_>) -> Option<Response> {
         let now_ms = around.now_ms;
         Some(match request {
             Request::JoinGroup(request) => {
@@ -180,7 +180,7 @@ impl Coordinator {
     fn admit(&self, caller: &Caller<'_>, id: &str) -> Result<(), Code> {
         match self.refusal {
             _ if caller.access.denied_groups.contains(id) => Err(Code::GROUP_AUTHORIZATION_FAILED),
-            Code::NONE if id.is_empty() || id.len() > MOST_ID_BYTES => Err(Code::INVALID_GROUP_ID),
+            Code::NONE if id.is_empty() || id.len() > MAX_ID_BYTES => Err(Code::INVALID_GROUP_ID),
             Code::NONE => Ok(()),
             refusal => Err(refusal),
         }
@@ -194,10 +194,13 @@ impl Coordinator {
 
     fn join(&mut self, caller: &Caller<'_>, request: JoinGroupRequest, now_ms: u64) -> Result<(), Code> {
         self.admit(caller, &request.group)?;
-        let new = classic::Member::of(caller, &request, now_ms)?;
+        let new = classic_protocol::Member::of(caller, &request, now_ms)?;
         let old = self.groups.get(&request.group).and_then(|group| group.classic.members.get(&request.member));
-        let group =
-            self.growing(caller, &request.group, new.bytes().saturating_sub(old.map_or(0, classic::Member::bytes)))?;
+        let group = self.growing(
+            caller,
+            &request.group,
+            new.bytes().saturating_sub(old.map_or(0, classic_protocol::Member::bytes)),
+        )?;
         // Unlike Kafka, a group cannot mix the two protocols.
         if !group.consumers.members.is_empty() {
             return Err(Code::INCONSISTENT_GROUP_PROTOCOL);
@@ -234,10 +237,10 @@ impl Coordinator {
         &mut self,
         caller: &Caller<'_>,
         request: ConsumerGroupHeartbeatRequest,
-        around: &Surroundings<'_>,
+        around: &CoordinatorContext<'_>,
     ) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
         self.admit(caller, &request.group)?;
-        consumer::check(&request, caller.access)?;
+        consumer_protocol::check(&request, caller.access)?;
         let group = self.groups.get(&request.group);
         if group.is_some_and(|group| !group.classic.members.is_empty()) {
             let text = "the group has members of the classic protocol: stop them before you change group.protocol";
@@ -249,9 +252,9 @@ impl Coordinator {
         let is_new = |name: &&String| group.is_none_or(|group| !group.consumers.topics.contains_key(*name));
         let partitions =
             wishes.names().filter(is_new).filter_map(|name| (around.topic)(name)).map(|it| it.partitions.len());
-        let more = wishes.bytes() + partitions.sum::<usize>() * consumer::PARTITION_BYTES;
+        let more = wishes.bytes() + partitions.sum::<usize>() * consumer_protocol::PARTITION_BYTES;
         let group =
-            self.growing(caller, &request.group, more.saturating_sub(old.map_or(0, consumer::Wishes::bytes)))?;
+            self.growing(caller, &request.group, more.saturating_sub(old.map_or(0, consumer_protocol::Wishes::bytes)))?;
         Ok(group.consumers.heartbeat(caller, request, wishes, around)?)
     }
 
@@ -265,23 +268,23 @@ impl Coordinator {
         &mut self,
         caller: &Caller<'_>,
         request: DeleteGroupsRequest,
-        around: &Surroundings<'_>,
+        around: &CoordinatorContext<'_>,
     ) -> DeleteGroupsResponse {
         let (mut groups, mut bytes) = (BTreeMap::new(), 0);
         for id in request.groups {
             let before = self.output.changes.len();
-            let result = match bytes < MOST_DELETION_BYTES {
+            let result = match bytes < MAX_DELETION_BYTES {
                 true => self.delete(caller, &id, around),
                 false => Err(Code::COORDINATOR_LOAD_IN_PROGRESS),
             };
-            bytes += self.output.changes[before..].iter().map(GroupChange::about_bytes).sum::<usize>();
+            bytes += self.output.changes[before..].iter().map(ConsumerGroupChange::estimated_bytes).sum::<usize>();
             groups.insert(id, code_of(result));
         }
         DeleteGroupsResponse { throttle_ms: 0, groups }
     }
 
     /// Deletes an empty group with its offsets.
-    fn delete(&mut self, caller: &Caller<'_>, id: &str, around: &Surroundings<'_>) -> Result<(), Code> {
+    fn delete(&mut self, caller: &Caller<'_>, id: &str, around: &CoordinatorContext<'_>) -> Result<(), Code> {
         let (group, guards) = (self.existing(caller, id, Code::GROUP_ID_NOT_FOUND)?, &caller.access.guards);
         let is_readable = group
             .offsets
@@ -301,19 +304,19 @@ impl Coordinator {
     fn remove(&mut self, id: &str) {
         let Some(group) = self.groups.remove(id) else { return };
         self.active.remove(id);
-        self.rooms.release(&group);
+        self.budgets.release(&group);
         self.output
             .changes
-            .extend(group.offsets.partitions().map(|partition| records::of_offset(id, &partition, None)));
-        self.output.changes.push(records::of_group(id, None));
+            .extend(group.offsets.partitions().map(|partition| stored_records::of_offset(id, &partition, None)));
+        self.output.changes.push(stored_records::of_group(id, None));
     }
 
     /// Applies a group's time limits, and passes on its responses and its record.
     /// `user` has sent a request for it.
-    fn settle(&mut self, id: &str, user: Option<&str>, around: &Surroundings<'_>) {
+    fn settle(&mut self, id: &str, user: Option<&str>, around: &CoordinatorContext<'_>) {
         let Some(group) = self.groups.get_mut(id) else { return };
         let has_changed = group.advance(around);
-        self.output.answers.append(&mut group.classic.answers);
+        self.output.responses.append(&mut group.classic.answers);
         if group.members() > 0 || !group.classic.expected.is_empty() {
             group.is_doomed = false;
             self.active.insert(id.to_owned());
@@ -330,13 +333,13 @@ impl Coordinator {
         let is_counted = !has_changed && !group.consumers.members.is_empty();
         let members = if is_counted { group.charge.members } else { group.member_bytes() };
         let charge = Charge { offsets: group.stored_bytes(), members };
-        if self.rooms.recharge(group, charge, user) || has_changed {
-            self.output.changes.push(records::of_group(id, Some(group)));
+        if self.budgets.recharge(group, charge, user) || has_changed {
+            self.output.changes.push(stored_records::of_group(id, Some(group)));
         }
     }
 
     /// Call this a few times a second.
-    pub fn tick(&mut self, around: &Surroundings<'_>) {
+    pub fn tick(&mut self, around: &CoordinatorContext<'_>) {
         self.active.clone().iter().for_each(|id| self.settle(id, None, around));
         self.sweep(around);
         self.tick_transactions(around);

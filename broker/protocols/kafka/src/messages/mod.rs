@@ -1,20 +1,20 @@
 //! The fields of requests and responses, up to the versions in [`crate::api`].
 //!
 //! Fields are listed in their order on the wire. `epoch: i16 [3..] = -1` exists from version 3 on, and is -1 otherwise.
-//! `cluster`, `topics`, `log`, `groups` and `transactions` each hold the messages of one subject. `features` has the
+//! `cluster`, `topics`, `produce_fetch`, `groups` and `transactions` each hold the messages of one subject. `api_versions` has the
 //! response to ApiVersions.
 
+mod api_versions;
 mod cluster;
-mod features;
 mod groups;
-mod log;
+mod produce_fetch;
 mod topics;
 mod transactions;
 
+pub use api_versions::ApiVersionsResponse;
 pub use cluster::*;
-pub use features::ApiVersionsResponse;
 pub use groups::*;
-pub use log::*;
+pub use produce_fetch::*;
 pub use topics::*;
 pub use transactions::*;
 

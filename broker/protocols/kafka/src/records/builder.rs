@@ -1,7 +1,7 @@
 //! Writes a batch.
 
 use bytes::{BufMut, Bytes};
-use holdfast_queue::packed::put_varint;
+use holdfast_queue::packed_map::put_varint;
 use holdfast_queue::queue::{BatchHeader, Decision};
 
 use super::{Compression, Record, RecordHeader};
@@ -103,7 +103,7 @@ impl Builder {
     /// If the codec fails, the batch is written uncompressed, which every consumer can read.
     pub fn finish(self, compression: Compression) -> Bytes {
         let mut batch = vec![0; BatchHeader::BYTES];
-        match compression.pack(&self.records, &mut batch) {
+        match compression.compress(&self.records, &mut batch) {
             Ok(()) => seal(
                 batch,
                 &BatchHeader { attributes: self.header.attributes & !7 | compression as i16, ..self.header },

@@ -29,7 +29,7 @@ impl Compression {
     }
 
     /// Fails with [`ErrorKind::FileTooLarge`] as soon as the result exceeds `most` bytes.
-    pub(super) fn unpack(self, packed: Bytes, most: usize) -> io::Result<Bytes> {
+    pub(super) fn decompress(self, packed: Bytes, most: usize) -> io::Result<Bytes> {
         let read = |from: &mut dyn Read| {
             let mut plain = Vec::with_capacity(most.min(4 * packed.len()));
             // One byte more tells a result that is too large from one that just fits.
@@ -38,7 +38,7 @@ impl Compression {
         let plain = match self {
             Self::None => packed.clone(),
             Self::Gzip => read(&mut flate2::bufread::MultiGzDecoder::new(&packed[..]))?,
-            Self::Snappy => unpack_snappy(&packed, most)?.into(),
+            Self::Snappy => decompress_snappy(&packed, most)?.into(),
             Self::Lz4 => read(&mut FrameDecoder::new(&packed[..]))?,
             Self::Zstd => read(&mut zstd::Decoder::with_buffer(&packed[..])?)?,
         };
@@ -46,7 +46,7 @@ impl Compression {
     }
 
     /// Appends to `out`.
-    pub(super) fn pack(self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
+    pub(super) fn compress(self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
         match self {
             Self::None => out.write_all(plain),
             Self::Gzip => flate2::bufread::GzEncoder::new(plain, Default::default()).read_to_end(out).map(drop),
@@ -61,7 +61,7 @@ impl Compression {
     }
 }
 
-fn unpack_snappy(packed: &[u8], most: usize) -> io::Result<Vec<u8>> {
+fn decompress_snappy(packed: &[u8], most: usize) -> io::Result<Vec<u8>> {
     let mut plain = Vec::new();
     let mut add = |block: &[u8]| -> io::Result<()> {
         let start = plain.len();

@@ -11,18 +11,18 @@
 //! |---|---|
 //! | `record`, `builder` | reading a batch; writing one |
 //! | `compression` | the codecs, with a limit on what they expand to |
-//! | `check` | what a producer's batch must satisfy |
+//! | `validation` | what a producer's batch must satisfy |
 //! | `append_time` | the broker's time in place of the producer's |
-//! | `amqp` | records as AMQP messages, and back |
+//! | `amqp_conversion` | records as AMQP messages, and back |
 
-pub mod amqp;
+pub mod amqp_conversion;
 pub mod append_time;
 mod builder;
-mod check;
 mod compression;
 mod record;
+mod validation;
 
 pub use builder::Builder;
-pub use check::{Checked, CheckedProduce, Checking, MOST_BATCH_BYTES, Verified};
 pub use compression::Compression;
 pub use record::{Record, RecordHeader, Records, Unpacked};
+pub use validation::{Checked, CheckedProduce, MAX_BATCH_BYTES, ProduceCheck, Verified};

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use bytes::Bytes;
 use holdfast_queue::queue::BatchHeader;
 
-use super::{Compression, MOST_BATCH_BYTES};
+use super::{Compression, MAX_BATCH_BYTES};
 
 /// A batch whose records are decompressed.
 #[derive(Clone, Debug)]
@@ -50,13 +50,13 @@ impl Unpacked {
     /// # Errors
     /// The batch is damaged.
     pub fn of(batch: &Bytes) -> io::Result<Unpacked> {
-        Unpacked::within(batch, 4 * MOST_BATCH_BYTES)
+        Unpacked::within(batch, 4 * MAX_BATCH_BYTES)
     }
 
     pub(super) fn within(batch: &Bytes, most: usize) -> io::Result<Unpacked> {
         let header = BatchHeader::of(batch).ok_or(ErrorKind::UnexpectedEof)?;
         let compression = Compression::of(&header).ok_or(ErrorKind::Unsupported)?;
-        Ok(Unpacked { header, bytes: compression.unpack(batch.slice(BatchHeader::BYTES..), most)? })
+        Ok(Unpacked { header, bytes: compression.decompress(batch.slice(BatchHeader::BYTES..), most)? })
     }
 
     pub fn records(&self) -> Records<'_> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{Binding, Destination, MOST_PARTITIONS, MetaMachine};
+use holdfast_queue::meta::{Binding, Destination, MAX_PARTITIONS, MetaMachine};
 use siphasher::sip::SipHasher13;
 
 use super::View;
@@ -47,7 +47,7 @@ impl Topic {
                 Some((binding.partition()? as usize, *queues.get(name).filter(|id| meta.is_stream(**id))?))
             };
             let all = meta.bindings_from(vhost, name).filter_map(numbered);
-            for (number, stream) in all.filter(|(number, _)| *number < MOST_PARTITIONS) {
+            for (number, stream) in all.filter(|(number, _)| *number < MAX_PARTITIONS) {
                 partitions.resize(partitions.len().max(number + 1), None);
                 partitions[number].get_or_insert(stream);
             }

@@ -7,7 +7,7 @@ use holdfast_queue::meta::{TopicCommand, TopicSettings};
 use holdfast_queue::{Machine, MachineVersion};
 
 use super::lifecycle::wrapped;
-use super::replicas::BROKER_IDS;
+use super::replication_factor::BROKER_IDS;
 use super::settings::{self, KEYS, Key, Kind, SettingError, key};
 use super::{Changes, Topic, View};
 use crate::messages::*;

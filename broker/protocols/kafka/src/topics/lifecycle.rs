@@ -4,28 +4,28 @@ use holdfast_access::Operation;
 use holdfast_queue::Machine;
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::{
-    KAFKA_REPLICAS, KAFKA_TOPIC, MOST_PARTITIONS, MOST_SHOWN_REPLICAS, MetaCommand, NewSuperStream, Partitions,
+    KAFKA_REPLICAS, KAFKA_TOPIC, MAX_PARTITIONS, MAX_SHOWN_REPLICAS, MetaCommand, NewSuperStream, Partitions,
     TopicCommand, TopicSettings,
 };
 
 use super::catalog::is_legal;
-use super::replicas::checked_factor;
+use super::replication_factor::checked_factor;
 use super::{Changes, Plan, Topic, View, settings};
 use crate::messages::*;
 use crate::{Code, Failure};
 
 /// What is asked of a topic. `None` stands for the default, or for what an existing topic has.
 #[derive(Clone, Debug, Default)]
-pub struct Shape {
+pub struct RequestedTopic {
     pub partitions: Option<i32>,
     pub replicas: Option<i64>,
     pub settings: TopicSettings,
 }
 
 fn checked_count(count: i32) -> Result<u32, Failure> {
-    match (1..=MOST_PARTITIONS as i32).contains(&count) {
+    match (1..=MAX_PARTITIONS as i32).contains(&count) {
         true => Ok(count as u32),
-        false => Err(Code::INVALID_PARTITIONS.because(format!("a topic has 1 to {MOST_PARTITIONS} partitions"))),
+        false => Err(Code::INVALID_PARTITIONS.because(format!("a topic has 1 to {MAX_PARTITIONS} partitions"))),
     }
 }
 
@@ -36,7 +36,11 @@ pub(super) fn wrapped(command: TopicCommand) -> MetaCommand {
 
 impl View<'_> {
     /// The command that creates a topic. The permission is checked before existence, which a denial must not reveal.
-    pub(super) fn creation(&self, name: &str, Shape { partitions, replicas, settings }: Shape) -> Plan {
+    pub(super) fn creation(
+        &self,
+        name: &str,
+        RequestedTopic { partitions, replicas, settings }: RequestedTopic,
+    ) -> Plan {
         if !is_legal(name) {
             return Err(
                 Code::INVALID_TOPIC_EXCEPTION.because("a topic's name has 1 to 249 letters, digits, '.', '_' or '-'")
@@ -72,7 +76,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// What a Kafka client would be told.
-    pub fn creation_or_change(&self, name: &str, shape: Shape) -> Plan {
+    pub fn creation_or_change(&self, name: &str, shape: RequestedTopic) -> Plan {
         let Some(topic) = self.topic(name) else { return self.creation(name, shape) };
         let present = topic.partitions.len() as i32;
         let count = shape.partitions.unwrap_or(present);
@@ -95,10 +99,10 @@ impl View<'_> {
             let count = if new.partitions == -1 { count } else { new.partitions };
             let factor = if new.replicas > 0 { new.replicas.into() } else { factor };
             // Any factor has always been accepted here.
-            let factor = factor.clamp(1, MOST_SHOWN_REPLICAS.into());
+            let factor = factor.clamp(1, MAX_SHOWN_REPLICAS.into());
             let plan = || {
                 let settings = settings::of_request(&new.configs, self.meta.version())?;
-                self.creation(&new.name, Shape { partitions: Some(count), replicas: Some(factor), settings })
+                self.creation(&new.name, RequestedTopic { partitions: Some(count), replicas: Some(factor), settings })
             };
             let Failure { code, text } = changes.make(item, request.validate_only, &plan);
             let mut created = CreatedTopic { name: new.name.clone(), code, text, ..Default::default() };

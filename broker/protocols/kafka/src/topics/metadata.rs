@@ -7,14 +7,14 @@ use std::ops::Range;
 use holdfast_access::Operation;
 
 use super::catalog::is_legal;
-use super::replicas::brokers_for;
-use super::{Changes, Shape, Topic, View};
+use super::replication_factor::brokers_for;
+use super::{Changes, RequestedTopic, Topic, View};
 use crate::api::Header;
 use crate::messages::*;
 use crate::{Code, Failure};
 
 /// Further errors of one response have only their codes.
-const MOST_TEXTS: usize = 100;
+const MAX_TEXTS: usize = 100;
 
 /// Where a client is told to find the broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -79,7 +79,7 @@ impl View<'_> {
 
     /// Returns the code for as long as the topic does not exist.
     fn create_automatically(&self, item: usize, name: &str, changes: &mut Changes) -> Code {
-        match changes.make(item, false, &|| self.creation(name, Shape::default())).code {
+        match changes.make(item, false, &|| self.creation(name, RequestedTopic::default())).code {
             Code::INVALID_TOPIC_EXCEPTION => Code::INVALID_TOPIC_EXCEPTION,
             code => {
                 // Clients ask again after this code, and then find the topic if it was created.
@@ -129,7 +129,7 @@ impl View<'_> {
         // Neither repeated keys nor the same text for each may multiply the size of the response.
         let mut seen = BTreeSet::new();
         let found = request.keys.iter().filter(|key| seen.insert(*key)).map(find).enumerate();
-        let found = found.map(|(at, it)| FoundCoordinator { text: it.text.filter(|_| at < MOST_TEXTS), ..it });
+        let found = found.map(|(at, it)| FoundCoordinator { text: it.text.filter(|_| at < MAX_TEXTS), ..it });
         FindCoordinatorResponse { throttle_ms: 0, code, text, id, host, port, found: found.collect() }
     }
 }

@@ -7,16 +7,16 @@
 //! | `lifecycle` | creating, growing and deleting topics |
 //! | `settings`, `configs` | the settings that exist; the requests that read and change them |
 //! | `defaults` | what a new topic gets |
-//! | `replicas` | the replication factor that clients see; reassignments |
-//! | `changes` | the commands of one request, and their outcomes |
+//! | `replication_factor` | the replication factor that clients see; reassignments |
+//! | `metadata_changes` | the commands of one request, and their outcomes |
 
 mod catalog;
-mod changes;
 mod configs;
 mod defaults;
 mod lifecycle;
 mod metadata;
-mod replicas;
+mod metadata_changes;
+mod replication_factor;
 pub mod settings;
 
 use std::sync::Arc;
@@ -29,11 +29,11 @@ use crate::Code;
 use crate::api::{Header, Request, Response};
 use crate::messages::DescribeAclsResponse;
 pub use catalog::{Catalog, Topic, is_legal, topic_of};
-pub use changes::{Changes, Pending, Plan};
 pub(crate) use configs::BROKER;
 pub use defaults::TopicDefaults;
-pub use lifecycle::Shape;
+pub use lifecycle::RequestedTopic;
 pub use metadata::Address;
+pub use metadata_changes::{Changes, Pending, Plan};
 
 /// A virtual host as one client sees it.
 pub struct View<'a> {

@@ -10,7 +10,7 @@ use holdfast_queue::meta::{MetaMachine, TopicDefault, TopicSettings};
 use crate::{Code, Failure};
 use Kind::{Boolean, Int, List, Long, OneOf, Ratio, Text};
 
-const MOST_VALUE_BYTES: usize = 255;
+const MAX_VALUE_BYTES: usize = 255;
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 const APPEND_TIME: &str = "LogAppendTime";
 /// Java's `Long.MAX_VALUE`.
@@ -40,7 +40,7 @@ impl From<SettingError> for Failure {
 /// What a rejected value should have been.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Expected {
-    #[error("at most {MOST_VALUE_BYTES} bytes")]
+    #[error("at most {MAX_VALUE_BYTES} bytes")]
     Shorter,
     #[error("a whole number from {least} to {most}")]
     WholeNumber { least: i64, most: i64 },
@@ -141,7 +141,7 @@ impl Kind {
             number.map(|number| number.to_string()).ok_or(Expected::WholeNumber { least, most })
         };
         match self {
-            _ if text.len() > MOST_VALUE_BYTES => Err(Expected::Shorter),
+            _ if text.len() > MAX_VALUE_BYTES => Err(Expected::Shorter),
             Boolean => OneOf(&["true", "false"]).normalise(text),
             Int(least) => whole(least, i32::MAX.into()),
             Long(least) => whole(least, i64::MAX),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use holdfast_kafka::Code;
 use holdfast_kafka::api::{Request, Response};
-use holdfast_kafka::groups::{Access, Caller, Coordinator, Part, Surroundings};
+use holdfast_kafka::groups::{Access, BudgetKind, Caller, Coordinator, CoordinatorContext};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::topics::Topic;
 use holdfast_queue::ids::QueueId;
@@ -26,13 +26,13 @@ impl Groups {
     fn call(&mut self, request: Request) -> Option<Response> {
         let (header, request) = sent(&request, request.header(0).version);
         let find = |name: &str| (name == "t").then(|| Arc::new(topic()));
-        let around = |now_ms| Surroundings { now_ms, wall_ms: now_ms, topic: &find, is_deleted: &|_| false };
+        let around = |now_ms| CoordinatorContext { now_ms, wall_ms: now_ms, topic: &find, is_deleted: &|_| false };
         let access = Access { denied_groups: ["denied".into()].into(), ..Access::default() };
         let caller = Caller { ticket: self.now_ms, header: &header, access: &access, random: self.now_ms.into() };
         self.coordinator.handle(&caller, request, &around(self.now_ms));
         self.now_ms += 3000;
         self.coordinator.tick(&around(self.now_ms));
-        let answer = self.coordinator.output.answers.drain(..).find(|it| it.ticket == caller.ticket)?;
+        let answer = self.coordinator.output.responses.drain(..).find(|it| it.ticket == caller.ticket)?;
         Some(received(&answer.response, &header))
     }
 
@@ -164,16 +164,16 @@ fn a_partition_moves_only_after_its_owner_has_given_it_up() {
 }
 
 /// Gives 80 groups with long ids 1,000 offsets each, and names each partition twice.
-fn with_many_offsets(test: impl FnOnce(Coordinator, &Caller<'_>, Surroundings<'_>)) {
+fn with_many_offsets(test: impl FnOnce(Coordinator, &Caller<'_>, CoordinatorContext<'_>)) {
     let wide = Arc::new(Topic { partitions: (0..1_000).map(|id| Some(QueueId(id))).collect(), ..topic() });
-    let around = Surroundings { now_ms: 0, wall_ms: 0, topic: &|_| Some(wide.clone()), is_deleted: &|_| false };
+    let around = CoordinatorContext { now_ms: 0, wall_ms: 0, topic: &|_| Some(wide.clone()), is_deleted: &|_| false };
     let caller = Caller { ticket: 0, header: &Default::default(), access: &Access::default(), random: 0 };
     let mut coordinator = Coordinator::default();
     for number in 0..80 {
         let partitions = (0..2_000).map(|at| ToCommit { index: at / 2, ..Default::default() }).collect();
         let topics = vec![OfTopic { name: "t".into(), partitions }];
         let request = OffsetCommitRequest { group: format!("{number:0255}"), topics, ..Default::default() };
-        coordinator.handle(&caller, Request::OffsetCommit(request), &Surroundings { wall_ms: number, ..around });
+        coordinator.handle(&caller, Request::OffsetCommit(request), &CoordinatorContext { wall_ms: number, ..around });
         assert_eq!(std::mem::take(&mut coordinator.output).changes.len(), 1_000);
     }
     test(coordinator, &caller, around);
@@ -187,12 +187,12 @@ fn the_lag_of_only_the_latest_idle_groups_is_reported_and_a_deletion_comes_in_pa
         for last in [Code::COORDINATOR_LOAD_IN_PROGRESS, Code::NONE] {
             let groups = (0..80).map(|number| format!("{number:0255}")).collect();
             coordinator.handle(caller, Request::DeleteGroups(DeleteGroupsRequest { groups }), &around);
-            let Response::DeleteGroups(response) = coordinator.output.answers.remove(0).response else {
+            let Response::DeleteGroups(response) = coordinator.output.responses.remove(0).response else {
                 panic!("another kind")
             };
             assert_eq!(response.groups.into_values().next_back(), Some(last));
         }
-        assert_eq!(coordinator.rooms.of(Part::Offsets).users().count(), 0);
+        assert_eq!(coordinator.budgets.of(BudgetKind::Offsets).users().count(), 0);
     });
 }
 
@@ -201,12 +201,12 @@ fn offsets_stay_for_seven_days_and_then_go_a_few_at_a_time() {
     with_many_offsets(|mut coordinator, _, around| {
         for (now_ms, expected) in [(7 * 24 * 3_600_000, 0), (8 * 24 * 3_600_000, 80 * 1_001)] {
             let deleted = [(); 10].map(|()| {
-                coordinator.tick(&Surroundings { now_ms, wall_ms: now_ms, ..around });
+                coordinator.tick(&CoordinatorContext { now_ms, wall_ms: now_ms, ..around });
                 std::mem::take(&mut coordinator.output).changes.len()
             });
             assert!(deleted.iter().all(|count| *count < 12_000));
             assert_eq!(deleted.iter().sum::<usize>(), expected);
         }
-        assert_eq!(coordinator.rooms.of(Part::Offsets).users().count(), 0);
+        assert_eq!(coordinator.budgets.of(BudgetKind::Offsets).users().count(), 0);
     });
 }

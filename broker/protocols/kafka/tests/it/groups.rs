@@ -2,12 +2,12 @@
 
 use holdfast_kafka::Code;
 use holdfast_kafka::api::{Header, Request, Response};
-use holdfast_kafka::groups::{Access, Caller, Coordinator, Surroundings};
+use holdfast_kafka::groups::{Access, Caller, Coordinator, CoordinatorContext};
 use holdfast_kafka::messages::{HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, Protocol, SyncGroupRequest};
 
 /// Returns the responses that are due at this time.
 fn at(coordinator: &mut Coordinator, now_ms: u64, request: Option<Request>) -> Vec<Response> {
-    let around = Surroundings { now_ms, wall_ms: now_ms, topic: &|_| None, is_deleted: &|_| false };
+    let around = CoordinatorContext { now_ms, wall_ms: now_ms, topic: &|_| None, is_deleted: &|_| false };
     coordinator.tick(&around);
     if let Some(request) = request {
         let header = Header { version: 3, ..request.header(0) };
@@ -18,7 +18,7 @@ fn at(coordinator: &mut Coordinator, now_ms: u64, request: Option<Request>) -> V
             &around,
         );
     }
-    coordinator.output.answers.drain(..).map(|answer| answer.response).collect()
+    coordinator.output.responses.drain(..).map(|answer| answer.response).collect()
 }
 
 fn join(member: &str) -> Request {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_kafka::api::{Header, Request, Response};
-use holdfast_kafka::groups::{Access, Caller, Coordinator, Surroundings};
+use holdfast_kafka::groups::{Access, Caller, Coordinator, CoordinatorContext};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::topics::Topic;
 use holdfast_queue::MachineVersion;
@@ -32,11 +32,11 @@ fn call(coordinator: &mut Coordinator, request: Request) -> Response {
     let partitions = vec![Some(QueueId(7)), Some(QueueId(8))];
     let known = Arc::new(Topic { name: "t".into(), first: QueueId(7), partitions });
     let topic = |name: &str| (name == "t").then(|| known.clone());
-    let around = Surroundings { now_ms: 1, wall_ms: 1_700_000_000_000, topic: &topic, is_deleted: &|_| false };
+    let around = CoordinatorContext { now_ms: 1, wall_ms: 1_700_000_000_000, topic: &topic, is_deleted: &|_| false };
     let header = Header { client: "client".into(), ..request.header(0) };
     coordinator.handle(&Caller { ticket: 1, header: &header, access: &access(), random: 42 }, request, &around);
-    coordinator.tick(&Surroundings { now_ms: 4_000, ..around });
-    coordinator.output.answers.pop().expect("a response").response
+    coordinator.tick(&CoordinatorContext { now_ms: 4_000, ..around });
+    coordinator.output.responses.pop().expect("a response").response
 }
 
 /// A stable classic group with an offset, and a group of the consumer protocol whose first member gives up a partition.

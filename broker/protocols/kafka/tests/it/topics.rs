@@ -23,11 +23,11 @@ fn cluster() -> MetaMachine {
         user: None,
         first: NewMember { name: "m".into(), boot: Some(BootId(1)), ..Default::default() },
     };
-    meta.try_out(init).unwrap();
-    meta.try_out(MetaCommand::PutVhost { name: "v".into() }).unwrap();
-    meta.try_out(MetaCommand::PutUser { user: NewUser { name: "ann".into(), ..Default::default() } }).unwrap();
+    meta.apply_unlogged(init).unwrap();
+    meta.apply_unlogged(MetaCommand::PutVhost { name: "v".into() }).unwrap();
+    meta.apply_unlogged(MetaCommand::PutUser { user: NewUser { name: "ann".into(), ..Default::default() } }).unwrap();
     let [configure, write, read] = ["^(t|new)$"; 3].map(String::from);
-    meta.try_out(MetaCommand::SetPermissions { vhost: "v".into(), user: "ann".into(), configure, write, read })
+    meta.apply_unlogged(MetaCommand::SetPermissions { vhost: "v".into(), user: "ann".into(), configure, write, read })
         .unwrap();
     assert_eq!(call(&mut meta, &Request::CreateTopics(creation("t", 2))), Code::NONE);
     meta
@@ -44,7 +44,7 @@ fn response(meta: &mut MetaMachine, request: &Request, defaults: &TopicDefaults)
     };
     let mut changes = Changes::default();
     respond(meta, &mut changes);
-    changes.pending.drain(..).for_each(|it| meta.try_out(it.command).unwrap());
+    changes.pending.drain(..).for_each(|it| meta.apply_unlogged(it.command).unwrap());
     received(&respond(meta, &mut changes), &header)
 }
 

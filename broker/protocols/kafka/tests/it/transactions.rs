@@ -7,7 +7,7 @@ use bytes::Bytes;
 use holdfast_kafka::Code;
 use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::groups::{
-    Access, Caller, Coordinator, Enlisted, Part, Surroundings, Verification, committed_transactions,
+    Access, BudgetKind, Caller, Coordinator, CoordinatorContext, Enlisted, Verification, committed_transactions,
 };
 use holdfast_kafka::messages::*;
 use holdfast_kafka::topics::Topic;
@@ -16,11 +16,11 @@ use holdfast_queue::queue::{Decision, TRANSACTIONS_KEY};
 
 const MINUTE_MS: u64 = 60_000;
 
-fn around(now_ms: u64) -> Surroundings<'static> {
+fn around(now_ms: u64) -> CoordinatorContext<'static> {
     fn topic(name: &str) -> Option<Arc<Topic>> {
         Some(Arc::new(Topic { name: name.into(), first: QueueId(1), partitions: vec![Some(QueueId(1))] }))
     }
-    Surroundings { now_ms, wall_ms: now_ms, topic: &topic, is_deleted: &|_| false }
+    CoordinatorContext { now_ms, wall_ms: now_ms, topic: &topic, is_deleted: &|_| false }
 }
 
 /// A coordinator, its store, and the producer of the id `a`.
@@ -45,7 +45,7 @@ impl Bench {
         self.now_ms += 2;
         let caller = Caller { ticket: 0, header: &request.header(0), access: &self.access, random: self.now_ms.into() };
         self.coordinator.handle(&caller, request, &around(self.now_ms));
-        self.coordinator.output.answers.pop().expect("a response").response
+        self.coordinator.output.responses.pop().expect("a response").response
     }
 
     fn init(&mut self, id: &str) -> InitProducerIdResponse {
@@ -91,7 +91,7 @@ impl Bench {
     }
 
     fn charged(&self) -> u64 {
-        self.coordinator.rooms.of(Part::Offsets).users().map(|(_, bytes)| bytes).sum()
+        self.coordinator.budgets.of(BudgetKind::Offsets).users().map(|(_, bytes)| bytes).sum()
     }
 }
 
@@ -159,7 +159,7 @@ fn a_request_that_was_held_up_fences_nobody() {
 fn ids_are_limited_and_forgotten_but_never_with_an_unfinished_transaction() {
     let mut bench = Bench::new();
     assert_eq!(bench.verify(30_000), Some(Err(Code::POLICY_VIOLATION)));
-    bench.coordinator.rooms.of_mut(Part::Offsets).limit = 64 << 10;
+    bench.coordinator.budgets.of_mut(BudgetKind::Offsets).limit = 64 << 10;
     let accepted = (0..1_000).filter(|number| bench.init(&number.to_string()).code == Code::NONE).count();
     assert!((100..130).contains(&accepted), "{accepted}");
     assert_eq!((bench.verify(1), bench.end(true)), (Some(Ok(1)), Code::NONE), "an existing producer goes on");
@@ -171,7 +171,7 @@ fn ids_are_limited_and_forgotten_but_never_with_an_unfinished_transaction() {
     }
     bench.write_markers();
     bench.init("c");
-    bench.coordinator.free(Part::Offsets, Some("other"), 0);
+    bench.coordinator.free(BudgetKind::Offsets, Some("other"), 0);
     bench.pass(1);
     assert_eq!((bench.stored().count(), bench.charged()), (1, 0));
 }

@@ -4,7 +4,7 @@
 mod engine;
 
 use engine::Act::{self, *};
-use engine::{Engine, MOST_MESSAGE_BYTES};
+use engine::{Engine, MAX_MESSAGE_BYTES};
 use holdfast_amqp_codec::FieldValue;
 use rmqtt_codec::v5;
 use tokio_util::codec::Decoder;
@@ -88,7 +88,7 @@ const V3_PERSISTENT: &str = "'MQTT' 04 c0 0000 'c'";
 const V5: &str = "'MQTT' 05 c2 0000 00 'c'";
 
 fn new() -> Engine {
-    Engine::new(Mqtt::new(Limits { most_expiry_s: 60, most_backlog_bytes: 1 << 20, ..Limits::default() }, 0, 0), read)
+    Engine::new(Mqtt::new(Limits { max_expiry_s: 60, max_backlog_bytes: 1 << 20, ..Limits::default() }, 0, 0), read)
 }
 
 fn connected(connect: &str) -> Engine {
@@ -327,7 +327,7 @@ fn disconnect_decides_the_will_and_waits_for_publishes() {
 
 #[test]
 fn errors_close_the_connection_with_their_reason() {
-    let too_large = MOST_MESSAGE_BYTES + 1;
+    let too_large = MAX_MESSAGE_BYTES + 1;
     for (act, code) in [
         (packet("PUBLISH3 't' 0001 00"), "81"),
         (packet("PUBLISH0 0001 ff 00"), "81"),

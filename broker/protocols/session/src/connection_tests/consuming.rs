@@ -210,7 +210,7 @@ fn a_global_prefetch_does_not_count_basic_get() {
         script.reply(channel, Reply::Got { delivery: delivery(9, number), remaining: 5 });
     }
     assert_eq!(delivery_tags(&script.seen()), [1, 2]);
-    assert_eq!(script.connection.channel_room(channel), Some(1));
+    assert_eq!(script.connection.channel_capacity(channel), Some(1));
     for number in 1..=2 {
         script.connection.deliver(channel, consumer, delivery(10, number));
     }
@@ -268,7 +268,7 @@ fn a_prefetch_for_new_consumers_ends_the_global_one() {
     assert_eq!(delivery_tags(&script.seen()), [1]);
     script.send(1, Method::BasicQos { prefetch_size: 0, prefetch_count: 10, global: false });
     assert_eq!(delivery_tags(&script.seen()), [2, 3]);
-    assert_eq!(script.connection.channel_room(channel), None);
+    assert_eq!(script.connection.channel_capacity(channel), None);
 }
 
 #[test]

@@ -1,12 +1,12 @@
 //! Tests of [`Connection`] with a scripted client.
 
+mod byte_streams;
 mod closing;
 mod consuming;
 mod handshake;
-mod keeping;
+mod memory_accounting;
 mod ordering;
 mod publishing;
-mod streams;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{

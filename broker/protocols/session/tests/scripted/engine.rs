@@ -9,12 +9,12 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldTable, ReplyCode, ShortStr};
-use holdfast_session::dialect::links::{Browsed, BrowserPlace, LinkCall, QueueFacts};
-use holdfast_session::dialect::{Dialect, Entrance};
+use holdfast_session::adapter::amqp1_links::{Browsed, BrowserPosition, LinkCall, QueueAttributes};
+use holdfast_session::adapter::{ListenerSettings, ProtocolAdapter};
 use holdfast_session::mqtt::{MqttCall, MqttReply, PacketId, Storage};
 use holdfast_session::{Call, ChannelId, Config, Connection, Delivery, Publish, Refusal, Reply, Request};
 
-pub const MOST_MESSAGE_BYTES: usize = 2000;
+pub const MAX_MESSAGE_BYTES: usize = 2000;
 
 pub enum Act {
     /// The client sends these bytes, one at a time.
@@ -49,15 +49,18 @@ pub struct Engine {
 }
 
 impl Engine {
-    pub fn new(dialect: impl Dialect + 'static, read: fn(&[u8]) -> Vec<String>) -> Self {
+    pub fn new(adapter: impl ProtocolAdapter + 'static, read: fn(&[u8]) -> Vec<String>) -> Self {
         let config = Config {
             channel_max: 8,
-            message_max_bytes: MOST_MESSAGE_BYTES as u64,
+            message_max_bytes: MAX_MESSAGE_BYTES as u64,
             assembly_max_bytes: 8000,
             ..Config::default()
         };
         let mut connection = Connection::new(config, 0);
-        connection.speak(Box::new(dialect), Entrance { default_vhost: "/".into(), ..Entrance::default() });
+        connection.set_adapter(
+            Box::new(adapter),
+            ListenerSettings { default_vhost: "/".into(), ..ListenerSettings::default() },
+        );
         Self { connection, publishes: Vec::new(), output: Vec::new(), read, consumer: None, delivered: 0, held: None }
     }
 
@@ -265,7 +268,7 @@ fn reply_to(call: Call) -> Reply {
         }
         Call::DeleteQueue { .. } => Reply::Messages(0),
         Call::Link(LinkCall::Describe(name)) => {
-            let facts = QueueFacts {
+            let facts = QueueAttributes {
                 durable: true,
                 exclusive: false,
                 auto_delete: false,
@@ -280,7 +283,8 @@ fn reply_to(call: Call) -> Reply {
         // The queue has three messages.
         Call::Link(LinkCall::Browse(it)) => {
             let browsed = |index| {
-                let place = BrowserPlace { priority: 0, position: holdfast_session::QueuePosition { index, sub: 0 } };
+                let place =
+                    BrowserPosition { priority: 0, position: holdfast_session::QueuePosition { index, sub: 0 } };
                 Browsed { place, redelivered: false, message: Default::default() }
             };
             let first = it.after.map_or(1, |place| place.position.index + 1);

@@ -6,7 +6,7 @@ use super::{Client, Failure, Incoming, Phase};
 use crate::uri::Password;
 
 /// The smallest `frame_max` that AMQP allows.
-const LEAST_FRAME_BYTES: u32 = 4096;
+const MIN_FRAME_BYTES: u32 = 4096;
 const CAPABILITIES: [&str; 5] = [
     "authentication_failure_close",
     "basic.nack",
@@ -38,7 +38,7 @@ pub struct Login {
     /// As `frame_max`.
     pub channel_max: u16,
     /// The largest body that the client takes.
-    pub most_message_bytes: u64,
+    pub max_message_bytes: u64,
 }
 
 /// The smaller of two limits, of which 0 means none.
@@ -59,7 +59,7 @@ impl Client {
                 self.phase = Phase::AwaitsOpen;
                 self.frame_max = match agreed(self.login.frame_max, frame_max) {
                     0 => 0,
-                    bytes => bytes.max(LEAST_FRAME_BYTES),
+                    bytes => bytes.max(MIN_FRAME_BYTES),
                 };
                 let channel_max = agreed(self.login.channel_max, channel_max);
                 let (frame_max, heartbeat_s) = (self.frame_max, self.login.heartbeat_s);

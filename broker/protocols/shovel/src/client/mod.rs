@@ -3,8 +3,8 @@
 //! The caller opens channels and matches replies. Whatever a peer sends, the client keeps no more than one frame and one
 //! message, both of a limited size.
 
-mod content;
 mod handshake;
+mod message_assembly;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{
@@ -13,9 +13,9 @@ use holdfast_amqp_codec::{
 };
 use thiserror::Error;
 
-use self::content::Assembly;
-pub use self::content::Content;
 pub use self::handshake::{Credentials, Login};
+use self::message_assembly::Assembly;
+pub use self::message_assembly::Content;
 
 /// Frames up to this size are read whatever was agreed: RabbitMQ sends headers that do not fit into `frame_max`.
 const TOLERATED_FRAME_BYTES: u32 = 1 << 20;
@@ -35,7 +35,7 @@ pub enum Incoming {
         method: Method,
         content: Content,
     },
-    /// A message whose body is over [`Login::most_message_bytes`]. The body is skipped.
+    /// A message whose body is over [`Login::max_message_bytes`]. The body is skipped.
     TooLarge {
         channel: u16,
         method: Method,
@@ -93,7 +93,7 @@ impl Client {
     /// Begins the handshake. The caller limits its time.
     pub fn new(login: Login, now_us: u64) -> Self {
         Self {
-            assembly: Assembly::new(login.most_message_bytes),
+            assembly: Assembly::new(login.max_message_bytes),
             login,
             phase: Phase::AwaitsStart,
             server_properties: FieldTable::default(),

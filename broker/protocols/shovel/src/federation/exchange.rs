@@ -7,16 +7,16 @@
 
 use holdfast_amqp_codec::{FieldValue, Method, ShortStr};
 
-use super::mirror::{Mirror, Stamp};
-use super::trail::{self, RECEIVED_FROM, Site};
-use super::{Binding, Declaration, Local, NOT_FOUND, one_of, refused, table};
-use crate::plan::Upstream;
-use crate::route::{Consumer, Delivery, Ending, Peer, Publish, Refusal, Route, Unroutable};
-use crate::status::{Side, Trouble};
+use super::binding_sync::{BindingSync, Stamp};
+use super::hop_headers::{self, RECEIVED_FROM, Site};
+use super::{Binding, Declaration, Local, NOT_FOUND, load_balancing_exchanges, refused, table};
+use crate::link_behavior::{Consumer, Delivery, Peer, Publish, Refusal, Route, StopReason, Unroutable};
+use crate::link_config::Upstream;
+use crate::status::{Problem, Side};
 
 const COLLECTOR_TYPE: &str = "x-federation-upstream";
 /// The longest name of the queue, which leaves room for the letter of a collector.
-const MOST_NAME_BYTES: usize = 253;
+const MAX_NAME_BYTES: usize = 253;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Collector {
@@ -68,20 +68,20 @@ pub(super) struct ExchangeLink {
     collector_type: &'static str,
     /// False once the upstream has closed a connection at [`Step::LearnType`], as RabbitMQ 3 does for an unknown type.
     may_learn_type: bool,
-    warning: Option<Trouble>,
+    warning: Option<Problem>,
     is_stopped: bool,
 
     // The rest belongs to the present connection.
     there: Site,
     machine_version: Option<i64>,
     /// Why this upstream cannot federate the exchange. The link then only drains its queue.
-    failure: Option<Trouble>,
+    failure: Option<Problem>,
     /// The upstream's URI, without user and password.
     address: FieldValue,
     queue: String,
     step: Step,
     collector: Collector,
-    mirror: Option<Mirror>,
+    mirror: Option<BindingSync>,
     consumes: bool,
     is_check_due: bool,
     /// Whether the calls of `Fill` that are under way are its last.
@@ -177,19 +177,19 @@ impl ExchangeLink {
     }
 
     /// The step after all that can be known of the type of the upstream's exchange is known.
-    fn judge_type(&mut self, refusal: Option<&Refusal>) -> Result<Step, Trouble> {
-        match self.declared.as_ref().and_then(|local| one_of::upstream_type(local, refusal)) {
+    fn judge_type(&mut self, refusal: Option<&Refusal>) -> Result<Step, Problem> {
+        match self.declared.as_ref().and_then(|local| load_balancing_exchanges::upstream_type(local, refusal)) {
             None => Ok(Step::FindQueue),
-            Some(_) if self.machine_version == Some(0) => Err(one_of::version_unknown()),
+            Some(_) if self.machine_version == Some(0) => Err(load_balancing_exchanges::version_unknown()),
             Some(kind) => {
-                self.failure = Some(one_of::cannot_federate(&self.remote, kind));
+                self.failure = Some(load_balancing_exchanges::cannot_federate(&self.remote, kind));
                 Ok(Step::Unbind)
             }
         }
     }
 
     /// The messages in the queue have reached no other one, so the link forwards them before it fails.
-    fn drain(&mut self, count: Option<&Method>) -> Result<Step, Trouble> {
+    fn drain(&mut self, count: Option<&Method>) -> Result<Step, Problem> {
         self.consumes = matches!(count, Some(Method::QueueDeclareOk { message_count: 1.., .. }));
         self.failure.clone().filter(|_| !self.consumes).map_or(Ok(Step::Idle), Err)
     }
@@ -201,7 +201,7 @@ impl ExchangeLink {
             exchange: format!("{}:{} {:?}", self.here.vhost, self.local, self.collector),
             max_hops: self.upstream.max_hops,
         };
-        self.mirror = Some(Mirror::new(self.remote.clone(), self.name_of(self.collector), stamp, &self.bindings));
+        self.mirror = Some(BindingSync::new(self.remote.clone(), self.name_of(self.collector), stamp, &self.bindings));
         Step::Fill
     }
 
@@ -214,7 +214,7 @@ impl ExchangeLink {
     }
 
     /// The step after one whose calls have succeeded.
-    fn after(&mut self, replies: &[Method]) -> Result<Step, Trouble> {
+    fn after(&mut self, replies: &[Method]) -> Result<Step, Problem> {
         let consumers = match replies.first() {
             Some(Method::QueueDeclareOk { consumer_count, .. }) => *consumer_count,
             _ => 0,
@@ -223,7 +223,7 @@ impl ExchangeLink {
         if self.step == Step::Check && consumers > 1 {
             self.warning = Some(self.shared_queue());
         }
-        let gives_copies = self.machine_version >= Some(one_of::COPIES_FROM_VERSION);
+        let gives_copies = self.machine_version >= Some(load_balancing_exchanges::COPIES_FROM_VERSION);
         Ok(match self.step {
             Step::FindExchange | Step::DeclareExchange if gives_copies => Step::FindQueue,
             Step::FindExchange if self.may_learn_type => Step::LearnType,
@@ -253,7 +253,7 @@ impl ExchangeLink {
     }
 
     /// The step after one whose calls were refused.
-    fn instead(&mut self, refusal: &Refusal) -> Result<Step, Trouble> {
+    fn instead(&mut self, refusal: &Refusal) -> Result<Step, Problem> {
         let is_missing = refusal.code == NOT_FOUND;
         let differs = refusal.code == 406 && refusal.text.contains("inequivalent arg");
         let attempt = match self.step {
@@ -270,7 +270,7 @@ impl ExchangeLink {
             }
             // To make the queue anew would lose its messages.
             Step::DeclareQueue if differs => {
-                self.warning = Some(Trouble {
+                self.warning = Some(Problem {
                     cause: format!("the upstream's queue keeps its earlier settings: {}", refusal.text),
                     advice: format!(
                         "delete the queue '{}' there while it is empty; the link makes it anew",
@@ -294,8 +294,8 @@ impl ExchangeLink {
         Err(refused(&attempt, refusal))
     }
 
-    fn shared_queue(&self) -> Trouble {
-        Trouble {
+    fn shared_queue(&self) -> Problem {
+        Problem {
             cause: format!(
                 "the upstream's queue '{}' has another consumer, which takes a share of the messages: probably another \
                  cluster that is also named '{}'",
@@ -308,10 +308,10 @@ impl ExchangeLink {
         }
     }
 
-    fn too_long(&self) -> Trouble {
-        Trouble {
+    fn too_long(&self) -> Problem {
+        Problem {
             cause: format!(
-                "the name of the upstream's queue would have more than {MOST_NAME_BYTES} bytes: {}",
+                "the name of the upstream's queue would have more than {MAX_NAME_BYTES} bytes: {}",
                 self.queue
             ),
             advice: "shorten the name of the exchange, of the virtual host or of this cluster".to_owned(),
@@ -331,7 +331,7 @@ impl Route for ExchangeLink {
             self.step = self.begin();
         }
         if self.there == self.here && self.remote == self.local.as_str() {
-            self.warning = Some(Trouble {
+            self.warning = Some(Problem {
                 cause: format!("the upstream has the name of this cluster, '{}'", self.own_name()),
                 advice: "give each cluster a name of its own, and federate no exchange from itself".to_owned(),
             });
@@ -380,14 +380,14 @@ impl Route for ExchangeLink {
         }
     }
 
-    fn answered(&mut self, _side: Side, answer: Result<Vec<Method>, Refusal>) -> Result<(), Trouble> {
+    fn answered(&mut self, _side: Side, answer: Result<Vec<Method>, Refusal>) -> Result<(), Problem> {
         if self.is_stopped {
             if self.step == Step::Count {
                 self.step = answer.map_or(Ok(Step::Idle), |replies| self.after(&replies))?;
             }
             return Ok(());
         }
-        if self.queue.len() > MOST_NAME_BYTES {
+        if self.queue.len() > MAX_NAME_BYTES {
             return Err(self.too_long());
         }
         self.step = match answer {
@@ -401,11 +401,11 @@ impl Route for ExchangeLink {
         self.is_check_due = true;
     }
 
-    fn warning(&mut self) -> Option<Trouble> {
+    fn warning(&mut self) -> Option<Problem> {
         self.warning.take()
     }
 
-    fn failure_when_drained(&self) -> Option<Trouble> {
+    fn failure_when_drained(&self) -> Option<Problem> {
         self.failure.clone().filter(|_| self.step == Step::Idle)
     }
 
@@ -414,8 +414,8 @@ impl Route for ExchangeLink {
     }
 
     fn forward(&mut self, delivery: Delivery, _wall_ms: u64) -> Option<Publish> {
-        let headers = trail::headers_of(&delivery.properties);
-        let stops = trail::stops(&headers, RECEIVED_FROM);
+        let headers = hop_headers::headers_of(&delivery.properties);
+        let stops = hop_headers::hops(&headers, RECEIVED_FROM);
         if stops.len() >= usize::from(self.upstream.max_hops) || self.here.is_in(&stops) {
             return None;
         }
@@ -426,8 +426,8 @@ impl Route for ExchangeLink {
             ("redelivered", FieldValue::Bool(delivery.redelivered)),
         ];
         let headers =
-            trail::extended(&headers, RECEIVED_FROM, table(stop.into_iter().chain(self.there.entries())), stops);
-        let properties = trail::arriving(&delivery.properties, headers, self.upstream.trusts_user_id);
+            hop_headers::extended(&headers, RECEIVED_FROM, table(stop.into_iter().chain(self.there.entries())), stops);
+        let properties = hop_headers::arriving(&delivery.properties, headers, self.upstream.trusts_user_id);
         Some(Publish { exchange, routing_key: delivery.routing_key, properties })
     }
 
@@ -443,8 +443,9 @@ impl Route for ExchangeLink {
         (self.declared, self.bindings) = (Some(declared), bindings);
     }
 
-    fn stop(&mut self, ending: Ending) {
-        let leaves = ending == Ending::Deleted && !self.upstream.keeps_resources && self.queue.len() <= MOST_NAME_BYTES;
+    fn stop(&mut self, ending: StopReason) {
+        let leaves =
+            ending == StopReason::Deleted && !self.upstream.keeps_resources && self.queue.len() <= MAX_NAME_BYTES;
         (self.is_stopped, self.step) = (true, if leaves { Step::Leave } else { Step::Idle });
     }
 }

@@ -4,22 +4,22 @@
 //! | file | holds |
 //! |---|---|
 //! | `exchange` | an exchange's link: what it keeps at the upstream, and in which order it makes that |
-//! | `mirror` | the local bindings as the upstream gets them |
-//! | `one_of` | the exchange types that not every upstream can federate |
+//! | `binding_sync` | the local bindings as the upstream gets them |
+//! | `load_balancing_exchanges` | the exchange types that not every upstream can federate |
 //! | `queue` | a queue's link |
-//! | `trail` | the headers and arguments that say where a message or a binding has been |
+//! | `hop_headers` | the headers and arguments that say where a message or a binding has been |
 
+mod binding_sync;
 mod exchange;
-mod mirror;
-mod one_of;
+mod hop_headers;
+mod load_balancing_exchanges;
 mod queue;
-mod trail;
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 
-use crate::plan::{LinkKind, LinkName, Upstream};
-use crate::route::{Refusal, Route};
-use crate::status::Trouble;
+use crate::link_behavior::{Refusal, Route};
+use crate::link_config::{LinkKind, LinkName, Upstream};
+use crate::status::Problem;
 
 /// How the name of a link's connection begins, here and in RabbitMQ.
 pub const CONNECTION_NAME: &str = "Federation link";
@@ -61,7 +61,7 @@ pub struct Binding {
 pub fn route(name: &LinkName, upstream: &Upstream, cluster_name: &str) -> Box<dyn Route> {
     match &name.kind {
         LinkKind::Exchange { local, upstream: remote } => {
-            let here = trail::Site { cluster_name: Some(cluster_name.to_owned()), vhost: name.vhost.clone() };
+            let here = hop_headers::Site { cluster_name: Some(cluster_name.to_owned()), vhost: name.vhost.clone() };
             Box::new(exchange::ExchangeLink::new(here, local, remote, upstream, consumer_tag(name, upstream)))
         }
         LinkKind::Queue { local, upstream: remote } => {
@@ -110,10 +110,10 @@ impl Declaration {
 }
 
 /// `attempt` continues the sentence "the upstream refused to".
-fn refused(attempt: &str, refusal: &Refusal) -> Trouble {
+fn refused(attempt: &str, refusal: &Refusal) -> Problem {
     let advice = match refusal.code {
         403 => "give the upstream's user the permissions to configure, write and read what the error names",
         _ => "correct at the upstream what the error names; the link tries again by itself",
     };
-    Trouble { cause: format!("the upstream refused to {attempt}: {}", refusal.text), advice: advice.to_owned() }
+    Problem { cause: format!("the upstream refused to {attempt}: {}", refusal.text), advice: advice.to_owned() }
 }

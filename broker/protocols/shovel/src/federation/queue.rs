@@ -3,11 +3,11 @@
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 
-use super::trail::{self, RECEIVED_FROM};
+use super::hop_headers::{self, RECEIVED_FROM};
 use super::{Declaration, Local, NOT_FOUND, refused, table};
-use crate::plan::Upstream;
-use crate::route::{Consumer, Delivery, Ending, Peer, Publish, Refusal, Route, Unroutable};
-use crate::status::{Side, Trouble};
+use crate::link_behavior::{Consumer, Delivery, Peer, Publish, Refusal, Route, StopReason, Unroutable};
+use crate::link_config::Upstream;
+use crate::status::{Problem, Side};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -44,27 +44,27 @@ impl QueueLink {
 
     /// A message may wander between queues for ever, so its trail has each upstream once, with a count.
     fn headers(&self, delivery: &Delivery) -> FieldTable {
-        let mut headers = trail::headers_of(&delivery.properties);
-        let stops = trail::stops(&headers, RECEIVED_FROM);
+        let mut headers = hop_headers::headers_of(&delivery.properties);
+        let stops = hop_headers::hops(&headers, RECEIVED_FROM);
         if stops.is_empty() {
             let text = |text: &ShortStr| FieldValue::LongStr(text.as_bytes().clone());
-            headers = trail::with(&headers, "x-original-exchange", text(&delivery.exchange));
-            headers = trail::with(&headers, "x-original-routing-key", text(&delivery.routing_key));
+            headers = hop_headers::with(&headers, "x-original-exchange", text(&delivery.exchange));
+            headers = hop_headers::with(&headers, "x-original-routing-key", text(&delivery.routing_key));
         }
         // The default exchange would take these keys for the names of further queues.
         if let Some(keys) = headers.get("CC") {
-            headers = trail::with(&headers.without("CC"), "x-original-cc", keys);
+            headers = hop_headers::with(&headers.without("CC"), "x-original-cc", keys);
         }
         let place = [("uri", self.address.clone()), ("queue", FieldValue::LongStr(self.local.as_bytes().clone()))];
         let is_this =
-            |stop: &FieldValue| place.iter().all(|(key, value)| trail::field(stop, key).as_ref() == Some(value));
+            |stop: &FieldValue| place.iter().all(|(key, value)| hop_headers::field(stop, key).as_ref() == Some(value));
         let (these, others): (Vec<_>, Vec<_>) = stops.into_iter().partition(is_this);
-        let visits = these.first().and_then(|stop| trail::field(stop, "visit-count")?.as_i64()).unwrap_or(0);
+        let visits = these.first().and_then(|stop| hop_headers::field(stop, "visit-count")?.as_i64()).unwrap_or(0);
         let visit = [
             ("redelivered", FieldValue::Bool(delivery.redelivered)),
             ("visit-count", FieldValue::I64(visits.saturating_add(1))),
         ];
-        trail::extended(&headers, RECEIVED_FROM, table(place.into_iter().chain(visit)), others)
+        hop_headers::extended(&headers, RECEIVED_FROM, table(place.into_iter().chain(visit)), others)
     }
 }
 
@@ -84,7 +84,7 @@ impl Route for QueueLink {
         }
     }
 
-    fn answered(&mut self, _side: Side, answer: Result<Vec<Method>, Refusal>) -> Result<(), Trouble> {
+    fn answered(&mut self, _side: Side, answer: Result<Vec<Method>, Refusal>) -> Result<(), Problem> {
         self.step = match (self.step, answer) {
             (Step::Idle, _) => Step::Idle,
             (_, Ok(_)) => Step::Ready,
@@ -100,12 +100,12 @@ impl Route for QueueLink {
         (self.step == Step::Ready && self.is_wanted).then(|| self.consumer.clone())
     }
 
-    fn rests(&self) -> bool {
+    fn is_idle(&self) -> bool {
         self.step == Step::Ready
     }
 
     fn forward(&mut self, delivery: Delivery, _wall_ms: u64) -> Option<Publish> {
-        let properties = trail::arriving(&delivery.properties, self.headers(&delivery), self.trusts_user_id);
+        let properties = hop_headers::arriving(&delivery.properties, self.headers(&delivery), self.trusts_user_id);
         Some(Publish { exchange: ShortStr::EMPTY, routing_key: self.local.clone(), properties })
     }
 
@@ -120,7 +120,7 @@ impl Route for QueueLink {
         }
     }
 
-    fn stop(&mut self, _ending: Ending) {
+    fn stop(&mut self, _ending: StopReason) {
         self.step = Step::Idle;
     }
 }

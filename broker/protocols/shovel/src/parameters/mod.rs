@@ -1,9 +1,9 @@
 //! Reads RabbitMQ's parameters `shovel`, `federation-upstream` and `federation-upstream-set` from their JSON.
 //!
-//! - `fields`: takes typed values from an object, and refuses the keys that nobody took.
+//! - `json_fields`: takes typed values from an object, and refuses the keys that nobody took.
 //! - `shovels`, `upstreams`: the keys of each parameter.
 
-mod fields;
+mod json_fields;
 mod shovels;
 mod upstreams;
 
@@ -17,16 +17,16 @@ use crate::uri::{Uri, without_password};
 /// Why a parameter or a URI is refused. The text never has a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Invalid(pub String);
+pub struct InvalidParameter(pub String);
 
-impl Invalid {
-    pub(crate) fn new(text: impl Into<String>) -> Invalid {
-        Invalid(text.into())
+impl InvalidParameter {
+    pub(crate) fn new(text: impl Into<String>) -> InvalidParameter {
+        InvalidParameter(text.into())
     }
 }
 
-fn parse(json: &str) -> Result<Json, Invalid> {
-    serde_json::from_str(json).map_err(|error| Invalid::new(format!("the value is not JSON: {error}")))
+fn parse(json: &str) -> Result<Json, InvalidParameter> {
+    serde_json::from_str(json).map_err(|error| InvalidParameter::new(format!("the value is not JSON: {error}")))
 }
 
 /// A key of a valid parameter that builds before machine version 10 reject with its value. They could not run the link.

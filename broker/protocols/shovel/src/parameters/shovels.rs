@@ -2,10 +2,10 @@
 
 use holdfast_amqp_codec::{FieldTable, FieldValue};
 
-use super::fields::{DEFAULT_PREFETCH, DEFAULT_RECONNECT_DELAY, Fields};
-use super::{Invalid, parse};
-use crate::plan::{AckMode, BrokerObject, DeleteAfter, End, Shovel, Transfer};
-use crate::route::Unroutable;
+use super::json_fields::{DEFAULT_PREFETCH, DEFAULT_RECONNECT_DELAY, Fields};
+use super::{InvalidParameter, parse};
+use crate::link_behavior::Unroutable;
+use crate::link_config::{AckMode, BrokerObject, DeleteAfter, End, Shovel, Transfer};
 use crate::uri::Uri;
 
 const TEXT_PROPERTIES: [&str; 10] = [
@@ -23,7 +23,7 @@ const TEXT_PROPERTIES: [&str; 10] = [
 
 /// # Errors
 /// A key is missing, unknown or has a wrong value, or two keys exclude each other.
-pub fn shovel(json: &str) -> Result<Shovel, Invalid> {
+pub fn shovel(json: &str) -> Result<Shovel, InvalidParameter> {
     let mut fields = Fields::of_value(parse(json)?)?;
     let shovel = Shovel {
         source: end(&mut fields, "src")?,
@@ -49,25 +49,25 @@ pub fn shovel(json: &str) -> Result<Shovel, Invalid> {
     fields.finish("a shovel")?;
     if matches!(&shovel.source.object, BrokerObject::Exchange { name, .. } if name.as_ref().is_none_or(String::is_empty))
     {
-        return Err(Invalid::new("a shovel needs `src-queue` or `src-exchange`"));
+        return Err(InvalidParameter::new("a shovel needs `src-queue` or `src-exchange`"));
     }
     if shovel.transfer.ack_mode == AckMode::NoAck && matches!(shovel.delete_after, DeleteAfter::Messages(_)) {
-        return Err(Invalid::new("with `ack-mode` no-ack, `src-delete-after` cannot be a number"));
+        return Err(InvalidParameter::new("with `ack-mode` no-ack, `src-delete-after` cannot be a number"));
     }
     if shovel.transfer.ack_mode != AckMode::OnConfirm && shovel.unroutable == Some(Unroutable::Blocks) {
-        return Err(Invalid::new("`on-unroutable` hold needs `ack-mode` on-confirm"));
+        return Err(InvalidParameter::new("`on-unroutable` hold needs `ack-mode` on-confirm"));
     }
     if shovel.delete_after_duration.is_some_and(|duration| duration.is_zero()) {
-        return Err(Invalid::new("`src-delete-after-duration` must be more than 0"));
+        return Err(InvalidParameter::new("`src-delete-after-duration` must be more than 0"));
     }
     Ok(shovel)
 }
 
-fn end(fields: &mut Fields, side: &str) -> Result<End, Invalid> {
+fn end(fields: &mut Fields, side: &str) -> Result<End, InvalidParameter> {
     let key = |name: &str| format!("{side}-{name}");
     let protocol = fields.word(&key("protocol"), &["amqp091", "local", "amqp10"])?;
     if protocol == Some("amqp10") {
-        return Err(Invalid::new(format!("`{side}-protocol` amqp10 is not supported: use amqp091 or local")));
+        return Err(InvalidParameter::new(format!("`{side}-protocol` amqp10 is not supported: use amqp091 or local")));
     }
     let mut uris = fields.uris(&key("uri"))?;
     if protocol == Some("local") {
@@ -78,7 +78,9 @@ fn end(fields: &mut Fields, side: &str) -> Result<End, Invalid> {
     let arguments = fields.table(&key("queue-args"))?;
     let object = match fields.name(&key("queue"))? {
         Some(_) if exchange.as_ref().is_some_and(|name| !name.is_empty()) => {
-            return Err(Invalid::new(format!("a shovel cannot have both `{side}-queue` and `{side}-exchange`")));
+            return Err(InvalidParameter::new(format!(
+                "a shovel cannot have both `{side}-queue` and `{side}-exchange`"
+            )));
         }
         Some(name) => BrokerObject::Queue { name, arguments },
         None => BrokerObject::Exchange { name: exchange, key: routing_key },
@@ -86,7 +88,7 @@ fn end(fields: &mut Fields, side: &str) -> Result<End, Invalid> {
     Ok(End { uris, object, is_predeclared: fields.flag(&key("predeclared"))?.unwrap_or_default() })
 }
 
-fn delete_after(fields: &mut Fields, key: &str) -> Result<Option<DeleteAfter>, Invalid> {
+fn delete_after(fields: &mut Fields, key: &str) -> Result<Option<DeleteAfter>, InvalidParameter> {
     fields.take(key, "never, queue-length or a whole number of messages", |value| match value.as_str() {
         Some("never") => Some(DeleteAfter::Never),
         Some("queue-length") => Some(DeleteAfter::QueueLength),
@@ -95,7 +97,7 @@ fn delete_after(fields: &mut Fields, key: &str) -> Result<Option<DeleteAfter>, I
 }
 
 /// Texts become long strings, and numbers 64-bit integers.
-fn properties(fields: &mut Fields, key: &str) -> Result<Option<FieldTable>, Invalid> {
+fn properties(fields: &mut Fields, key: &str) -> Result<Option<FieldTable>, InvalidParameter> {
     let Some(mut given) = fields.object(key)? else { return Ok(None) };
     let mut entries = Vec::new();
     for name in TEXT_PROPERTIES {
@@ -105,5 +107,5 @@ fn properties(fields: &mut Fields, key: &str) -> Result<Option<FieldTable>, Inva
         entries.extend(given.number(name, least, most)?.map(|number| (name, FieldValue::I64(number.cast_signed()))));
     }
     given.finish(&format!("`{key}`"))?;
-    FieldTable::from_entries(entries).map(Some).map_err(|error| Invalid::new(format!("`{key}`: {error}")))
+    FieldTable::from_entries(entries).map(Some).map_err(|error| InvalidParameter::new(format!("`{key}`: {error}")))
 }

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 
-use super::fields::{DEFAULT_PREFETCH, DEFAULT_RECONNECT_DELAY, Fields, MOST_SECONDS};
-use super::{Invalid, parse};
-use crate::plan::{Transfer, Upstream};
+use super::json_fields::{DEFAULT_PREFETCH, DEFAULT_RECONNECT_DELAY, Fields, MAX_SECONDS};
+use super::{InvalidParameter, parse};
+use crate::link_config::{Transfer, Upstream};
 use crate::uri::Uri;
 
 /// A federation link never gives up, so a `reconnect-delay` of 0 means this.
@@ -16,7 +16,7 @@ const SOON: Duration = Duration::from_secs(1);
 
 /// # Errors
 /// A key is missing, unknown or has a wrong value.
-pub fn upstream(json: &str) -> Result<Upstream, Invalid> {
+pub fn upstream(json: &str) -> Result<Upstream, InvalidParameter> {
     let mut fields = Fields::of_value(parse(json)?)?;
     read(fields.uris("uri")?.into(), fields, "an upstream")
 }
@@ -25,7 +25,7 @@ pub fn upstream(json: &str) -> Result<Upstream, Invalid> {
 ///
 /// # Errors
 /// It is no list, or a key of an item is missing, unknown or has a wrong value.
-pub fn check_set(set_json: &str) -> Result<(), Invalid> {
+pub fn check_set(set_json: &str) -> Result<(), InvalidParameter> {
     items(set_json)?.into_iter().try_for_each(|(_, item)| read(Arc::default(), item, "an item of a set").map(drop))
 }
 
@@ -36,7 +36,7 @@ pub fn check_set(set_json: &str) -> Result<(), Invalid> {
 pub fn upstreams_of_set<'a>(
     set_json: &str,
     upstream_json: &dyn Fn(&str) -> Option<&'a str>,
-) -> Result<Vec<(String, Upstream)>, Invalid> {
+) -> Result<Vec<(String, Upstream)>, InvalidParameter> {
     let mut upstreams = Vec::new();
     // Items of one upstream share its URIs.
     let mut known: BTreeMap<String, (Arc<[Uri]>, Fields)> = BTreeMap::new();
@@ -56,8 +56,8 @@ pub fn upstreams_of_set<'a>(
     Ok(upstreams)
 }
 
-fn items(set_json: &str) -> Result<Vec<(String, Fields)>, Invalid> {
-    let wrong = || Invalid::new("a set must be a list of objects, each with the key `upstream`");
+fn items(set_json: &str) -> Result<Vec<(String, Fields)>, InvalidParameter> {
+    let wrong = || InvalidParameter::new("a set must be a list of objects, each with the key `upstream`");
     let Json::Array(items) = parse(set_json)? else { return Err(wrong()) };
     let item = |item| {
         let mut fields = Fields::of(item).ok_or_else(wrong)?;
@@ -66,7 +66,7 @@ fn items(set_json: &str) -> Result<Vec<(String, Fields)>, Invalid> {
     items.into_iter().map(item).collect()
 }
 
-fn read(uris: Arc<[Uri]>, mut fields: Fields, what: &str) -> Result<Upstream, Invalid> {
+fn read(uris: Arc<[Uri]>, mut fields: Fields, what: &str) -> Result<Upstream, InvalidParameter> {
     let delay = fields.seconds("reconnect-delay")?.unwrap_or(DEFAULT_RECONNECT_DELAY);
     let upstream = Upstream {
         uris,
@@ -80,8 +80,8 @@ fn read(uris: Arc<[Uri]>, mut fields: Fields, what: &str) -> Result<Upstream, In
         consumer_tag: fields.name("consumer-tag")?,
         max_hops: fields.capped("max-hops", i16::MAX.cast_unsigned())?.unwrap_or(1),
         // No queue can expire after 0 ms. Some tools write 0 for a key that is not set.
-        expires_ms: fields.number("expires", 0, MOST_SECONDS * 1000)?.filter(|ms| *ms > 0),
-        message_ttl_ms: fields.number("message-ttl", 0, MOST_SECONDS * 1000)?,
+        expires_ms: fields.number("expires", 0, MAX_SECONDS * 1000)?.filter(|ms| *ms > 0),
+        message_ttl_ms: fields.number("message-ttl", 0, MAX_SECONDS * 1000)?,
         trusts_user_id: fields.flag("trust-user-id")?.unwrap_or_default(),
         queue_type: fields.word("queue-type", &["classic", "quorum"])?.map(str::to_owned),
         keeps_resources: fields.word("resource-cleanup-mode", &["default", "never"])? == Some("never"),

@@ -3,15 +3,15 @@
 use bytes::Bytes;
 use holdfast_amqp_codec::Method;
 
-use super::end::{CALLS, Caller, MESSAGES};
-use super::ending::Goal;
-use super::{Runner, troubles};
+use super::endpoint::{CALLS, Caller, MESSAGES};
+use super::graceful_shutdown::Goal;
+use super::{Runner, error_messages};
 use crate::client::{Failure, Incoming};
-use crate::route::{Peer, Refusal};
-use crate::status::{Side, Trouble};
+use crate::link_behavior::{Peer, Refusal};
+use crate::status::{Problem, Side};
 
 /// A broker that lets more than this pile up besides one message does not read what it asks for.
-const MOST_UNWRITTEN_BYTES: u64 = 32 << 20;
+const MAX_UNWRITTEN_BYTES: u64 = 32 << 20;
 
 /// How a connection has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl Runner {
                 }
             }
             (_, Incoming::Method { channel, method: Method::ChannelFlow { active } }) => {
-                self.end(side).tell(channel, &Method::ChannelFlowOk { active });
+                self.end(side).send(channel, &Method::ChannelFlowOk { active });
                 if (side, channel) == (Side::Destination, MESSAGES) {
                     self.alarm((!active).then(|| "channel.flow".to_owned()));
                 }
@@ -85,8 +85,8 @@ impl Runner {
     pub(super) fn route_changed(&mut self) {
         self.wanted = self.route.consumer();
         self.may_have_calls = [true; 2];
-        if let Some(trouble) = self.route.warning() {
-            self.report(trouble);
+        if let Some(problem) = self.route.warning() {
+            self.report(problem);
         }
     }
 
@@ -139,11 +139,11 @@ impl Runner {
     fn answer(&mut self, side: Side, answer: Result<Vec<Method>, Refusal>) -> bool {
         let answered = self.route.answered(side, answer);
         self.route_changed();
-        answered.map_err(|trouble| self.give_up(side, trouble, Loss::Refused)).is_ok()
+        answered.map_err(|problem| self.give_up(side, problem, Loss::Refused)).is_ok()
     }
 
     fn client_failed(&mut self, side: Side, failure: Failure) {
-        let trouble = troubles::of_failure(&self.end(side).name(), &failure);
+        let problem = error_messages::of_failure(&self.end(side).name(), &failure);
         let loss = match failure {
             // The broker stops, or has trouble of its own: that is no answer to a call.
             Failure::Closed { code: 320 | 541, .. } | Failure::Silent(_) => Loss::Broken,
@@ -154,35 +154,34 @@ impl Runner {
             }
             _ => Loss::Refused,
         };
-        self.lose(side, trouble, loss);
+        self.lose(side, problem, loss);
     }
 
     pub(super) fn watch_time(&mut self, side: Side) {
-        let (now_us, most_unwritten) =
-            (self.now_us, self.setting.most_message_bytes.saturating_add(MOST_UNWRITTEN_BYTES));
+        let (now_us, max_unwritten) = (self.now_us, self.setting.max_message_bytes.saturating_add(MAX_UNWRITTEN_BYTES));
         let end = self.end(side);
         if let Some(Err(failure)) = end.client().map(|client| client.tick(now_us)) {
             self.client_failed(side, failure);
         } else if end.late_at_us().is_some_and(|late_us| late_us <= now_us) {
-            let trouble = troubles::late(&end.name(), end.is_open(), end.patience_us());
-            self.lose(side, trouble, Loss::Broken);
-        } else if end.unwritten_bytes() > most_unwritten {
-            let trouble = troubles::does_not_read(&end.name());
-            self.lose(side, trouble, Loss::Refused);
+            let problem = error_messages::late(&end.name(), end.is_open(), end.timeout_us());
+            self.lose(side, problem, Loss::Broken);
+        } else if end.unwritten_bytes() > max_unwritten {
+            let problem = error_messages::does_not_read(&end.name());
+            self.lose(side, problem, Loss::Refused);
         }
     }
 
     /// Closes a connection that is in order, but of no use.
-    pub(super) fn give_up(&mut self, side: Side, trouble: Trouble, loss: Loss) {
+    pub(super) fn give_up(&mut self, side: Side, problem: Problem, loss: Loss) {
         if side == Side::Source {
             self.acknowledge(true);
         }
         self.end(side).close();
-        self.lose(side, trouble, loss);
+        self.lose(side, problem, loss);
     }
 
     /// Ends a connection that has failed, and sets the next attempt.
-    pub(super) fn lose(&mut self, side: Side, trouble: Trouble, loss: Loss) {
+    pub(super) fn lose(&mut self, side: Side, problem: Problem, loss: Loss) {
         if self.end(side).is_unconnected() {
             return;
         }
@@ -192,11 +191,11 @@ impl Runner {
             return;
         }
         let end = &mut self.ends[side as usize];
-        if end.try_again(self.now_us, worked_since_us, loss == Loss::Refused, self.transfer.reconnect_delay) {
-            end.trouble = Some(trouble.clone());
-            self.report(trouble);
+        if end.schedule_reconnect(self.now_us, worked_since_us, loss == Loss::Refused, self.transfer.reconnect_delay) {
+            end.problem = Some(problem.clone());
+            self.report(problem);
         } else {
-            self.report(troubles::for_good(trouble));
+            self.report(error_messages::for_good(problem));
             self.end_with(Goal::Fail);
         }
     }

@@ -3,16 +3,16 @@
 use holdfast_amqp_codec::Method;
 
 use super::connections::Loss;
-use super::end::MESSAGES;
-use super::held::Address;
-use super::{Runner, troubles};
+use super::endpoint::MESSAGES;
+use super::message_buffer::Address;
+use super::{Runner, error_messages};
 use crate::client::{Content, Failure, Incoming};
-use crate::plan::AckMode;
-use crate::route::Unroutable;
-use crate::status::{Side, Trouble};
+use crate::link_behavior::Unroutable;
+use crate::link_config::AckMode;
+use crate::status::{Problem, Side};
 
 /// How far the link publishes ahead of what is written.
-const MOST_UNWRITTEN_BYTES: u64 = 1 << 20;
+const MAX_UNWRITTEN_BYTES: u64 = 1 << 20;
 /// The pause before a message is tried again. It doubles with each attempt in vain.
 const FIRST_RETRY_US: u64 = 100_000;
 const LONGEST_RETRY_US: u64 = 3_200_000;
@@ -26,10 +26,10 @@ pub(super) struct Destination {
     has_channel: bool,
     /// Publishes on that channel.
     published: u64,
-    alarm: Option<Trouble>,
+    alarm: Option<Problem>,
     /// Why the last message that failed was not taken.
-    refusal: Option<Trouble>,
-    stall: Option<Trouble>,
+    refusal: Option<Problem>,
+    stall: Option<Problem>,
     /// Since when the link waits for the destination to take anything.
     waits_since_us: Option<u64>,
     retry_at_us: Option<u64>,
@@ -54,12 +54,12 @@ impl Runner {
 
     pub(super) fn open_publishing(&mut self) {
         let (wants_confirms, end) = (self.wants_confirms(), &mut self.ends[Side::Destination as usize]);
-        end.ask(self.now_us, MESSAGES, &Method::ChannelOpen {});
+        end.request(self.now_us, MESSAGES, &Method::ChannelOpen {});
         if wants_confirms {
-            end.ask(self.now_us, MESSAGES, &Method::ConfirmSelect { no_wait: false });
+            end.request(self.now_us, MESSAGES, &Method::ConfirmSelect { no_wait: false });
         }
         if let Some(client) = end.client() {
-            self.once.destination_opened(client.server_properties(), client.frame_max());
+            self.deduplicator.destination_opened(client.server_properties(), client.frame_max());
         }
         (self.destination.has_channel, self.destination.published) = (true, 0);
     }
@@ -83,10 +83,10 @@ impl Runner {
     }
 
     /// Why the link is blocked.
-    pub(super) fn obstacle(&self) -> Option<&Trouble> {
+    pub(super) fn blocker(&self) -> Option<&Problem> {
         let Destination { alarm, refusal, stall, .. } = &self.destination;
         let refusal = refusal.as_ref().filter(|_| self.held.is_stuck());
-        alarm.as_ref().or(stall.as_ref()).or(refusal).or(self.source.obstacle.as_ref())
+        alarm.as_ref().or(stall.as_ref()).or(refusal).or(self.source.blocker.as_ref())
     }
 
     pub(super) fn destination_sent(&mut self, incoming: Incoming) -> Result<(), Failure> {
@@ -98,7 +98,7 @@ impl Runner {
                 self.confirmed(delivery_tag, multiple, false);
             }
             Incoming::Message { channel: MESSAGES, method: Method::BasicReturn { reply_code, .. }, .. }
-                if self.once.is_duplicate_notice(reply_code) =>
+                if self.deduplicator.is_duplicate_notice(reply_code) =>
             {
                 self.counts.duplicates += 1;
             }
@@ -129,8 +129,8 @@ impl Runner {
     pub(super) fn alarm(&mut self, reason: Option<String>) {
         let end = &mut self.ends[Side::Destination as usize];
         end.hold_up(self.now_us, reason.is_some());
-        let trouble = reason.map(|reason| troubles::alarm(&end.name(), &reason));
-        self.destination.alarm = trouble.map(|trouble| self.report_obstacle(trouble));
+        let problem = reason.map(|reason| error_messages::alarm(&end.name(), &reason));
+        self.destination.alarm = problem.map(|problem| self.report_blocker(problem));
         self.destination.moves();
     }
 
@@ -144,7 +144,7 @@ impl Runner {
         while let Some(flight) = self.held.take_flight(sequence, multiple) {
             self.destination.moves();
             if !is_ack {
-                self.not_taken(flight.number, troubles::nacked);
+                self.not_taken(flight.number, error_messages::nacked);
             } else if !flight.is_returned {
                 self.counts.forwarded += 1;
                 self.arrived(flight.number);
@@ -152,7 +152,7 @@ impl Runner {
                 self.counts.dropped += 1;
                 self.arrived(flight.number);
             } else {
-                self.not_taken(flight.number, troubles::unroutable);
+                self.not_taken(flight.number, error_messages::unroutable);
             }
         }
     }
@@ -163,23 +163,23 @@ impl Runner {
         }
     }
 
-    fn not_taken(&mut self, number: u64, why: fn(&str, &Address) -> Trouble) {
+    fn not_taken(&mut self, number: u64, why: fn(&str, &Address) -> Problem) {
         // One text serves all that fail in one attempt.
         if self.destination.retry_at_us.is_none()
             && let Some(message) = self.held.get(number)
         {
-            let trouble = why(&self.ends[Side::Destination as usize].name(), &message.address);
-            self.blocked_by(trouble);
+            let problem = why(&self.ends[Side::Destination as usize].name(), &message.address);
+            self.blocked_by(problem);
         }
         self.held.failed(number);
     }
 
-    fn blocked_by(&mut self, trouble: Trouble) {
+    fn blocked_by(&mut self, problem: Problem) {
         if !self.held.is_stuck() {
             self.destination.retries = 0;
         }
         self.retry_later();
-        self.destination.refusal = Some(self.report_obstacle(trouble));
+        self.destination.refusal = Some(self.report_blocker(problem));
     }
 
     fn retry_later(&mut self) {
@@ -190,20 +190,20 @@ impl Runner {
 
     /// The destination has closed the channel of messages.
     pub(super) fn publishes_refused(&mut self, code: u16, text: &str) {
-        let trouble = troubles::publish_refused(&self.end(Side::Destination).name(), code, text);
+        let problem = error_messages::publish_refused(&self.end(Side::Destination).name(), code, text);
         if !self.held.is_in_flight() {
-            return self.give_up(Side::Destination, trouble, Loss::Refused);
+            return self.give_up(Side::Destination, problem, Loss::Refused);
         }
         self.destination.has_channel = false;
         self.destination.moves();
-        self.blocked_by(trouble);
+        self.blocked_by(problem);
         self.held.channel_refused();
     }
 
     pub(super) fn publish(&mut self) {
         let (now_us, end) = (self.now_us, &mut self.ends[Side::Destination as usize]);
         if end.session.is_prepared && !end.awaits_reply(MESSAGES) {
-            end.works(now_us);
+            end.mark_healthy(now_us);
         }
         if self.destination.retry_at_us.take_if(|at_us| *at_us <= now_us).is_some() {
             self.held.retry();
@@ -214,7 +214,7 @@ impl Runner {
         let goes_on = self.has_time_to_publish();
         while goes_on
             && self.may_publish()
-            && self.end(Side::Destination).unwritten_bytes() < MOST_UNWRITTEN_BYTES
+            && self.end(Side::Destination).unwritten_bytes() < MAX_UNWRITTEN_BYTES
             && let Some(number) = self.held.take_next()
         {
             self.publish_one(number);
@@ -225,8 +225,8 @@ impl Runner {
         } else if *self.destination.waits_since_us.get_or_insert(now_us) + STALL_US <= now_us
             && self.destination.stall.is_none()
         {
-            let trouble = troubles::stalled(&self.end(Side::Destination).name(), STALL_US);
-            self.destination.stall = Some(self.report_obstacle(trouble));
+            let problem = error_messages::stalled(&self.end(Side::Destination).name(), STALL_US);
+            self.destination.stall = Some(self.report_blocker(problem));
         }
     }
 
@@ -241,9 +241,9 @@ impl Runner {
         };
         let Address { exchange, routing_key } = message.address.clone();
         let method = Method::BasicPublish { exchange, routing_key, mandatory, immediate: false };
-        let properties = self.once.publishing(&mut message.ticket, &message.content.properties);
+        let properties = self.deduplicator.publishing(&mut message.ticket, &message.content.properties);
         if client.publish(MESSAGES, &method, &Content { properties, body: message.content.body.clone() }).is_err() {
-            self.not_taken(number, troubles::properties_too_long);
+            self.not_taken(number, error_messages::properties_too_long);
         } else if mandatory {
             self.destination.published += 1;
             self.held.published(number, self.destination.published);

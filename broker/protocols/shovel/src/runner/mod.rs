@@ -3,42 +3,42 @@
 //! [`Runner::handle`] only takes note of what has happened. [`Runner::poll`] then does all that follows from it, so that
 //! many messages share one write and one acknowledgement.
 //!
-//! - `seam`: events and actions
-//! - `end`, `connections`: the two connections, and what is done on both alike
-//! - `source`, `quota`: the consumer, and how much it is to take
-//! - `held`: the messages in between
+//! - `io`: events and actions
+//! - `endpoint`, `connections`: the two connections, and what is done on both alike
+//! - `source`, `delete_after`: the consumer, and how much it is to take
+//! - `message_buffer`: the messages in between
 //! - `destination`: the publisher
-//! - `ending`: the orderly end
-//! - `troubles`: causes and advice
+//! - `graceful_shutdown`: the orderly end
+//! - `error_messages`: causes and advice
 
 mod connections;
+mod delete_after;
 mod destination;
-mod end;
-mod ending;
-mod held;
+mod endpoint;
+mod error_messages;
+mod graceful_shutdown;
+mod io;
+mod message_buffer;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
-mod quota;
-mod seam;
 mod source;
-mod troubles;
 
 use std::collections::VecDeque;
 
 use self::connections::Loss;
+use self::delete_after::Quota;
 use self::destination::Destination;
-use self::end::{Connection, End};
-use self::ending::Farewell;
-use self::held::Held;
-use self::quota::Quota;
-pub use self::seam::{Action, Event, Setting};
+use self::endpoint::{Connection, Endpoint};
+use self::graceful_shutdown::Shutdown;
+pub use self::io::{Action, Event, RunnerContext};
+use self::message_buffer::MessageBuffer;
 use self::source::Source;
+use crate::deduplication::Deduplicator;
 use crate::federation;
-use crate::once::Once;
-use crate::plan::{LinkKind, Plan, Transfer};
-use crate::route::{Consumer, Ending, Route};
-use crate::shovel::ShovelRoute;
-use crate::status::{Counts, Side, State, Status, Trouble};
+use crate::link_behavior::{Consumer, Route, StopReason};
+use crate::link_config::{LinkKind, Plan, Transfer};
+use crate::shovel_route::ShovelRoute;
+use crate::status::{Counts, Problem, Side, State, Status};
 use crate::uri::Uri;
 
 const SIDES: [Side; 2] = [Side::Destination, Side::Source];
@@ -46,25 +46,25 @@ const SIDES: [Side; 2] = [Side::Destination, Side::Source];
 const QUIET_US: u64 = 60_000_000;
 
 pub struct Runner {
-    setting: Setting,
+    setting: RunnerContext,
     transfer: Transfer,
     route: Box<dyn Route>,
     /// What the route has last wanted to consume, and on which side it must be asked for calls.
     wanted: Option<Consumer>,
     may_have_calls: [bool; 2],
     /// By `Side`.
-    ends: [End; 2],
+    ends: [Endpoint; 2],
     source: Source,
     quota: Quota,
-    held: Held,
-    once: Once,
+    held: MessageBuffer,
+    deduplicator: Deduplicator,
     destination: Destination,
-    is_crowded: bool,
-    ending: Option<Farewell>,
+    is_over_budget: bool,
+    ending: Option<Shutdown>,
     /// What the route is told once the last message has left.
-    last_word: Option<Ending>,
+    last_word: Option<StopReason>,
     counts: Counts,
-    last_trouble: Option<Trouble>,
+    last_problem: Option<Problem>,
     logged_us: u64,
     /// Whether the log's last line about this link is a trouble.
     owes_good_news: bool,
@@ -76,7 +76,7 @@ pub struct Runner {
 }
 
 impl Runner {
-    pub fn new(plan: Plan, setting: Setting, now_us: u64) -> Self {
+    pub fn new(plan: Plan, setting: RunnerContext, now_us: u64) -> Self {
         let actions = plan.warnings().into_iter().map(|text| Action::Log { is_warning: true, text }).collect();
         let (route, transfer, uris, quota): (Box<dyn Route>, _, _, _) = match plan {
             Plan::Shovel(shovel) => {
@@ -94,10 +94,10 @@ impl Runner {
         let [sources, destinations] = uris;
         Self {
             ends: [
-                End::new(Side::Source, sources, setting.seed),
-                End::new(Side::Destination, destinations, setting.seed),
+                Endpoint::new(Side::Source, sources, setting.seed),
+                Endpoint::new(Side::Destination, destinations, setting.seed),
             ],
-            once: Once::new(&setting.name, transfer.ack_mode),
+            deduplicator: Deduplicator::new(&setting.name, transfer.ack_mode),
             setting,
             transfer,
             route,
@@ -105,13 +105,13 @@ impl Runner {
             may_have_calls: [false; 2],
             source: Source::default(),
             quota,
-            held: Held::default(),
+            held: MessageBuffer::default(),
             destination: Destination::default(),
-            is_crowded: false,
+            is_over_budget: false,
             ending: None,
             last_word: None,
             counts: Counts::default(),
-            last_trouble: None,
+            last_problem: None,
             logged_us: 0,
             owes_good_news: false,
             now_us,
@@ -132,15 +132,15 @@ impl Runner {
                     self.destination_written();
                 }
             }
-            Event::Closed { side, trouble } => {
-                let cause = format!("{}: {}", self.end(side).name(), trouble.cause);
-                self.lose(side, Trouble { cause, ..trouble }, Loss::Gone);
+            Event::Closed { side, problem } => {
+                let cause = format!("{}: {}", self.end(side).name(), problem.cause);
+                self.lose(side, Problem { cause, ..problem }, Loss::Gone);
             }
             Event::Local(local) => {
                 self.route.local(local);
                 self.route_changed();
             }
-            Event::Crowded(is_crowded) => self.is_crowded = is_crowded,
+            Event::OverBudget(is_crowded) => self.is_over_budget = is_crowded,
             Event::Stop(ending) => self.stop(ending),
         }
     }
@@ -161,12 +161,12 @@ impl Runner {
             self.publish();
             self.acknowledge(self.ending.is_some());
             self.watch_quota();
-            self.steer_consumer();
+            self.reconcile_consumer();
             // The route may have been checked.
             self.make_calls(Side::Source);
         }
-        self.steer_reading();
-        self.go_on_ending();
+        self.apply_backpressure();
+        self.advance_shutdown();
         for side in SIDES {
             if self.may_dial(side) {
                 self.ends[side as usize].dial_if_due(self.now_us, &mut self.actions);
@@ -214,9 +214,9 @@ impl Runner {
     pub fn state(&self) -> State {
         if self.ending.is_some_and(|farewell| farewell.has_ended()) {
             State::Ended
-        } else if self.ends.iter().any(|end| end.trouble.is_some()) {
+        } else if self.ends.iter().any(|end| end.problem.is_some()) {
             State::Down
-        } else if self.obstacle().is_some() {
+        } else if self.blocker().is_some() {
             State::Blocked
         } else if self.ends.iter().all(|end| end.session.works_since_us.is_some()) {
             State::Running
@@ -241,11 +241,11 @@ impl Runner {
 
     pub fn status(&self) -> Status {
         let [source, destination] = &self.ends;
-        let present = destination.trouble.as_ref().or(source.trouble.as_ref()).or(self.obstacle());
+        let present = destination.problem.as_ref().or(source.problem.as_ref()).or(self.blocker());
         let state = self.state();
         Status {
             state,
-            trouble: present.filter(|_| state != State::Ended).or(self.last_trouble.as_ref()).cloned(),
+            problem: present.filter(|_| state != State::Ended).or(self.last_problem.as_ref()).cloned(),
             source_uri: source.uri().to_string(),
             destination_uri: destination.uri().to_string(),
             counts: self.counts,
@@ -253,23 +253,24 @@ impl Runner {
             backlog: self.quota.backlog,
             remaining: self.quota.remaining,
             // After a cut, the upstream's own consumers get the messages that a queue's link could not acknowledge.
-            repeats_nothing: self.once.repeats_nothing() && !matches!(self.setting.name.kind, LinkKind::Queue { .. }),
+            repeats_nothing: self.deduplicator.is_duplicate_free()
+                && !matches!(self.setting.name.kind, LinkKind::Queue { .. }),
         }
     }
 
-    fn end(&mut self, side: Side) -> &mut End {
+    fn end(&mut self, side: Side) -> &mut Endpoint {
         &mut self.ends[side as usize]
     }
 
     /// Keeps a trouble for the status, and logs it unless it is the same as shortly before.
-    fn report(&mut self, trouble: Trouble) {
-        let is_repeated = self.last_trouble.as_ref() == Some(&trouble) && self.now_us < self.logged_us + QUIET_US;
+    fn report(&mut self, problem: Problem) {
+        let is_repeated = self.last_problem.as_ref() == Some(&problem) && self.now_us < self.logged_us + QUIET_US;
         // A peer can cause many troubles with the bytes of one read.
         if !is_repeated && self.actions.len() < 16 {
             (self.logged_us, self.owes_good_news) = (self.now_us, true);
-            let text = format!("{}; {}", trouble.cause, trouble.advice);
+            let text = format!("{}; {}", problem.cause, problem.advice);
             self.actions.push_back(Action::Log { is_warning: true, text });
         }
-        self.last_trouble = Some(trouble);
+        self.last_problem = Some(problem);
     }
 }

@@ -1,7 +1,7 @@
 //! The actions of the bugs that the simulator plants in shovels and federation links.
 
 use super::Runner;
-use super::held::Origin;
+use super::message_buffer::Origin;
 
 impl Runner {
     /// Acknowledges a message at its source, although its destination has not confirmed it.

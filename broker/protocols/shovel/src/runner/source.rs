@@ -3,20 +3,20 @@
 use holdfast_amqp_codec::{FieldValue, Method, ShortStr};
 
 use super::connections::Loss;
-use super::end::MESSAGES;
-use super::held::{Address, Message, Origin};
-use super::seam::Action;
-use super::{Runner, troubles};
+use super::endpoint::MESSAGES;
+use super::io::Action;
+use super::message_buffer::{Address, Message, Origin};
+use super::{Runner, error_messages};
 use crate::client::{Content, Failure, Incoming};
-use crate::once::Identity;
-use crate::plan::{AckMode, LinkKind};
-use crate::route::{Consumer, Delivery, Publish};
-use crate::status::{Side, Trouble};
+use crate::deduplication::RunMode;
+use crate::link_behavior::{Consumer, Delivery, Publish};
+use crate::link_config::{AckMode, LinkKind};
+use crate::status::{Problem, Side};
 
 /// With so many bytes held the link stops reading, until half of them are gone.
-const MOST_HELD_BYTES: u64 = 32 << 20;
+const MAX_HELD_BYTES: u64 = 32 << 20;
 /// What an acknowledgement counts that has to wait. There are never more than a prefetch can allow.
-const SETTLED_BYTES: u64 = MOST_HELD_BYTES >> 16;
+const SETTLED_BYTES: u64 = MAX_HELD_BYTES >> 16;
 const CHECK_US: u64 = 30_000_000;
 /// RabbitMQ closes a connection that is not read for 30 s. Each time, that would count against the delivery limit of all
 /// messages that the link holds. So after this time the link reads on, and leaves what it has no room for.
@@ -56,7 +56,7 @@ pub(super) struct Source {
     overflows: bool,
     /// The numbers of held messages that are too large for the link, and what to say about them.
     pub(super) too_large: Vec<u64>,
-    pub(super) obstacle: Option<Trouble>,
+    pub(super) blocker: Option<Problem>,
     pub(super) check_at_us: Option<u64>,
 }
 
@@ -70,9 +70,9 @@ impl Source {
 impl Runner {
     pub(super) fn source_opened(&mut self) {
         if let Some(client) = self.ends[Side::Source as usize].client() {
-            self.once.source_opened(client.server_properties());
+            self.deduplicator.source_opened(client.server_properties());
         }
-        self.ends[Side::Source as usize].ask(self.now_us, MESSAGES, &Method::ChannelOpen {});
+        self.ends[Side::Source as usize].request(self.now_us, MESSAGES, &Method::ChannelOpen {});
         self.source.check_at_us = (self.setting.name.kind != LinkKind::Shovel).then_some(self.now_us + CHECK_US);
     }
 
@@ -92,9 +92,9 @@ impl Runner {
                 content: Content { properties, body },
             } => {
                 let Some(origin) = self.take(delivery_tag) else { return Ok(()) };
-                let (ticket, properties) = self.once.delivered(properties);
-                self.once.took(&ticket);
-                self.quota.is_stream = self.once.is_from_stream(&properties);
+                let (ticket, properties) = self.deduplicator.delivered(properties);
+                self.deduplicator.took(&ticket);
+                self.quota.is_stream = self.deduplicator.is_from_stream(&properties);
                 match self.route.forward(Delivery { exchange, routing_key, redelivered, properties }, self.wall_ms) {
                     Some(Publish { exchange, routing_key, properties }) => {
                         let address = Address { exchange, routing_key };
@@ -123,7 +123,7 @@ impl Runner {
     /// `None` for a delivery that is left to go back to its queue when the connection ends.
     fn take(&mut self, tag: u64) -> Option<Origin> {
         let origin = if self.transfer.ack_mode == AckMode::NoAck { Origin::Forgotten } else { Origin::Tag(tag) };
-        let is_too_late = self.ending.is_some() && self.is_source_keeping() && self.held.bytes() > MOST_HELD_BYTES;
+        let is_too_late = self.ending.is_some() && self.is_source_keeping() && self.held.bytes() > MAX_HELD_BYTES;
         let has_no_room = self.source.overflows && self.held.len() > 0;
         if has_no_room && self.source.first_left.is_none() {
             self.transfer.prefetch = u16::try_from(self.held.len().div_ceil(2)).unwrap_or(u16::MAX);
@@ -141,37 +141,37 @@ impl Runner {
     fn too_large(&mut self, tag: u64, body_bytes: u64) {
         let Some(origin) = self.take(tag) else { return };
         let name = self.end(Side::Source).name();
-        let trouble =
-            troubles::too_large(&name, body_bytes, self.setting.most_message_bytes, origin == Origin::Forgotten);
+        let problem =
+            error_messages::too_large(&name, body_bytes, self.setting.max_message_bytes, origin == Origin::Forgotten);
         if origin == Origin::Forgotten {
             self.counts.dropped += 1;
             self.settle(origin);
-            self.report(trouble);
+            self.report(problem);
         } else {
             let (address, content, ticket) = Default::default();
             let number = self.held.keep(Message { origin, address, content, ticket });
             self.source.too_large.push(number);
-            self.source.obstacle = Some(self.report_obstacle(trouble));
+            self.source.blocker = Some(self.report_blocker(problem));
         }
     }
 
     /// Reports why the link is blocked, with a warning if that endangers the messages that it holds. Returns the report.
-    pub(super) fn report_obstacle(&mut self, mut trouble: Trouble) -> Trouble {
+    pub(super) fn report_blocker(&mut self, mut problem: Problem) -> Problem {
         if !self.is_source_keeping() {
-            trouble.advice.push_str(troubles::ONLY_COPIES);
+            problem.advice.push_str(error_messages::ONLY_COPIES);
         } else if self.source.counts_returns {
-            trouble.advice.push_str(troubles::DELIVERY_LIMIT);
+            problem.advice.push_str(error_messages::DELIVERY_LIMIT);
         }
-        self.report(trouble.clone());
-        trouble
+        self.report(problem.clone());
+        problem
     }
 
     fn consumer_replied(&mut self, method: Method) -> Result<(), Failure> {
         let end = &mut self.ends[Side::Source as usize];
         if let Method::BasicCancel { .. } = method {
-            let trouble = troubles::cancelled(&end.name());
+            let problem = error_messages::cancelled(&end.name());
             self.quota.queue_lost();
-            self.give_up(Side::Source, trouble, Loss::Broken);
+            self.give_up(Side::Source, problem, Loss::Broken);
             return Ok(());
         }
         if !end.replied(self.now_us, MESSAGES) {
@@ -179,7 +179,7 @@ impl Runner {
         }
         self.source.consuming = match (std::mem::take(&mut self.source.consuming), method) {
             (Consuming::Asked(consumer), Method::BasicConsumeOk { consumer_tag }) => {
-                end.works(self.now_us);
+                end.mark_healthy(self.now_us);
                 self.quota.consumes(self.now_us);
                 Consuming::Yes(consumer, consumer_tag.detached())
             }
@@ -198,8 +198,8 @@ impl Runner {
         if self.is_source_keeping() {
             self.held.keep_probe();
         }
-        let trouble = troubles::consumer_refused(&self.end(Side::Source).name(), code, text);
-        self.give_up(Side::Source, trouble, Loss::Refused);
+        let problem = error_messages::consumer_refused(&self.end(Side::Source).name(), code, text);
+        self.give_up(Side::Source, problem, Loss::Refused);
     }
 
     /// The link is done with a message.
@@ -221,12 +221,12 @@ impl Runner {
         let lowest_kept = self.held.lowest_tag().into_iter().chain(self.source.first_left).min().unwrap_or(u64::MAX);
         let (end, settled) = (&mut self.ends[Side::Source as usize], &mut self.source.settled);
         if let Some(delivery_tag) = settled.extract_if(.., |tag| *tag < lowest_kept).max() {
-            end.tell(MESSAGES, &Method::BasicAck { delivery_tag, multiple: true });
+            end.send(MESSAGES, &Method::BasicAck { delivery_tag, multiple: true });
         }
         // A destination that knows messages again forgets them in the order of their delivery.
-        if is_last || !self.once.carries_marks() {
+        if is_last || !self.deduplicator.carries_marks() {
             for delivery_tag in settled.drain(..) {
-                end.tell(MESSAGES, &Method::BasicAck { delivery_tag, multiple: false });
+                end.send(MESSAGES, &Method::BasicAck { delivery_tag, multiple: false });
             }
         }
         self.source.has_unproven_acks = true;
@@ -244,11 +244,11 @@ impl Runner {
     fn set_prefetch(&mut self, prefetch_count: u16) {
         self.source.prefetch = Some(prefetch_count);
         let qos = Method::BasicQos { prefetch_size: 0, prefetch_count, global: false };
-        self.ends[Side::Source as usize].ask(self.now_us, MESSAGES, &qos);
+        self.ends[Side::Source as usize].request(self.now_us, MESSAGES, &qos);
     }
 
     /// Starts or cancels the consumer, as route, quota and destination want it.
-    pub(super) fn steer_consumer(&mut self) {
+    pub(super) fn reconcile_consumer(&mut self) {
         if !self.end(Side::Source).is_open() {
             return;
         }
@@ -257,7 +257,7 @@ impl Runner {
             self.route.check();
             self.route_changed();
         }
-        let may_go_on = self.ending.is_none() && self.setting.identity != Identity::Preparing && !self.quota.is_taken();
+        let may_go_on = self.ending.is_none() && self.setting.identity != RunMode::Preparing && !self.quota.is_taken();
         self.watch_overflow(may_go_on);
         let may_go_on = may_go_on && !self.source.overflows;
         // Without acknowledgements nothing else holds the source back, and what it has sent is lost with this member.
@@ -267,14 +267,14 @@ impl Runner {
         let (now_us, end) = (self.now_us, &mut self.ends[Side::Source as usize]);
         match (&self.source.consuming, &self.wanted) {
             (Consuming::Yes(consumer, tag), wanted) if !may_go_on || wanted.as_ref() != Some(consumer) => {
-                end.ask(now_us, MESSAGES, &Method::BasicCancel { consumer_tag: tag.clone(), no_wait: false });
+                end.request(now_us, MESSAGES, &Method::BasicCancel { consumer_tag: tag.clone(), no_wait: false });
                 self.source.consuming = Consuming::Cancelling;
             }
             (Consuming::No, Some(consumer)) if may_begin => self.consume(consumer.clone()),
             (Consuming::No, wanted)
-                if end.session.is_prepared && (waits || (self.route.rests() && wanted.is_none())) =>
+                if end.session.is_prepared && (waits || (self.route.is_idle() && wanted.is_none())) =>
             {
-                end.works(now_us);
+                end.mark_healthy(now_us);
             }
             _ => {}
         }
@@ -287,13 +287,13 @@ impl Runner {
         source.overflows |= source.overflows_at_us.take_if(|at_us| *at_us <= self.now_us).is_some();
         let has_room = match source.first_left {
             Some(_) => self.held.len() == 0,
-            None => self.held.bytes() <= MOST_HELD_BYTES / 2 && !self.is_crowded,
+            None => self.held.bytes() <= MAX_HELD_BYTES / 2 && !self.is_over_budget,
         };
         if may_go_on && source.overflows && has_room && source.consuming == Consuming::No {
             source.overflows = false;
             if source.first_left.take().is_some() {
                 let all = Method::BasicNack { delivery_tag: 0, multiple: true, requeue: true };
-                self.ends[Side::Source as usize].tell(MESSAGES, &all);
+                self.ends[Side::Source as usize].send(MESSAGES, &all);
             }
         }
     }
@@ -304,7 +304,7 @@ impl Runner {
         if !no_ack && self.source.prefetch != Some(prefetch) {
             self.set_prefetch(prefetch);
         }
-        let (mut arguments, (key, ms)) = (self.once.consumer_arguments(&consumer.arguments), CONSUMER_TIMEOUT);
+        let (mut arguments, (key, ms)) = (self.deduplicator.consumer_arguments(&consumer.arguments), CONSUMER_TIMEOUT);
         if !no_ack && arguments.get(key).is_none() {
             arguments = arguments.with(key, FieldValue::I64(ms)).unwrap_or(arguments);
         }
@@ -317,18 +317,18 @@ impl Runner {
             no_wait: false,
             arguments,
         };
-        self.ends[Side::Source as usize].ask(self.now_us, MESSAGES, &consume);
+        self.ends[Side::Source as usize].request(self.now_us, MESSAGES, &consume);
         self.source.consuming = Consuming::Asked(consumer);
     }
 
     /// Stops reading while too much is held, and goes on afterwards.
-    pub(super) fn steer_reading(&mut self) {
-        let most_bytes = if self.source.is_paused { MOST_HELD_BYTES / 2 } else { MOST_HELD_BYTES };
+    pub(super) fn apply_backpressure(&mut self) {
+        let max_bytes = if self.source.is_paused { MAX_HELD_BYTES / 2 } else { MAX_HELD_BYTES };
         let bytes = self.held.bytes() + self.source.settled.len() as u64 * SETTLED_BYTES;
-        let is_full = bytes > most_bytes || (self.is_crowded && self.source.consuming != Consuming::No);
+        let is_full = bytes > max_bytes || (self.is_over_budget && self.source.consuming != Consuming::No);
         // A link that ends must hear the source's last replies. It keeps no more deliveries if they can go back.
         let paused = is_full && !self.source.overflows && (self.ending.is_none() || !self.is_source_keeping());
-        let may_overflow = paused && self.is_source_keeping() && !self.once.has_marking_source();
+        let may_overflow = paused && self.is_source_keeping() && !self.deduplicator.has_marking_source();
         let end = &mut self.ends[Side::Source as usize];
         if paused != self.source.is_paused
             && end.is_open()

@@ -9,9 +9,9 @@ use holdfast_shovel::client::{Client, Content, Credentials, Failure, Incoming, L
 use holdfast_shovel::uri::Password;
 use proptest::prelude::*;
 
-use crate::peers::{FRAME_MAX, short, start, write_message};
+use crate::fake_brokers::{FRAME_MAX, short, start, write_message};
 
-const MOST_BYTES: u64 = 20_000;
+const MAX_BYTES: u64 = 20_000;
 
 fn login() -> Login {
     Login {
@@ -21,7 +21,7 @@ fn login() -> Login {
         heartbeat_s: 5,
         frame_max: 0,
         channel_max: 0,
-        most_message_bytes: MOST_BYTES,
+        max_message_bytes: MAX_BYTES,
     }
 }
 
@@ -165,7 +165,7 @@ proptest! {
 
     #[test]
     fn messages_arrive_whole_in_pieces_of_any_size(
-        sizes in prop::collection::vec(prop_oneof![0..3u64, 8180..8190u64, Just(MOST_BYTES)], 1..4),
+        sizes in prop::collection::vec(prop_oneof![0..3u64, 8180..8190u64, Just(MAX_BYTES)], 1..4),
         piece in 1..10_000usize,
     ) {
         let (mut client, mut out, mut sent) = (open(login(), FRAME_MAX).0, BytesMut::new(), Vec::new());

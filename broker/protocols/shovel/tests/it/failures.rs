@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, Method};
-use holdfast_shovel::route::Ending;
+use holdfast_shovel::link_behavior::StopReason;
 use holdfast_shovel::status::{Side, State};
 use holdfast_shovel::{Action, Event};
 use proptest::prelude::*;
 use serde_json::json;
 
-use crate::peers::{Broker, FRAME_MAX, MOST_MESSAGE_BYTES, World, numbers, short};
+use crate::fake_brokers::{Broker, FRAME_MAX, MAX_MESSAGE_BYTES, World, numbers, short};
 
 fn dial_times(broker: &Broker) -> Vec<u64> {
     broker.dials.iter().map(|(ms, _)| *ms).collect()
@@ -50,14 +50,14 @@ fn one_confirm_may_answer_many() {
 fn refused_messages_are_tried_again_in_order_and_without_a_requeue() {
     let mut world = World::new(json!({}));
     world.source.fill("a", 0..50);
-    world.destination.most_length = Some(10);
+    world.destination.max_length = Some(10);
     world.pass(60_000);
     world.shows(State::Blocked, &["has refused a message for queue 'b'", "full", "pending: 40"]);
     let attempts = world.destination.count("basic.publish") - 50;
     assert!((15..30).contains(&attempts), "only the first is tried, with back-off: {attempts}");
     world.source.fill("a", 50..60);
     world.pass(0);
-    world.destination.most_length = None;
+    world.destination.max_length = None;
     world.pass(3200);
     world.shows(State::Running, &["pending: 0"]);
     assert_eq!(
@@ -108,7 +108,7 @@ fn a_return_is_not_taken_for_that_of_an_equal_message() {
     let mut world = to_exchange();
     world.destination.bind("e", "other", "b");
     world.destination.bind("e", "a", "b");
-    (world.destination.holds_confirms, world.destination.most_length) = (true, Some(0));
+    (world.destination.holds_confirms, world.destination.max_length) = (true, Some(0));
     world.source.fill("a", ["same"]);
     world.pass(0);
     // The first is refused, and the second is returned.
@@ -139,7 +139,7 @@ fn a_message_that_closes_the_channel_does_not_repeat_others_for_ever() {
 #[test]
 fn messages_that_cannot_be_carried_stay_at_the_source() {
     let mut world = World::new(json!({}));
-    world.source.put("a", "a", vec![0; MOST_MESSAGE_BYTES as usize + 1].into());
+    world.source.put("a", "a", vec![0; MAX_MESSAGE_BYTES as usize + 1].into());
     world.source.fill("a", 0..2);
     world.pass(60_000);
     world.shows(State::Blocked, &["2097153 bytes", "stays unacknowledged"]);
@@ -251,7 +251,7 @@ fn uris_are_tried_in_turn_and_without_a_delay_only_once() {
     let hosts: Vec<_> = world.destination.dials.iter().filter_map(|(_, uri)| uri.host.as_deref()).collect();
     assert_eq!(hosts, ["one", "two", "three"]);
     world.shows(State::Ended, &["`reconnect-delay` 0"]);
-    world.tell(Event::Stop(Ending::Deleted));
+    world.tell(Event::Stop(StopReason::Deleted));
     world.pass(0);
     assert_eq!(world.ends, [Action::Stopped]);
 }
@@ -295,11 +295,11 @@ fn a_full_link_pauses_briefly_and_gives_back_once_what_it_has_no_room_for() {
     let heard = &world.source.heard;
     assert_eq!(heard.iter().filter(|method| matches!(method, Method::BasicNack { .. })).count(), 1);
     assert!(heard.iter().any(|method| matches!(method, Method::BasicQos { prefetch_count: 1..=17, .. })));
-    world.tell(Event::Crowded(true));
+    world.tell(Event::OverBudget(true));
     world.pass(9000);
     assert!(world.source.is_paused());
     world.pass(60_000);
-    world.tell(Event::Crowded(false));
+    world.tell(Event::OverBudget(false));
     world.pass(0);
     world.source.fill("a", 0..1);
     world.pass(0);
@@ -327,7 +327,7 @@ fn a_link_that_is_stopped_at_any_moment_repeats_nothing_and_gives_nothing_back()
         let mut world = World::new(json!({ "src-prefetch-count": 5 }));
         world.source.fill("a", 0..100);
         (0..steps).for_each(|_| _ = world.step());
-        world.tell(Event::Stop(Ending::Moved));
+        world.tell(Event::Stop(StopReason::Moved));
         world.pass(0);
         assert_eq!(world.ends, [Action::Stopped], "{steps}");
         assert_eq!([world.destination.bodies("b"), world.source.bodies("a")].concat(), numbers(0..100), "{steps}");
@@ -343,7 +343,7 @@ fn a_stop_takes_a_few_seconds_at_most() {
     world.destination.holds_confirms = true;
     world.pass(0);
     (world.source.is_mute, world.destination.is_mute) = (true, true);
-    world.tell(Event::Stop(Ending::Moved));
+    world.tell(Event::Stop(StopReason::Moved));
     world.pass(4000);
     assert_eq!((&world.ends[..], world.source.bodies("a")), (&[Action::Stopped][..], numbers(0..3)));
 }
@@ -369,7 +369,7 @@ proptest! {
                 1 => world.cut(Side::Destination),
                 2 => world.destination.holds_confirms ^= true,
                 3 | 4 => world.destination.confirm(number),
-                5 => world.destination.most_length = Some(number),
+                5 => world.destination.max_length = Some(number),
                 6 => world.destination.bind("e", &(number % 3).to_string(), "b"),
                 7 => world.destination.bindings.truncate(1),
                 8 => world.destination.poison = ["7", "12", "13", "none"].get(number % 4).copied(),
@@ -377,7 +377,7 @@ proptest! {
                 _ => (0..number).for_each(|_| _ = world.step()),
             }
         }
-        (world.destination.holds_confirms, world.destination.most_length, world.destination.poison) = (false, None, None);
+        (world.destination.holds_confirms, world.destination.max_length, world.destination.poison) = (false, None, None);
         ["1", "2"].iter().for_each(|key| world.destination.bind("e", key, "b"));
         world.pass(30_000);
         prop_assert_eq!(BTreeSet::from_iter(world.destination.bodies("b")), BTreeSet::from_iter(numbers(0..40)));
@@ -417,7 +417,7 @@ proptest! {
 fn a_blocked_link_warns_of_the_delivery_limit_of_rabbitmq() {
     let mut world = World::new(json!({}));
     world.source.fill("a", 0..3);
-    world.destination.most_length = Some(1);
+    world.destination.max_length = Some(1);
     world.pass(50);
     world.shows(State::Blocked, &["is full", "`delivery-limit`"]);
 }

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Method, ShortStr};
 use holdfast_shovel::federation::{self, Binding, Declaration, Local};
+use holdfast_shovel::link_behavior::{Delivery, Peer, Publish, Refusal, Route, StopReason, Unroutable};
+use holdfast_shovel::link_config::{LinkKind, LinkName};
 use holdfast_shovel::parameters;
-use holdfast_shovel::plan::{LinkKind, LinkName};
-use holdfast_shovel::route::{Delivery, Ending, Peer, Publish, Refusal, Route, Unroutable};
-use holdfast_shovel::status::{Side, Trouble};
+use holdfast_shovel::status::{Problem, Side};
 use holdfast_shovel::uri::Uri;
 
 const QUEUE: &str = "federation: x -> here";
@@ -126,7 +126,7 @@ impl Upstream {
     }
 
     /// Answers until the link has no more calls. `each` sees the upstream after each of them.
-    fn watch(&mut self, link: &mut dyn Route, mut each: impl FnMut(&Upstream)) -> Result<(), Trouble> {
+    fn watch(&mut self, link: &mut dyn Route, mut each: impl FnMut(&Upstream)) -> Result<(), Problem> {
         for _ in 0..100 {
             let calls = link.calls(Side::Source);
             if calls.is_empty() {
@@ -294,10 +294,10 @@ fn a_link_warns_of_a_queue_with_other_settings_and_of_an_upstream_with_its_own_n
 fn only_a_deleted_link_cleans_up() {
     let never = r#", "resource-cleanup-mode": "never""#;
     let cases = [
-        ("", Ending::Moved, 0, 1),
-        ("", Ending::Deleted, 0, 0),
-        ("", Ending::Deleted, 1, 1),
-        (never, Ending::Deleted, 0, 1),
+        ("", StopReason::Moved, 0, 1),
+        ("", StopReason::Deleted, 0, 0),
+        ("", StopReason::Deleted, 1, 1),
+        (never, StopReason::Deleted, 0, 1),
     ];
     for (options, ending, other_consumers, left) in cases {
         let (mut upstream, mut link) = Upstream::after(options, keys(&["a"]));
@@ -397,16 +397,16 @@ fn a_queues_link_consumes_only_while_messages_are_wanted() {
     let arguments = table([("x-max-length", FieldValue::I64(5))]);
     let declared = Declaration { durable: true, arguments: arguments.clone(), ..Declaration::default() };
     link.local(Local::Queue { declared: declared.clone(), is_wanted: true });
-    assert!(link.consumer().is_none() && !link.rests());
+    assert!(link.consumer().is_none() && !link.is_idle());
     upstream.serve(&mut *link);
     assert_eq!(upstream.queues["far-q"], arguments);
     let consumer = link.consumer().unwrap();
     assert_eq!((consumer.queue.as_str(), consumer.arguments.get("x-priority")), ("far-q", Some(FieldValue::I64(-1))));
     link.local(Local::Queue { declared, is_wanted: false });
-    assert!(link.consumer().is_none() && link.rests());
+    assert!(link.consumer().is_none() && link.is_idle());
     assert_eq!(link.unroutable(), Unroutable::Blocks);
 
-    link.stop(Ending::Deleted);
+    link.stop(StopReason::Deleted);
     upstream.serve(&mut *link);
     assert!(upstream.queues.contains_key("far-q"));
 }
@@ -468,7 +468,7 @@ fn a_link_unbinds_from_an_exchange_that_picks_one_target_unless_it_gets_copies()
             link.answered(Side::Source, Ok(vec![Method::ExchangeDeclareOk {}])).unwrap();
             link.answered(Side::Source, Err(Refusal { replies: 0, code, text })).unwrap();
         }
-        let cause = upstream.watch(&mut *link, |_| {}).err().map(|trouble| trouble.cause);
+        let cause = upstream.watch(&mut *link, |_| {}).err().map(|problem| problem.cause);
         assert_eq!((cause.is_some(), !upstream.bindings.is_empty()), (words.is_some(), is_bound), "{kind}: {cause:?}");
         assert!(cause.unwrap_or_default().contains(words.unwrap_or_default()), "{kind}");
     }

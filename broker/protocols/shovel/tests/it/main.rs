@@ -4,7 +4,7 @@
 
 mod client;
 mod failures;
+mod fake_brokers;
 mod federation;
 mod parameters;
-mod peers;
 mod shovels;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use holdfast_amqp_codec::FieldValue;
+use holdfast_shovel::link_config::{AckMode, BrokerObject, DeleteAfter, Plan, Transfer};
 use holdfast_shovel::parameters::{added_in_version_10, check_set, masked, shovel, upstream, upstreams_of_set};
-use holdfast_shovel::plan::{AckMode, BrokerObject, DeleteAfter, Plan, Transfer};
 use holdfast_shovel::uri::{Password, Tls, Uri};
 use proptest::prelude::*;
 use serde_json::{Value as Json, json};

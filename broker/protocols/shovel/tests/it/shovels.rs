@@ -2,11 +2,11 @@
 
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Method};
 use holdfast_shovel::Action;
-use holdfast_shovel::once::Identity;
+use holdfast_shovel::deduplication::RunMode;
 use holdfast_shovel::status::{Side, State};
 use serde_json::json;
 
-use crate::peers::{WALL_MS, World, numbers, short};
+use crate::fake_brokers::{WALL_MS, World, numbers, short};
 
 fn texts(entries: &[(&str, &str)]) -> FieldTable {
     FieldTable::from_entries(entries.iter().map(|(name, text)| (name, FieldValue::text(text)))).unwrap()
@@ -104,13 +104,13 @@ fn what_the_destination_does_not_name_stays_as_the_message_has_it() {
 #[test]
 fn messages_of_a_source_exchange_outlive_the_shovels_own_queue() {
     let mut world = World::new(json!({ "src-queue": null, "src-exchange": "e", "src-exchange-key": "#" }));
-    world.destination.most_length = Some(0);
+    world.destination.max_length = Some(0);
     world.pass(0);
     assert_eq!(world.source.bindings, [("e".to_owned(), "#".to_owned(), "own".to_owned())]);
     world.source.fill("own", 0..3);
     world.pass(1000);
     world.cut(Side::Source);
-    world.destination.most_length = None;
+    world.destination.max_length = None;
     world.pass(5000);
     world.shows(State::Running, &[]);
     assert_eq!(world.destination.bodies("b"), numbers(0..3));
@@ -238,7 +238,7 @@ fn a_duration_begins_with_the_first_consumer() {
 
 #[test]
 fn a_runner_that_prepares_only_declares() {
-    let mut world = World::with_identity(json!({ "src-delete-after": "queue-length" }), Identity::Preparing);
+    let mut world = World::with_identity(json!({ "src-delete-after": "queue-length" }), RunMode::Preparing);
     world.pass(1000);
     world.source.queues.get_mut("a").expect("declared");
     world.source.fill("a", 0..3);

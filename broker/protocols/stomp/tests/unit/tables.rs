@@ -4,7 +4,7 @@
 mod engine;
 
 use engine::Act::{self, *};
-use engine::{Engine, MOST_MESSAGE_BYTES};
+use engine::{Engine, MAX_MESSAGE_BYTES};
 use holdfast_amqp_codec::FieldValue;
 
 use crate::Stomp;
@@ -201,7 +201,7 @@ fn a_commit_publishes_then_settles_then_gets_its_receipt() {
 #[test]
 fn transactions_and_subscriptions_are_limited() {
     let large =
-        || Client(format!("SEND\ndestination:/topic/t\ntransaction:t\n\n{}\0", "x".repeat(MOST_MESSAGE_BYTES)).into());
+        || Client(format!("SEND\ndestination:/topic/t\ntransaction:t\n\n{}\0", "x".repeat(MAX_MESSAGE_BYTES)).into());
     connected("1.2").play([
         (frame("BEGIN transaction:t"), "", ""),
         (large(), "", ""),

@@ -5,17 +5,17 @@ use std::fmt;
 use holdfast_queue::meta::{Permission, Refusal, TOPICS_EXCHANGE};
 
 /// A key in a `CC` header can be longer than a routing key.
-const MOST_KEY_BYTES: usize = 255;
+const MAX_KEY_BYTES: usize = 255;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Denial {
     pub user: String,
     pub vhost: String,
-    pub lack: Lack,
+    pub lack: DenialReason,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Lack {
+pub enum DenialReason {
     Vhost,
     Queue {
         permission: Permission,
@@ -54,10 +54,10 @@ pub enum Lack {
     Undecided,
 }
 
-impl Lack {
+impl DenialReason {
     pub(super) fn topic(permission: Permission, exchange: &str, key: &[u8]) -> Self {
         let key = String::from_utf8_lossy(key);
-        let key = key[..key.floor_char_boundary(MOST_KEY_BYTES)].to_owned();
+        let key = key[..key.floor_char_boundary(MAX_KEY_BYTES)].to_owned();
         Self::Topic { permission, exchange: exchange.to_owned(), key }
     }
 }
@@ -69,31 +69,31 @@ impl fmt::Display for Denial {
             write!(out, "{} access to {what} in vhost '{vhost}' refused for user '{user}'", permission.name())
         };
         match lack {
-            Lack::Queue { permission, name } => refused(permission, format_args!("queue '{name}'")),
-            Lack::Exchange { permission, name } => refused(permission, format_args!("exchange '{name}'")),
-            Lack::Name { permission, name } => refused(permission, format_args!("'{name}'")),
-            Lack::Topic { permission, exchange, key } => {
+            DenialReason::Queue { permission, name } => refused(permission, format_args!("queue '{name}'")),
+            DenialReason::Exchange { permission, name } => refused(permission, format_args!("exchange '{name}'")),
+            DenialReason::Name { permission, name } => refused(permission, format_args!("'{name}'")),
+            DenialReason::Topic { permission, exchange, key } => {
                 refused(permission, format_args!("topic '{key}' in exchange '{exchange}'"))
             }
-            Lack::Vhost => write!(out, "access to vhost '{vhost}' refused for user '{user}'"),
-            Lack::Session { queue } => {
+            DenialReason::Vhost => write!(out, "access to vhost '{vhost}' refused for user '{user}'"),
+            DenialReason::Session { queue } => {
                 write!(out, "user '{user}' needs configure and read access to queue '{queue}' in vhost '{vhost}'")
             }
-            Lack::Administrator { queue } => write!(
+            DenialReason::Administrator { queue } => write!(
                 out,
                 "queue '{queue}' in vhost '{vhost}' holds the backlog of a shovel: only administrators may use it"
             ),
-            Lack::AllTopics { queue, on_queue, on_all_topics } => write!(
+            DenialReason::AllTopics { queue, on_queue, on_all_topics } => write!(
                 out,
                 "user '{user}' needs {} access to queue '{queue}' in vhost '{vhost}', and {} access to all topics of \
                  exchange '{TOPICS_EXCHANGE}'",
                 on_queue.name(),
                 on_all_topics.name()
             ),
-            Lack::Undecided => {
+            DenialReason::Undecided => {
                 write!(out, "access in vhost '{vhost}' refused for user '{user}': no decision of the HTTP back end")
             }
-            Lack::Nobody(refusal) => out.write_str(&refusal.text),
+            DenialReason::Nobody(refusal) => out.write_str(&refusal.text),
         }
     }
 }

@@ -12,7 +12,7 @@ mod role;
 use holdfast_queue::meta::{MetaMachine, Permission, QueueOperation, QueueRule, TOPICS_EXCHANGE};
 
 use crate::{Identity, ObjectKind};
-pub use denial::{Denial, Lack};
+pub use denial::{Denial, DenialReason};
 pub use operation::{Operation, Resource};
 pub use permit::{Permit, Permitted};
 pub use role::Role;
@@ -54,7 +54,11 @@ impl<'a> Gate<'a> {
     #[inline]
     pub fn admit<'r>(&self, operation: Operation, resource: Resource<'r>) -> Result<Permit<'r>, Box<Denial>> {
         let Err(lack) = self.check(operation, resource) else { return Ok(Permit { operation, resource }) };
-        let lack = if self.identity.delegation().is_some_and(|it| it.was_undecided()) { Lack::Undecided } else { lack };
+        let lack = if self.identity.delegation().is_some_and(|it| it.was_undecided()) {
+            DenialReason::Undecided
+        } else {
+            lack
+        };
         let denial = Box::new(Denial { user: self.identity.name.clone(), vhost: self.vhost.to_owned(), lack });
         self.audit.inspect(|audit| audit.denied(operation, resource, &denial));
         Err(denial)
@@ -73,10 +77,10 @@ impl<'a> Gate<'a> {
         self.check(operation, resource).is_ok()
     }
 
-    fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), Lack> {
+    fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), DenialReason> {
         let Self { meta, identity, vhost, .. } = *self;
         let permission = match (resource, operation.permission()) {
-            (Resource::Vhost, _) => return need(identity.may_enter(meta, vhost), || Lack::Vhost),
+            (Resource::Vhost, _) => return need(identity.may_enter(meta, vhost), || DenialReason::Vhost),
             (_, Some(permission)) => permission,
             (_, None) => return Ok(()),
         };
@@ -85,11 +89,11 @@ impl<'a> Gate<'a> {
         let is_move = operation == Operation::MoveInto && matches!(resource, Resource::Queue(_));
         let has_permission = !is_move && identity.may(meta, vhost, permission, resource.kind(), name);
         let may_use = |key| identity.may_use_topic(meta, vhost, permission, name, key);
-        let on_exchange = || Lack::Exchange { permission, name: name.to_owned() };
+        let on_exchange = || DenialReason::Exchange { permission, name: name.to_owned() };
         match resource {
             Resource::Queue(_) if operation == Operation::TakeOver => {
                 let may_read = identity.may(meta, vhost, Permission::Read, ObjectKind::Queue, name);
-                need(has_permission && may_read, || Lack::Session { queue: name.to_owned() })
+                need(has_permission && may_read, || DenialReason::Session { queue: name.to_owned() })
             }
             // As with any message that names its queue, the permission is that of the default exchange.
             Resource::Queue(_) if is_move => {
@@ -97,43 +101,43 @@ impl<'a> Gate<'a> {
                 self.check_kind(QueueOperation::MoveInto, name)
             }
             Resource::Queue(_) => {
-                need(has_permission, || Lack::Queue { permission, name: name.to_owned() })?;
+                need(has_permission, || DenialReason::Queue { permission, name: name.to_owned() })?;
                 operation.on_internal_queues().map_or(Ok(()), |operation| self.check_kind(operation, name))
             }
             Resource::Exchange(_) => need(has_permission, on_exchange),
             Resource::RoutingKey { key: key @ topic, .. } | Resource::BindingKey { key, topic, .. } => {
                 need(has_permission, on_exchange)?;
-                need(may_use(topic), || Lack::topic(permission, name, key))
+                need(may_use(topic), || DenialReason::topic(permission, name, key))
             }
-            Resource::Topic(key) => need(has_permission && may_use(key), || Lack::topic(permission, name, key)),
+            Resource::Topic(key) => need(has_permission && may_use(key), || DenialReason::topic(permission, name, key)),
             Resource::SomeTopic => {
                 need(has_permission && identity.may_use_some_topic(meta, vhost, permission), on_exchange)
             }
             Resource::Name(_) | Resource::Vhost => {
-                need(has_permission, || Lack::Name { permission, name: name.to_owned() })
+                need(has_permission, || DenialReason::Name { permission, name: name.to_owned() })
             }
         }
     }
 
     /// Applies the table of internal queues.
-    fn check_kind(&self, operation: QueueOperation, queue: &str) -> Result<(), Lack> {
+    fn check_kind(&self, operation: QueueOperation, queue: &str) -> Result<(), DenialReason> {
         let Self { meta, identity, vhost, own_queue, .. } = *self;
         match operation.rule_for(queue) {
             _ if own_queue == Some(queue) => Ok(()),
-            QueueRule::Private => {
-                need(identity.has_tag(meta, "administrator"), || Lack::Administrator { queue: queue.to_owned() })
-            }
+            QueueRule::Private => need(identity.has_tag(meta, "administrator"), || DenialReason::Administrator {
+                queue: queue.to_owned(),
+            }),
             QueueRule::Needs { on_queue, on_all_topics } => {
                 let has_all = identity.may(meta, vhost, on_queue, ObjectKind::Queue, queue)
                     && identity.may(meta, vhost, on_all_topics, ObjectKind::Exchange, TOPICS_EXCHANGE)
                     && identity.may_use_all_topics(meta, vhost, on_all_topics);
-                need(has_all, || Lack::AllTopics { queue: queue.to_owned(), on_queue, on_all_topics })
+                need(has_all, || DenialReason::AllTopics { queue: queue.to_owned(), on_queue, on_all_topics })
             }
-            QueueRule::Allowed | QueueRule::Refused => operation.check(vhost, queue).map_err(Lack::Nobody),
+            QueueRule::Allowed | QueueRule::Refused => operation.check(vhost, queue).map_err(DenialReason::Nobody),
         }
     }
 }
 
-fn need(has_it: bool, lack: impl FnOnce() -> Lack) -> Result<(), Lack> {
+fn need(has_it: bool, lack: impl FnOnce() -> DenialReason) -> Result<(), DenialReason> {
     if has_it { Ok(()) } else { Err(lack()) }
 }

@@ -1,11 +1,11 @@
 //! The server's side of SCRAM (RFC 5802). As in Kafka, there is no channel binding, and passwords are not normalized.
 
-mod exchange;
+mod handshake;
 mod verifier;
 
 use ring::{digest, hmac, pbkdf2};
 
-pub use exchange::{Challenge, ClientFirst, ScramError};
+pub use handshake::{Challenge, ClientFirst, ScramError};
 pub use verifier::{InvalidVerifier, Verifier};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,5 @@
-mod delegation;
 mod gate;
+mod http_authorization;
 mod names;
 mod scopes;
 mod scram;

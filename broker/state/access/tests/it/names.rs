@@ -1,4 +1,4 @@
-use holdfast_access::{Groups, Identity, Rights, Scopes, Source, belongs_to_provider};
+use holdfast_access::{Identity, LdapGroups, PermissionSource, Scopes, Source, belongs_to_provider};
 use holdfast_queue::meta::UserInfo;
 
 const ACCOUNT: &str = "system:serviceaccount:shop:orders";
@@ -43,7 +43,7 @@ fn scopes_never_come_with_a_stored_or_reserved_name() {
 
 #[test]
 fn groups_match_however_their_dn_is_spelled() {
-    let groups = Groups::new(&[(r"CN=Sales\, Köln, DC=test".into(), vec!["read:*/{username}".into()])].into());
+    let groups = LdapGroups::new(&[(r"CN=Sales\, Köln, DC=test".into(), vec!["read:*/{username}".into()])].into());
     for (dn, matches) in [
         (r"cn=sales\2C k\C3\B6ln,dc=test", true),
         (r"cn = SALES\, KÖLN,dc=test", true),
@@ -54,7 +54,7 @@ fn groups_match_however_their_dn_is_spelled() {
         let scopes = groups.identity("ann", &[dn.into()]).map(|it| it.scopes().unwrap().texts());
         assert_eq!(scopes.ok(), matches.then(|| vec!["read:*/ann".to_owned()]), "{dn}");
     }
-    assert_eq!(Groups::new(&[].into()).identity("ann", &[]).unwrap().rights, Rights::Stored);
+    assert_eq!(LdapGroups::new(&[].into()).identity("ann", &[]).unwrap().permissions, PermissionSource::Stored);
 }
 
 #[test]

@@ -7,14 +7,14 @@
 //! Malformed input gives an error, never a panic or a large allocation.
 
 mod buffer;
-mod entry;
-mod pieces;
+mod log_entry;
 mod types;
+mod zero_copy;
 
 pub use buffer::{Codec, DecodeError, Reader, Writer};
-pub use entry::{
+pub use log_entry::{
     Batch, CheckedBatch, Entry, EntryBuilder, Message, Origin, Positioned, batch_ranges, entry_time_ms, message_at,
 };
-pub use pieces::{PieceWriter, Pieces};
+pub use zero_copy::{PieceWriter, Pieces};
 
 pub(crate) use buffer::{codec_enum, codec_struct};

@@ -2,7 +2,7 @@
 
 use super::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::ids::{
-    BootId, ChannelRef, ConsumerId, GroupId, Incarnation, MemberId, MessageRef, QueueId, ReplicaId, SessionId,
+    BootId, ChannelRef, ConsumerId, Incarnation, MemberId, MessageRef, QueueId, RaftGroupId, ReplicaId, SessionId,
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,7 +53,7 @@ macro_rules! numbered {
     )* };
 }
 
-numbered!(GroupId, QueueId, MemberId);
+numbered!(RaftGroupId, QueueId, MemberId);
 
 impl Codec for BootId {
     fn encode(&self, out: &mut Writer) {

@@ -1,20 +1,20 @@
 //! The commands of the metadata machine.
 
-use super::access::tenants::{Limits, TopicPermission, VhostDetails};
+use super::access::tenant_settings::{Limits, TopicPermission, VhostDetails};
+use super::backup_recovery::archive_state::ArchiveCommand;
+use super::backup_recovery::queue_recovery::NextIncarnation;
 use super::links::parameters::LinkCommand;
-use super::protocols::mqtt::{ClientId, SessionCommand};
-use super::protocols::topics::TopicCommand;
-use super::safekeeping::archiving::ArchiveCommand;
-use super::safekeeping::next_incarnation::NextIncarnation;
+use super::protocols::kafka_topics::TopicCommand;
+use super::protocols::mqtt_sessions::{ClientId, SessionCommand};
 use super::settings::policies::{NewPolicy, PolicyKind};
 use super::state::Vhost;
-use super::topology::budget::Charged;
 use super::topology::closed_queues::ClosedQueues;
-use super::topology::freeing::MetaHolding;
+use super::topology::free_memory::MetaMemoryKind;
+use super::topology::memory_budget::ChargedCommand;
 use super::topology::super_streams::NewSuperStream;
 use crate::arguments::Arguments;
 use crate::codec::{codec_enum, codec_struct};
-use crate::ids::{BootId, GroupId, MemberId, QueueId, ReplicaId, SessionId};
+use crate::ids::{BootId, MemberId, QueueId, RaftGroupId, ReplicaId, SessionId};
 use crate::version::MachineVersion;
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -76,7 +76,7 @@ pub enum MetaCommand {
     /// Records the present voters and learners of a group, after the group itself has changed its membership.
     SetReplicas {
         /// The group; 0 is the metadata group itself.
-        group: GroupId,
+        group: RaftGroupId,
         /// Its voters. During a joint change, those of the old and the new configuration.
         voters: Vec<ReplicaId>,
         learners: Vec<ReplicaId>,
@@ -86,7 +86,7 @@ pub enum MetaCommand {
     /// Sets the target of a group: where its replicas should be, and which member should lead it. The group's leader
     /// then moves the replicas step by step.
     SetTarget {
-        group: GroupId,
+        group: RaftGroupId,
         /// Members that should hold a voter.
         voters: Vec<MemberId>,
         /// Members that should hold a learner.
@@ -97,7 +97,7 @@ pub enum MetaCommand {
     /// Replaces a damaged replica by a new one, with a new Raft id, on the same member. Has no effect if the group's
     /// target does not contain the replica.
     RenewReplica {
-        group: GroupId,
+        group: RaftGroupId,
         /// The damaged replica.
         replica: ReplicaId,
     },
@@ -110,33 +110,33 @@ pub enum MetaCommand {
     },
     /// Replaces unsynchronised replicas by replicas that fetch all messages and then vote.
     Synchronise {
-        group: GroupId,
+        group: RaftGroupId,
         /// The member whose replica is replaced; `None` = all unsynchronised replicas of the group.
         member: Option<MemberId>,
     },
     /// Makes an unsynchronised replica a voter: all messages that it lacked have left the queue. Has no effect if the
     /// replica is not waiting to be synchronised.
     Synchronised {
-        group: GroupId,
+        group: RaftGroupId,
         /// The replica that now lacks no message. Another replica on the same member may still lack some.
         replica: ReplicaId,
     },
     /// Cancels a synchronisation: replicas that do not vote yet become unsynchronised again.
     CancelSynchronise {
         /// The group whose synchronisation is cancelled.
-        group: GroupId,
+        group: RaftGroupId,
     },
     /// Moves a voter of a group to another member, or only the leadership if that member already votes. This
     /// distributes replicas and leaders more evenly. Refused if a change of the group has made the move useless.
     Relocate {
-        group: GroupId,
+        group: RaftGroupId,
         /// The member that loses its voter or the leadership.
         from: MemberId,
         to: MemberId,
     },
     /// Gives a target voter that does not vote yet to another member. If that is the voter that it was to replace, the
     /// move is cancelled. This command and the next need [`MachineVersion::PLACEMENT_BY_BYTES`].
-    Redirect { group: GroupId, from: MemberId, to: MemberId },
+    Redirect { group: RaftGroupId, from: MemberId, to: MemberId },
     /// Sets the members that get a new replica only if zones or policies leave no other.
     SetFullMembers { members: BTreeSet<MemberId> },
     /// Raises the machine version of group 0. The other groups then follow. Proposed once every member supports the
@@ -247,9 +247,9 @@ pub enum MetaCommand {
         session: SessionId,
     },
     /// Runs a declaration if its user has room for it. Used from [`MachineVersion::OWNED_TOPOLOGY`] on.
-    Charged { charged: Box<Charged> },
+    Charged { charged: Box<ChargedCommand> },
     /// Deletes what a user holds in a virtual host, or without one, what all do. It needs the same version.
-    Free { kind: MetaHolding, vhost: String, user: Option<String> },
+    Free { kind: MetaMemoryKind, vhost: String, user: Option<String> },
     /// Removes a queue and its bindings. The queue's own machine has checked `if-unused` and `if-empty` before. Has no
     /// effect if the queue does not exist.
     DeleteQueue {

@@ -2,7 +2,7 @@
 
 use super::topology::closed_queues::ClosedQueues;
 use crate::codec::{codec_enum, codec_struct};
-use crate::ids::{BootId, GroupId, Incarnation, MemberId, QueueId, SessionId};
+use crate::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId, SessionId};
 use std::fmt;
 
 /// An effect of a metadata command. Every member that applies a command handles [`MetaEffect::Changed`]. The other
@@ -125,15 +125,15 @@ pub enum Change {
     },
     /// A group was created. Its voters create their replicas.
     GroupCreated {
-        group: GroupId,
+        group: RaftGroupId,
     },
     /// The replicas of a group or their target have changed.
     GroupChanged {
-        group: GroupId,
+        group: RaftGroupId,
     },
     /// A group was deleted. Its members delete their replicas.
     GroupDestroyed {
-        group: GroupId,
+        group: RaftGroupId,
         /// Its last incarnation.
         incarnation: Incarnation,
     },

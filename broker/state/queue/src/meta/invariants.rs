@@ -1,11 +1,11 @@
 //! Invariants of the metadata that hold after every log entry, checked by simulators and tests.
 
 use super::command::Destination;
-use super::groups::placement::{self, Load};
 use super::machine::MetaMachine;
-use super::state::{GroupInfo, Placement, QueueInfo, Vhost};
-use super::topology::transients::Transients;
-use crate::ids::{GroupId, MemberId, QueueId};
+use super::placement::member_selection::{self, Load};
+use super::state::{Placement, QueueInfo, RaftGroupMetadata, Vhost};
+use super::topology::transient_queues::TransientQueueIndex;
+use crate::ids::{MemberId, QueueId, RaftGroupId};
 use crate::invariant::Inconsistency;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,12 +80,14 @@ impl MetaMachine {
         ensure(stranger.is_none(), || format!("user {stranger:?} has permissions but does not exist"))
     }
 
-    fn check_group(&self, id: GroupId, group: &GroupInfo) -> Checked {
+    fn check_group(&self, id: RaftGroupId, group: &RaftGroupMetadata) -> Checked {
         let holds = |queue: &QueueId| {
             self.queues.get(queue).is_some_and(|info| info.placement == Placement::Replicated { group: id })
         };
         ensure(group.queues.iter().all(holds), || "it lists a queue that is in another group".to_owned())?;
-        ensure(group.queues.is_empty() == (id == GroupId::META), || "it has no queue, or should have none".to_owned())?;
+        ensure(group.queues.is_empty() == (id == RaftGroupId::META), || {
+            "it has no queue, or should have none".to_owned()
+        })?;
         ensure(id.0 <= self.last_group, || "its id was never assigned".to_owned())?;
         let target = &group.target;
         let members: BTreeSet<MemberId> = target.replicas().map(|replica| replica.member).collect();
@@ -102,10 +104,10 @@ impl MetaMachine {
         let used = |loads: &BTreeMap<MemberId, Load>| -> BTreeMap<MemberId, Load> {
             loads.iter().filter(|(_, load)| **load != Load::default()).map(|(id, load)| (*id, *load)).collect()
         };
-        ensure(used(&self.loads) == used(&placement::loads(&self.groups)), || {
+        ensure(used(&self.loads) == used(&member_selection::loads(&self.groups)), || {
             "the members' loads are wrong".to_owned()
         })?;
-        let groups = |wanted: &dyn Fn(&GroupInfo) -> bool| -> BTreeSet<GroupId> {
+        let groups = |wanted: &dyn Fn(&RaftGroupMetadata) -> bool| -> BTreeSet<RaftGroupId> {
             self.groups.iter().filter(|(_, group)| wanted(group)).map(|(id, _)| *id).collect()
         };
         ensure(self.unsettled == groups(&|group| !group.is_settled()), || {
@@ -113,7 +115,9 @@ impl MetaMachine {
         })?;
         let waiting = groups(&|group| !group.target.unsynchronised.is_empty());
         ensure(self.unsynchronised == waiting, || "the list of unsynchronised groups is wrong".to_owned())?;
-        ensure(self.transients == Transients::of(&self.queues), || "the list of transient queues is wrong".to_owned())?;
+        ensure(self.transients == TransientQueueIndex::of(&self.queues), || {
+            "the list of transient queues is wrong".to_owned()
+        })?;
         ensure(self.effective == self.match_all_policies(), || "the effective policies are wrong".to_owned())?;
         let counted = self.recounted_accounts();
         let is_right = self.accounts.bytes == counted.bytes && self.accounts.groups == counted.groups;

@@ -1,30 +1,32 @@
 //! The metadata machine: its state, the execution of commands, and snapshots.
 
-use super::access::namesakes::Namesakes;
-use super::access::tenants::Tenants;
+use super::access::recreated_names::CreationEras;
+use super::access::tenant_settings::Tenants;
+use super::backup_recovery::archive_state::ArchiveRecord;
+use super::backup_recovery::in_place_restore::{InPlaceRestoreState, QueueToRestore};
+use super::backup_recovery::initial_replication::InitialReplication;
+use super::backup_recovery::stream_restore::StreamRestore;
 use super::command::MetaCommand;
 use super::effect::{Change, MetaEffect, MetaReply, Refusal};
-use super::groups::placement::{self, Chosen, Load};
-use super::groups::replication::check_min_in_sync;
 use super::links::parameters::Links;
-use super::protocols::mqtt::MqttSessions;
-use super::protocols::topics::TopicSettings;
-use super::safekeeping::archiving::ArchiveRecord;
-use super::safekeeping::first_copies::FirstCopies;
-use super::safekeeping::in_place::{QueueToRestore, Restoring};
-use super::safekeeping::streams_in_place::StreamRestore;
+use super::placement::member_selection::{self, ChosenMembers, Load};
+use super::placement::replication_factor::check_min_in_sync;
+use super::protocols::kafka_topics::TopicSettings;
+use super::protocols::mqtt_sessions::MqttSessions;
 use super::settings::policies::EffectivePolicy;
-use super::state::{ClusterInfo, ExchangeInfo, GroupInfo, MemberInfo, Owner, Placement, QueueInfo, UserInfo, Vhost};
-use super::topology::accounts::Accounts;
+use super::state::{
+    ClusterInfo, ExchangeInfo, MemberInfo, Owner, Placement, QueueInfo, RaftGroupMetadata, UserInfo, Vhost,
+};
+use super::topology::memory_accounting::Accounts;
 use super::topology::queues::Declarer;
-use super::topology::transients::Transients;
+use super::topology::transient_queues::TransientQueueIndex;
 use crate::codec::{Batch, Codec, DecodeError, Entry, Positioned, Reader, Writer};
-use crate::ids::{BootId, GroupId, MemberId, QueueId};
+use crate::command_sequences::{Admission, Sequences};
+use crate::ids::{BootId, MemberId, QueueId, RaftGroupId};
 use crate::invariant::Inconsistency;
 use crate::machine::{ApplyMeta, Machine};
 use crate::queue::QueueSettings;
 use crate::router::Router;
-use crate::sequences::{Admission, Sequences};
 use crate::snapshot;
 use crate::version::MachineVersion;
 use bytes::Bytes;
@@ -41,8 +43,8 @@ const SNAPSHOT_WITH_GLOBAL_PARAMETERS: u8 = 5;
 const SNAPSHOT_WITH_TRACING: u8 = 6;
 /// The snapshot format that adds the [`ArchiveRecord`]. It is only written if the cluster has had an archive.
 const SNAPSHOT_WITH_ARCHIVE: u8 = 7;
-/// The snapshot format that adds [`FirstCopies`]. It is only written while groups await them.
-const SNAPSHOT_WITH_FIRST_COPIES: u8 = 8;
+/// The snapshot format that adds [`InitialReplication`]. It is only written while groups await them.
+const SNAPSHOT_WITH_INITIAL_REPLICATION: u8 = 8;
 /// The snapshot format that adds [`Links`]. It is only written if the cluster has had any, or was restored.
 const SNAPSHOT_WITH_LINKS: u8 = 9;
 /// The snapshot format that adds [`TopicSettings`]. It is only written if there are any.
@@ -50,8 +52,8 @@ const SNAPSHOT_WITH_TOPICS: u8 = 10;
 
 /// The snapshot format that adds [`MqttSessions`]. It is only written if there are any.
 const SNAPSHOT_WITH_MQTT: u8 = 11;
-/// The snapshot format that adds [`Namesakes`]. It is only written once a user or virtual host was deleted.
-const SNAPSHOT_WITH_NAMESAKES: u8 = 12;
+/// The snapshot format that adds [`CreationEras`]. It is only written once a user or virtual host was deleted.
+const SNAPSHOT_WITH_CREATION_ERAS: u8 = 12;
 /// The snapshot format that adds [`MetaMachine::ancestors`]. It is only written if there are any.
 const SNAPSHOT_WITH_ANCESTORS: u8 = 13;
 /// The snapshot format that adds [`Accounts`]. It is only written if a queue or exchange has a known creator.
@@ -76,20 +78,20 @@ pub struct MetaMachine {
     pub(super) users: BTreeMap<String, UserInfo>,
     pub(super) vhosts: BTreeMap<String, Vhost>,
     pub(super) queues: BTreeMap<QueueId, QueueInfo>,
-    pub(super) groups: BTreeMap<GroupId, GroupInfo>,
+    pub(super) groups: BTreeMap<RaftGroupId, RaftGroupMetadata>,
     pub(super) last_member: u64,
     pub(super) last_queue: u64,
     pub(super) last_group: u64,
     pub(super) sequences: Sequences<MetaReply>,
     /// Restores in place, by virtual host and queue. An empty queue name stands for the virtual host itself.
-    pub(super) restores: BTreeMap<String, BTreeMap<String, Restoring>>,
+    pub(super) restores: BTreeMap<String, BTreeMap<String, InPlaceRestoreState>>,
     /// The same for topics and streams. An empty name stands for all streams of the virtual host.
     pub(super) stream_restores: BTreeMap<String, BTreeMap<String, StreamRestore>>,
     /// Queues that a forced recovery has added without their declarations. Their own machines know only these settings.
     /// The next declaration of the queue adds the rest.
     pub(super) undeclared: BTreeMap<QueueId, QueueSettings>,
-    pub(super) first_copies: FirstCopies,
-    pub(super) namesakes: Namesakes,
+    pub(super) first_copies: InitialReplication,
+    pub(super) creation_eras: CreationEras,
     pub(super) tenants: Tenants,
     pub(super) mqtt: MqttSessions,
     pub(super) accounts: Accounts,
@@ -110,13 +112,13 @@ pub struct MetaMachine {
     /// Derived from queues and policies: the effective policy of each queue that a policy matches.
     pub(super) effective: BTreeMap<QueueId, EffectivePolicy>,
     /// Derived from queues.
-    pub(super) transients: Transients,
+    pub(super) transients: TransientQueueIndex,
     /// Derived from groups.
     pub(super) loads: BTreeMap<MemberId, Load>,
     /// Derived from groups: those whose replicas are not where they should be.
-    pub(super) unsettled: BTreeSet<GroupId>,
+    pub(super) unsettled: BTreeSet<RaftGroupId>,
     /// Derived from groups: those with unsynchronised replicas.
-    pub(super) unsynchronised: BTreeSet<GroupId>,
+    pub(super) unsynchronised: BTreeSet<RaftGroupId>,
 }
 
 impl MetaMachine {
@@ -154,7 +156,7 @@ impl MetaMachine {
     }
 
     /// Applies a command outside of any log. This is only for a copy of the machine, which is thrown away afterwards.
-    pub fn try_out(&mut self, command: MetaCommand) -> Result<(), Refusal> {
+    pub fn apply_unlogged(&mut self, command: MetaCommand) -> Result<(), Refusal> {
         match self.apply_command(&ApplyMeta::default(), command, &mut Vec::new()) {
             MetaReply::Refused { refusal } => Err(refusal),
             _ => Ok(()),
@@ -220,7 +222,7 @@ impl MetaMachine {
                 self.set_replicas(group, voters, learners, changed_at, changes)
             }
             MetaCommand::SetTarget { group, voters, learners, preferred_leader: leader } => {
-                self.set_target(group, Chosen { voters, learners, leader }, changes)?;
+                self.set_target(group, ChosenMembers { voters, learners, leader }, changes)?;
                 Ok(MetaReply::Done)
             }
             MetaCommand::RenewReplica { group, replica } => self.renew_replica(group, replica, changes),
@@ -251,11 +253,11 @@ impl MetaMachine {
             MetaCommand::DropTransientExchanges => self.drop_transient_exchanges(changes),
             MetaCommand::Bind { binding, .. } if self.is_paused_backlog(&binding.destination) => Ok(MetaReply::Done),
             MetaCommand::Bind { vhost, binding, session } => {
-                self.note_partition(&binding, changes);
+                self.record_partition_change(&binding, changes);
                 self.bind(&vhost, binding, session)
             }
             MetaCommand::Unbind { vhost, binding, session } => {
-                self.note_partition(&binding, changes);
+                self.record_partition_change(&binding, changes);
                 self.unbind(&vhost, binding, session)
             }
             MetaCommand::DeclareQueue { vhost, name, durable, exclusive, auto_delete, arguments, session } => {
@@ -333,11 +335,11 @@ impl MetaMachine {
 
     /// Computes all derived data.
     pub(super) fn derive(&mut self) {
-        self.loads = placement::loads(&self.groups);
+        self.loads = member_selection::loads(&self.groups);
         self.unsettled = self.groups.iter().filter(|(_, group)| !group.is_settled()).map(|(id, _)| *id).collect();
-        let waits = |group: &GroupInfo| !group.target.unsynchronised.is_empty();
+        let waits = |group: &RaftGroupMetadata| !group.target.unsynchronised.is_empty();
         self.unsynchronised = self.groups.iter().filter(|(_, group)| waits(group)).map(|(id, _)| *id).collect();
-        self.transients = Transients::of(&self.queues);
+        self.transients = TransientQueueIndex::of(&self.queues);
         self.accounts = self.recounted_accounts();
         self.derive_routes();
         self.derive_policies();
@@ -371,11 +373,11 @@ impl Machine for MetaMachine {
             true if !self.stream_restores.is_empty() => SNAPSHOT_WITH_STREAM_RESTORES,
             true if self.accounts.has_holders() => SNAPSHOT_WITH_ACCOUNTS,
             true if !self.ancestors.is_empty() => SNAPSHOT_WITH_ANCESTORS,
-            true if !self.namesakes.is_empty() => SNAPSHOT_WITH_NAMESAKES,
+            true if !self.creation_eras.is_empty() => SNAPSHOT_WITH_CREATION_ERAS,
             true if !self.mqtt.is_empty() => SNAPSHOT_WITH_MQTT,
             true if !self.topic_settings.is_empty() => SNAPSHOT_WITH_TOPICS,
             true if self.links != Links::default() => SNAPSHOT_WITH_LINKS,
-            true if !self.first_copies.awaited_by.is_empty() => SNAPSHOT_WITH_FIRST_COPIES,
+            true if !self.first_copies.awaited_by.is_empty() => SNAPSHOT_WITH_INITIAL_REPLICATION,
             true if self.archive != ArchiveRecord::default() => SNAPSHOT_WITH_ARCHIVE,
             true if !self.traced.is_empty() => SNAPSHOT_WITH_TRACING,
             true if !self.global_parameters.is_empty() => SNAPSHOT_WITH_GLOBAL_PARAMETERS,
@@ -399,7 +401,7 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_ARCHIVE {
                 self.archive.encode(out);
             }
-            if format >= SNAPSHOT_WITH_FIRST_COPIES {
+            if format >= SNAPSHOT_WITH_INITIAL_REPLICATION {
                 self.first_copies.encode(out);
             }
             if format >= SNAPSHOT_WITH_LINKS {
@@ -411,8 +413,8 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_MQTT {
                 self.mqtt.encode(out);
             }
-            if format >= SNAPSHOT_WITH_NAMESAKES {
-                self.namesakes.encode(out);
+            if format >= SNAPSHOT_WITH_CREATION_ERAS {
+                self.creation_eras.encode(out);
             }
             if format >= SNAPSHOT_WITH_ANCESTORS {
                 self.ancestors.encode(out);
@@ -446,7 +448,7 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_ARCHIVE {
                 machine.archive = Codec::decode(input)?;
             }
-            if format >= SNAPSHOT_WITH_FIRST_COPIES {
+            if format >= SNAPSHOT_WITH_INITIAL_REPLICATION {
                 machine.first_copies = Codec::decode(input)?;
             }
             if format >= SNAPSHOT_WITH_LINKS {
@@ -458,8 +460,8 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_MQTT {
                 machine.mqtt = Codec::decode(input)?;
             }
-            if format >= SNAPSHOT_WITH_NAMESAKES {
-                machine.namesakes = Codec::decode(input)?;
+            if format >= SNAPSHOT_WITH_CREATION_ERAS {
+                machine.creation_eras = Codec::decode(input)?;
             }
             if format >= SNAPSHOT_WITH_ANCESTORS {
                 machine.ancestors = Codec::decode(input)?;

@@ -1,12 +1,12 @@
 //! The types of which the metadata consist.
 
-use super::access::by_user::ByUser;
+use super::access::permission_map::PermissionMap;
 use super::access::users::Grant;
 use super::command::{Binding, Destination, ExpectedMember};
 use super::settings::policies::Policy;
 use crate::arguments::{Arguments, Value};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
-use crate::ids::{BootId, GroupId, Incarnation, MemberId, QueueId, ReplicaId, SessionId};
+use crate::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId, ReplicaId, SessionId};
 use crate::version::MachineVersion;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,12 +34,12 @@ pub struct MemberInfo {
     pub address: String,
     /// Its present boot; `None` after that boot has ended, until a new one begins.
     pub boot: Option<BootId>,
-    pub standing: Standing,
+    pub lifecycle: MemberLifecycle,
 }
 
 /// Whether a member stays in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Standing {
+pub enum MemberLifecycle {
     /// The member stays and can hold replicas.
     #[default]
     Present,
@@ -53,7 +53,7 @@ pub enum Standing {
     },
 }
 
-codec_enum!(Standing, "standing" { 1 => Present, 2 => Leaving, 3 => Replaced { by } });
+codec_enum!(MemberLifecycle, "standing" { 1 => Present, 2 => Leaving, 3 => Replaced { by } });
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserInfo {
@@ -70,7 +70,7 @@ pub struct Vhost {
     /// Bindings by the queue or exchange to which they route.
     pub bindings: BTreeMap<Destination, BTreeSet<Binding>>,
     /// Permissions by user name.
-    pub(super) grants: ByUser<Grant>,
+    pub(super) grants: PermissionMap<Grant>,
     /// The policies that users set, by name.
     pub(super) policies: BTreeMap<String, Policy>,
     /// What RabbitMQ calls operator policies, by name. Administrators set them, not the Kubernetes operator.
@@ -194,7 +194,7 @@ pub enum Placement {
     /// In a Raft group, on disk.
     Replicated {
         /// The group.
-        group: GroupId,
+        group: RaftGroupId,
     },
     /// In the memory of one member. The queue ends with the present boot of that member.
     Transient {
@@ -215,7 +215,7 @@ pub struct Owner {
 /// A Raft group: where its replicas are (voters, learners), and where they should be (target). Declarations, policies
 /// and leaving members only change the target. The group's leader then moves the replicas there, one change at a time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GroupInfo {
+pub struct RaftGroupMetadata {
     pub incarnation: Incarnation,
     /// The voter that leads the first term without an election. It never changes, because founders that create their
     /// replicas late must start from the same state as the others.
@@ -280,7 +280,7 @@ impl Target {
     }
 
     /// All replicas that should hold every message, voters first.
-    pub fn whole(&self) -> impl Iterator<Item = ReplicaId> + '_ {
+    pub fn full_replicas(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         self.replicas().filter(|replica| !self.waits(replica.member))
     }
 
@@ -290,14 +290,18 @@ impl Target {
     }
 }
 
-impl GroupInfo {
+impl RaftGroupMetadata {
     /// A new group whose replicas are on the members `founders` and should stay there.
-    pub(super) fn founded(incarnation: Incarnation, founders: &[MemberId], leader: MemberId) -> GroupInfo {
-        let mut voters: Vec<ReplicaId> = founders.iter().copied().map(ReplicaId::founder).collect();
+    pub(super) fn bootstrapped(
+        incarnation: Incarnation,
+        initial_voters: &[MemberId],
+        leader: MemberId,
+    ) -> RaftGroupMetadata {
+        let mut voters: Vec<ReplicaId> = initial_voters.iter().copied().map(ReplicaId::initial_voter).collect();
         voters.sort_unstable();
         let copies = u32::try_from(voters.len()).unwrap_or(u32::MAX);
         let target = Target { voters: voters.clone(), preferred_leader: leader, ..Target::default() };
-        GroupInfo { incarnation, first_leader: leader, voters, target, copies, ..GroupInfo::default() }
+        RaftGroupMetadata { incarnation, first_leader: leader, voters, target, copies, ..RaftGroupMetadata::default() }
     }
 
     /// All present replicas, voters first.
@@ -323,11 +327,11 @@ impl GroupInfo {
 
 codec_struct! {
     ClusterInfo { cluster_id, epoch, replication_factor, default_min_in_sync_replicas, expected }
-    MemberInfo { uuid, name, zone, address, boot, standing }
+    MemberInfo { uuid, name, zone, address, boot, lifecycle }
     UserInfo { hash, tags }
     Vhost { exchanges, queues, bindings, grants, policies, operator_policies }
     ExchangeInfo { kind, durable, auto_delete, internal, arguments }
     QueueInfo { vhost, name, durable, exclusive, auto_delete, arguments, placement }
     Owner { member, boot }
-    GroupInfo { incarnation, first_leader, voters, learners, changed_at, target, last_generation, queues, copies }
+    RaftGroupMetadata { incarnation, first_leader, voters, learners, changed_at, target, last_generation, queues, copies }
 }

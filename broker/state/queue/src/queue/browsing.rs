@@ -1,8 +1,8 @@
 //! Pages of ready messages for a client that browses a queue. Its place is a message and not a count, so it neither
 //! skips nor repeats any while consumers take others.
 
-use super::activity::Ready;
 use super::machine::QueueMachine;
+use super::message_rates::Ready;
 use crate::codec::codec_struct;
 use crate::ids::{MessageRef, QueueId};
 

@@ -1,16 +1,16 @@
 //! Commands to the queues of a group.
 
 use super::browsing::WantedPage;
-use super::forwarded::Provenance;
-use super::group_store::GroupChange;
+use super::consumer_group_store::ConsumerGroupChange;
 use super::limits::QueueLimits;
+use super::link_deduplication::Provenance;
 use super::message_groups::Grouping;
-use super::mqtt::{Mark, MqttRequest};
+use super::mqtt::{MqttRequest, Qos2Mark};
 use super::stream::{
     BatchSender, Decision, Pack, RestoredChunk, StreamOutline, StreamStart, TransactionalSender, UseTime,
 };
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
-use crate::ids::{BootId, ChannelRef, ConsumerId, GroupId, MessageRef, QueueId, SessionId};
+use crate::ids::{BootId, ChannelRef, ConsumerId, MessageRef, QueueId, RaftGroupId, SessionId};
 use crate::meta::StreamRules;
 use crate::version::MachineVersion;
 use bytes::Bytes;
@@ -111,7 +111,7 @@ pub enum QueueCommand {
     /// the batch that creates the queue. Needs [`MachineVersion::MESSAGE_GROUPS`].
     GroupMessages { queue: QueueId, grouping: Grouping },
     /// Request. Pauses or resumes deliveries. The reply is `Stats`. This command and the next three need
-    /// [`MachineVersion::STEERING`].
+    /// [`MachineVersion::MESSAGE_OPERATIONS`].
     SetPaused { queue: QueueId, is_paused: bool },
     /// Request. As `Get`, to move or delete the message. Neither a pause nor its message group holds it back.
     GetToMove { queue: QueueId, consumer: ConsumerId },
@@ -123,7 +123,7 @@ pub enum QueueCommand {
     Mqtt { queue: QueueId, request: MqttRequest },
     /// As `Publish`, or with `is_request` as `Offer`, unless the queue has had the message of this QoS 2 exchange. From
     /// [`MachineVersion::MQTT_EXACTLY_ONCE`] on.
-    PublishOnce { queue: QueueId, mark: Box<Mark>, is_request: bool, message: Message },
+    PublishOnce { queue: QueueId, mark: Box<Qos2Mark>, is_request: bool, message: Message },
     /// Request. Drops all ready messages.
     Purge {
         /// The queue to empty.
@@ -179,7 +179,7 @@ pub enum QueueCommand {
     /// Request. As `EndRestore`, for a stream. Its next offset then jumps.
     EndStreamRestore { queue: QueueId, outline: Box<StreamOutline> },
     /// Request. Adds the offsets of Kafka's groups in restored streams to their records. The reply is `Taken`.
-    RestoreOffsets { queue: QueueId, records: Vec<GroupChange> },
+    RestoreOffsets { queue: QueueId, records: Vec<ConsumerGroupChange> },
     /// Stops time for a queue that is restored in place, in the batch that creates it: no TTL, delay or `x-expires`
     /// runs. The group's leader proposes it, without a command number. Needs [`MachineVersion::PAUSED_TIMERS`].
     PauseTimers { queue: QueueId },
@@ -203,7 +203,7 @@ pub enum QueueCommand {
     TakeDeadLetter {
         queue: QueueId,
         /// The group that sends the dead letter.
-        from: GroupId,
+        from: RaftGroupId,
         /// The dead letter's number in that group.
         number: u64,
         /// Dead letters of the sending group that are stored in all their target queues and are not sent again.
@@ -225,7 +225,7 @@ pub enum QueueCommand {
     Offer { queue: QueueId, message: Message },
     /// Announces a transaction: the next `messages` offers to the queue, in the same batch. `bytes` is the size of
     /// their bodies. If the queue has no room for all of them, it refuses each, so that it stores all or none.
-    CheckRoom { queue: QueueId, messages: u64, bytes: u64 },
+    CheckCapacity { queue: QueueId, messages: u64, bytes: u64 },
     /// Applies the time limits that have passed, even if no other command arrives. Messages that are due leave their
     /// queues. Queues that were unused for the time of `x-expires` are deleted. The group's leader proposes it, without
     /// a command number.
@@ -235,7 +235,7 @@ pub enum QueueCommand {
     RenewLeases,
     /// Request. As `TakeDeadLetter`, for a queue that may refuse messages. Only its ready messages count towards its
     /// limit here, so queues that send their dead letters to each other cannot block each other for good.
-    OfferDeadLetter { queue: QueueId, from: GroupId, number: u64, stored: Span, if_full: IfFull, message: Message },
+    OfferDeadLetter { queue: QueueId, from: RaftGroupId, number: u64, stored: Span, if_full: IfFull, message: Message },
     /// Request. As `Stat`, and also asks how many dead letters of the queue wait.
     CountDeadLetters { queue: QueueId },
     /// Stores a message that a link brings from a Holdfast queue, unless this queue has had it. With `is_request`, the
@@ -260,7 +260,7 @@ pub enum QueueCommand {
     LostProgress { queue: QueueId, source: u64 },
     /// Request. Removes the messages of a stream before a place. The reply is `Purged`.
     Trim { queue: QueueId, before: StreamStart },
-    /// Request. Starts a named consumer of a stream, which waits for its [`super::QueueEffect::StreamTurn`]. It ends
+    /// Request. Starts a named consumer of a stream, which waits for its [`super::QueueEffect::StreamConsumerEpoch`]. It ends
     /// with `Cancel`, or with its channel. The reply is `Subscribed` or `TooManyNames`.
     JoinStream {
         queue: QueueId,
@@ -279,7 +279,7 @@ pub enum QueueCommand {
         /// Ends the turn. The consumer waits for another one.
         release: bool,
     },
-    /// Request. As `JoinStream`, but the reply is `NoRoomForName` unless the name has a stored offset. From
+    /// Request. As `JoinStream`, but the reply is `NoCapacityForName` unless the name has a stored offset. From
     /// [`MachineVersion::RESUMED_NAMES`] on.
     ResumeName { queue: QueueId, consumer: ConsumerId, name: String },
     /// Request. Moves the stored offset of a name, or deletes it if `to` is `None`. The reply is `OffsetReset` or
@@ -295,7 +295,7 @@ pub enum QueueCommand {
     DeleteRecords { queue: QueueId, before: Option<u64> },
     /// Request. Changes the records of consumer groups. A new coordinator first `claims` them with a random token. The
     /// reply is `Taken`, or `StaleEpoch` if another coordinator has claimed them since.
-    StoreGroups { queue: QueueId, token: u64, claims: bool, changes: Vec<GroupChange> },
+    StoreGroups { queue: QueueId, token: u64, claims: bool, changes: Vec<ConsumerGroupChange> },
     /// Closes a stream's open chunk, so that it can be compacted. The group's leader proposes this command and the next
     /// two, without command numbers.
     CloseChunk { queue: QueueId },
@@ -303,7 +303,7 @@ pub enum QueueCommand {
     Compact { queue: QueueId, checksum: u32, pack: Box<Pack> },
     /// Records that a pass of compaction has covered all offsets below `end`.
     EndPass { queue: QueueId, end: u64, first_tombstone: Option<u64> },
-    /// Request. As `Produce`, for an idempotent producer. The reply may also be `NoRoomForProducer`. This command and
+    /// Request. As `Produce`, for an idempotent producer. The reply may also be `NoCapacityForProducer`. This command and
     /// the next two need [`MachineVersion::OWNED_PRODUCERS`].
     ProduceAs { queue: QueueId, sender: Box<BatchSender>, message: Message },
     /// Counts as a use of a producer whose batch a gateway has rejected: that may be the retry of a stored one.
@@ -368,7 +368,7 @@ codec_enum!(QueueCommand, "queue command" {
     24 => Offer { queue, message },
     25 => Expire,
     26 => RenewLeases,
-    27 => CheckRoom { queue, messages, bytes },
+    27 => CheckCapacity { queue, messages, bytes },
     28 => PauseTimers { queue },
     29 => StartTimers { queue },
     30 => OfferDeadLetter { queue, from, number, stored, if_full, message },
@@ -436,7 +436,7 @@ impl QueueCommand {
             | QueueCommand::Configure { queue, .. }
             | QueueCommand::Offer { queue, .. }
             | QueueCommand::Forward { queue, .. }
-            | QueueCommand::CheckRoom { queue, .. }
+            | QueueCommand::CheckCapacity { queue, .. }
             | QueueCommand::OfferDeadLetter { queue, .. }
             | QueueCommand::CountDeadLetters { queue }
             | QueueCommand::ConfigureStream { queue, .. }

@@ -1,18 +1,18 @@
 //! A consumer of a queue and its unsettled deliveries.
 
-use super::held::Held;
-use super::incarnations::last_number_before;
-use super::rotation::RotationSlot;
+use super::consumer_rotation::RotationSlot;
+use super::incarnation_numbering::last_number_before;
+use super::message_record::MessageRecord;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::invariant;
-use crate::packed::{Packed, PackedMap, Record, difference, follow, put_varint};
+use crate::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};
 use bytes::Bytes;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Unsettled {
     pub(super) number: u64,
-    pub(super) message: Held,
-    /// Group time of the delivery; 0 before [`crate::MachineVersion::STEERING`].
+    pub(super) message: MessageRecord,
+    /// Group time of the delivery; 0 before [`crate::MachineVersion::MESSAGE_OPERATIONS`].
     pub(super) delivered_ms: u64,
 }
 
@@ -42,7 +42,7 @@ impl Record for Unsettled {
         Some(Unsettled {
             number: follow(before.number, step),
             delivered_ms,
-            message: Held::unpack(&before.message, input)?,
+            message: MessageRecord::unpack(&before.message, input)?,
         })
     }
 }
@@ -98,7 +98,7 @@ codec_struct! {
 
 impl Consumer {
     /// True if the consumer can get another message now.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         !self.cancelled
             && self.last < self.credit_to
             && (self.prefetch == 0 || self.unacked.len() < self.prefetch as usize)
@@ -114,9 +114,12 @@ impl Consumer {
     }
 
     /// Adds a message to the unsettled deliveries and returns its delivery number.
-    pub(super) fn take(&mut self, message: Held, delivered_ms: u64) -> u64 {
+    pub(super) fn take(&mut self, message: MessageRecord, delivered_ms: u64) -> u64 {
         // The consumer of a `basic.get` is cancelled from the start, and gets one message.
-        invariant!(self.has_room() || self.cancelled && self.last == 0, "a delivery stays within credit and prefetch");
+        invariant!(
+            self.has_capacity() || self.cancelled && self.last == 0,
+            "a delivery stays within credit and prefetch"
+        );
         let unsettled = self.unacked.len();
         self.last += 1;
         self.unacked.insert(Unsettled { number: self.last, message, delivered_ms });

@@ -1,10 +1,10 @@
 //! Dead letters in a group's machine: those that leave its queues, and those that arrive from other groups.
 
 use super::command::{IfFull, Span};
-use super::dead_letters::{Dead, DeadLetter, DeadLetterOrigin};
+use super::dead_letter_store::{DeadLetter, DeadLetterOrigin, DeadMessage};
 use super::effect::{QueueEffect, QueueReply};
-use super::held::Held;
 use super::machine::QueueMachine;
+use super::message_record::MessageRecord;
 use crate::codec::Message;
 use crate::ids::{MessageRef, QueueId};
 use crate::machine::Machine;
@@ -51,13 +51,13 @@ impl QueueMachine {
 
     /// Number of dead letters of one queue, including parked ones.
     pub fn dead_letters_of(&self, queue: QueueId) -> u64 {
-        self.dead_letters.tally(queue).all().messages
+        self.dead_letters.counts_of(queue).all().messages
     }
 
     /// The size of a queue's messages, including dead letters that no other queue has yet.
     pub fn stored_bytes(&self, queue: QueueId) -> Option<u64> {
         let stats = self.stats(queue)?;
-        Some(stats.ready_bytes + stats.unacked_bytes + self.dead_letters.tally(queue).all().bytes)
+        Some(stats.ready_bytes + stats.unacked_bytes + self.dead_letters.counts_of(queue).all().bytes)
     }
 
     pub fn queues_with_dead_letters(&self) -> impl Iterator<Item = QueueId> {
@@ -69,9 +69,13 @@ impl QueueMachine {
         self.version() >= MachineVersion::WAITING_DEAD_LETTERS
     }
 
-    pub(super) fn add_dead_letter(&mut self, queue: QueueId, Dead { message, reason }: Dead) {
+    pub(super) fn add_dead_letter(&mut self, queue: QueueId, DeadMessage { message, reason }: DeadMessage) {
         let uncounted = if self.counts_dead_letters() { message.uncounted } else { 0 };
-        self.dead_letters.add(queue, Dead { message: Held { uncounted, ..message }, reason }, self.time_ms());
+        self.dead_letters.add(
+            queue,
+            DeadMessage { message: MessageRecord { uncounted, ..message }, reason },
+            self.time_ms(),
+        );
     }
 
     /// As [`QueueMachine::take_dead_letter`], unless the queue is full. It does not remember a dead letter that waits.
@@ -90,16 +94,16 @@ impl QueueMachine {
         if has_gap || queue.has_had(origin.from, origin.number) || queue.is_duplicate(message) {
             return self.take_dead_letter(at, id, origin, message, effects);
         }
-        let held = queue.held(at, message, now_ms, version);
+        let held = queue.message_record(at, message, now_ms, version);
         let overtakes = matches!(if_full, IfFull::Wait { after } if after > 0 && !queue.has_had(origin.from, after));
-        if !overtakes && queue.makes_room_for_letter(&held, now_ms, effects) {
+        if !overtakes && queue.makes_space_for_dead_letter(&held, now_ms, effects) {
             return self.take_dead_letter(at, id, origin, message, effects);
         }
         if if_full != IfFull::GiveUp {
             return QueueReply::Full;
         }
         queue.admit(origin, now_ms);
-        self.turn_away(id, held);
+        self.reject_overflow(id, held);
         QueueReply::Taken
     }
 
@@ -128,7 +132,7 @@ impl QueueMachine {
         }
         let now_ms = self.time_ms();
         let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.is_abandoned(now_ms)) else { return };
-        if self.dead_letters.tally(id).all().messages > 0 {
+        if self.dead_letters.counts_of(id).all().messages > 0 {
             queue.leaving = true;
         } else {
             self.remove(id, effects);
@@ -137,7 +141,7 @@ impl QueueMachine {
 
     /// Called after dead letters were stored in their target queues, parked, or returned to the line. Announces the
     /// dead letters that can be sent. Deletes queues that were only kept until their dead letters were stored.
-    pub(super) fn after_landing(&mut self, effects: &mut Vec<QueueEffect>) {
+    pub(super) fn after_dead_letters_handled(&mut self, effects: &mut Vec<QueueEffect>) {
         if self.dead_letters.len() > 0 {
             effects.push(QueueEffect::DeadLetters { last: self.dead_letters.last() });
         }

@@ -81,7 +81,7 @@ pub enum QueueEffect {
     },
     /// A named consumer of a stream is the active one. It may come before the reply to `JoinStream`. It is repeated
     /// when `ends` changes, and by `state_enter`.
-    StreamTurn {
+    StreamConsumerEpoch {
         consumer: ConsumerId,
         queue: QueueId,
         /// With a higher number than the consumer has had, it reads from `stored`.
@@ -107,7 +107,7 @@ codec_enum!(QueueEffect, "queue effect" {
     9 => QueueUnknown { queue },
     10 => DeadLetters { last },
     11 => Deadline { at_ms },
-    12 => StreamTurn { consumer, queue, turn, stored, ends },
+    12 => StreamConsumerEpoch { consumer, queue, turn, stored, ends },
     13 => PackDue { queue },
 });
 
@@ -122,7 +122,7 @@ impl QueueEffect {
             QueueEffect::Deliver { delivery } => Some(delivery.consumer.boot()),
             QueueEffect::ConsumerCancelled { consumer, .. }
             | QueueEffect::ConsumerAt { consumer, .. }
-            | QueueEffect::StreamTurn { consumer, .. } => Some(consumer.boot()),
+            | QueueEffect::StreamConsumerEpoch { consumer, .. } => Some(consumer.boot()),
             QueueEffect::QueueDeleted { .. }
             | QueueEffect::QueueUnknown { .. }
             | QueueEffect::DeadLetters { .. }
@@ -255,7 +255,7 @@ pub enum QueueReply {
     LostProgress {
         /// Of the last message that the queue has taken from the source, or 0. Boxed to keep all replies small.
         position: Box<u128>,
-        room: super::Room,
+        room: super::QueueCapacity,
     },
     /// To `TakeDeadLetter`: the queue has stored the dead letter, either now or earlier. To `Offer`: the queue has
     /// stored the message.
@@ -270,10 +270,10 @@ pub enum QueueReply {
     },
     /// To `Forward`, for a repeated message: the queue has stored it earlier. Its other replies are those to `Offer`.
     HadIt,
-    /// To `JoinStream`: the name is new, and the stream has [`super::MOST_NAMES`].
+    /// To `JoinStream`: the name is new, and the stream has [`super::MAX_NAMES`].
     TooManyNames,
     /// To `ResumeName`: the name is new.
-    NoRoomForName,
+    NoCapacityForName,
     /// To `ResetOffset`: the stream has no stored offset of this name.
     NoSuchName,
     /// To `ResetOffset`.
@@ -290,7 +290,7 @@ pub enum QueueReply {
     /// To `Produce`: the batch does not follow its producer's last one.
     OutOfSequence,
     /// To `ProduceAs`: the producer had to be known, and is not.
-    NoRoomForProducer,
+    NoCapacityForProducer,
     /// To `ProduceIn`: the transaction has ended. To `ProduceAs`: the producer has an open one.
     NotInTransaction,
     /// To `DeleteRecords`: the records below this offset are gone.
@@ -324,7 +324,7 @@ codec_enum!(QueueReply, "queue reply" {
     17 => Counted { stats, dead_letters },
     18 => HadIt,
     19 => TooManyNames,
-    29 => NoRoomForName,
+    29 => NoCapacityForName,
     20 => NoSuchName,
     21 => OffsetReset { offset },
     40 => Produced { offset },
@@ -333,7 +333,7 @@ codec_enum!(QueueReply, "queue reply" {
     42 => OutOfSequence,
     43 => Floor { offset },
     44 => OutOfRange,
-    45 => NoRoomForProducer,
+    45 => NoCapacityForProducer,
     46 => NotInTransaction,
 });
 
@@ -345,12 +345,12 @@ impl QueueReply {
             QueueReply::ExclusiveUse => (403, format!("queue '{queue}' in vhost '{vhost}' in exclusive use")),
             QueueReply::InUse => (406, format!("queue '{queue}' in vhost '{vhost}' in use")),
             QueueReply::NotEmpty => (406, format!("queue '{queue}' in vhost '{vhost}' not empty")),
-            QueueReply::NoRoomForName => {
+            QueueReply::NoCapacityForName => {
                 let advice = "delete stored offsets that are not needed, or give the members more memory";
                 (406, format!("no memory for a new consumer name: {advice} (stream '{queue}' in vhost '{vhost}')"))
             }
             QueueReply::TooManyNames => {
-                let (most, advice) = (super::MOST_NAMES, "delete the stored offsets that are not needed any more");
+                let (most, advice) = (super::MAX_NAMES, "delete the stored offsets that are not needed any more");
                 (
                     406,
                     format!(

@@ -1,7 +1,7 @@
 //! Invariants of a queue group's machine that hold after every entry, for simulators and tests.
 
-use super::held::Held;
 use super::machine::QueueMachine;
+use super::message_record::MessageRecord;
 use super::state::Queue;
 use crate::ids::{ConsumerId, MessageRef, QueueId};
 use crate::invariant::Inconsistency;
@@ -15,7 +15,7 @@ impl QueueMachine {
     pub fn check_invariants(&self) -> Result<(), Inconsistency> {
         let mut places: BTreeSet<MessageRef> = BTreeSet::new();
         let mut live: BTreeMap<u64, u32> = BTreeMap::new();
-        let mut place = |queue: QueueId, message: Held, what: &str| {
+        let mut place = |queue: QueueId, message: MessageRecord, what: &str| {
             *live.entry(self.stored_at(message.at).index).or_default() += 1;
             match places.insert(message.at) {
                 true => Ok(()),
@@ -78,7 +78,7 @@ impl Queue {
     fn check_invariants(
         &self,
         id: QueueId,
-        place: &mut dyn FnMut(QueueId, Held, &str) -> Result<(), String>,
+        place: &mut dyn FnMut(QueueId, MessageRecord, &str) -> Result<(), String>,
     ) -> Result<(), String> {
         let (mut active, mut exclusive, mut unacked, mut unacked_bytes) = (0, 0, 0, 0);
         let mut in_line: BTreeSet<ConsumerId> = BTreeSet::new();
@@ -94,7 +94,7 @@ impl Queue {
             if consumer.cancelled && consumer.unacked.is_empty() {
                 return Err(format!("{number:?} is cancelled without unsettled deliveries, but still exists"));
             }
-            if consumer.has_room() && !consumer.place.is_taken() {
+            if consumer.has_capacity() && !consumer.place.is_taken() {
                 return Err(format!("{number:?} has room for a message, but no place in the rotation"));
             }
             active += usize::from(!consumer.cancelled);

@@ -1,24 +1,24 @@
 //! The machine of a queue group.
 
-use super::activity::Marks;
+use super::channel_index::ChannelIndex;
 use super::command::{QueueCommand, QueueSettings};
 use super::consumer::{Consumer, Tag};
-use super::dead_letters::{DeadLetterOrigin, DeadLetters, Departed};
-use super::deleted::Deleted;
+use super::data_loss::depends_on_queue_state;
+use super::dead_letter_store::{DeadLetterOrigin, DeadLetters, RemovedMessages};
+use super::deleted_queues::DeletedQueues;
 use super::effect::{Delivery, QueueEffect, QueueReply, QueueStats};
-use super::group_time::decode_time;
-use super::held::Held;
-use super::lifetimes::{Extensions, MOVE_AT_ONCE};
-use super::live::LiveIndexes;
-use super::loss::takes_what_is_next;
+use super::live_entries::LiveIndexes;
+use super::message_rates::ApplyTimes;
+use super::message_record::MessageRecord;
 use super::repacking::{Place, Repacked};
+use super::replicated_clock::decode_time;
 use super::state::{EndedBy, Queue};
-use super::users::Users;
+use super::ttl::{Extensions, MOVE_AT_ONCE};
 use crate::codec::{Batch, Codec, DecodeError, Entry, Message, Positioned};
-use crate::ids::{BootId, ChannelRef, ConsumerId, GroupId, MessageRef, QueueId, SessionId};
+use crate::command_sequences::{Admission, Sequences};
+use crate::ids::{BootId, ChannelRef, ConsumerId, MessageRef, QueueId, RaftGroupId, SessionId};
 use crate::invariant::Inconsistency;
 use crate::machine::{ApplyMeta, Machine};
-use crate::sequences::{Admission, Sequences};
 use crate::snapshot;
 use crate::time::Stamp;
 use crate::version::MachineVersion;
@@ -47,7 +47,7 @@ const SNAPSHOT_WITH_EXCHANGE_IDS: u8 = 13;
 /// The snapshot format that adds the offline limits of MQTT sessions. Only groups that have one write it.
 const SNAPSHOT_WITH_OFFLINE_LIMITS: u8 = 14;
 /// The snapshot format that adds pauses and message groups. Only groups with such a queue write it.
-const SNAPSHOT_WITH_STEERING: u8 = 15;
+const SNAPSHOT_WITH_MESSAGE_OPERATIONS: u8 = 15;
 /// The snapshot format that adds the places of repacked messages. Only groups that have some write it.
 const SNAPSHOT_WITH_REPACKED: u8 = 16;
 
@@ -64,33 +64,33 @@ pub struct QueueMachine {
     pub(super) queues: BTreeMap<QueueId, Box<Queue>>,
     /// Deleted queues. A late `CreateQueue` does not create them again, and other commands for them are confirmed
     /// without an effect.
-    pub(super) deleted: Deleted,
+    pub(super) deleted: DeletedQueues,
     pub(super) sequences: Sequences<QueueReply>,
     pub(super) time_ms: u64,
     /// While the group is adrift: the index of the first entry without an agreed stamp.
-    pub(super) adrift_since: Option<u64>,
+    pub(super) no_cluster_time_since: Option<u64>,
     pub(super) live: LiveIndexes,
     pub(super) repacked: Repacked,
     /// Messages that left queues of this group and are not yet stored in all their target queues.
     pub(super) dead_letters: DeadLetters,
     pub(super) mqtt: super::mqtt::MqttState,
     /// Not in snapshots: derived from the queues.
-    pub(super) users: Users,
+    pub(super) users: ChannelIndex,
     /// Not in snapshots: the queues with a deadline, ordered by the group time of their next one.
     pub(super) deadlines: BTreeSet<(u64, QueueId)>,
     /// Not in snapshots: how many more messages the current entry may expire, or put back in their places after their
     /// delay before redelivery.
     pub(super) may_move: usize,
     /// Not in snapshots: when entries were applied.
-    pub(super) marks: Marks,
+    pub(super) marks: ApplyTimes,
     /// Not in snapshots: entries without live messages that [`Machine::take_dead`] has not returned yet.
     dead: Vec<u64>,
     /// Not in snapshots: queues that may have messages to deliver at the end of the entry.
     touched: BTreeSet<QueueId>,
     /// Not in snapshots: how many of the next offers in the current batch a queue refuses. They belong to a transaction
-    /// for which the queue has no room ([`QueueCommand::CheckRoom`]).
+    /// for which the queue has no room ([`QueueCommand::CheckCapacity`]).
     pub(super) turns_away: BTreeMap<QueueId, u64>,
-    /// Not in snapshots: an earlier log entry is lost ([`QueueMachine::go_on_after_loss`]).
+    /// Not in snapshots: an earlier log entry is lost ([`QueueMachine::continue_after_loss`]).
     pub(super) has_gap: bool,
     /// Not in snapshots: false if no queue is a stream.
     pub(super) has_streams: bool,
@@ -127,7 +127,7 @@ impl QueueMachine {
     #[must_use]
     pub fn in_incarnation(mut self, counter: u32) -> QueueMachine {
         self.forget_mqtt_publishers();
-        self.doubt_transactions();
+        self.mark_transactions_uncertain();
         self.in_incarnation_without_loss(counter)
     }
 
@@ -137,8 +137,8 @@ impl QueueMachine {
         self.dead_letters.begin_incarnation(counter);
         self.queues.values_mut().for_each(|queue| queue.begin_incarnation(counter));
         for (_, stream) in self.streams_mut().filter(|_| counter > 1) {
-            stream.leave_out_offsets();
-            stream.leave_out_turns(counter);
+            stream.skip_offsets();
+            stream.skip_epochs(counter);
         }
         self
     }
@@ -147,7 +147,7 @@ impl QueueMachine {
     /// `incarnations` holds the new incarnation of each remaining group. These groups will assign some numbers of dead
     /// letters again, so the queues here forget that they have seen those numbers.
     #[must_use]
-    pub fn among_incarnations(mut self, incarnations: &BTreeMap<GroupId, u32>) -> QueueMachine {
+    pub fn among_incarnations(mut self, incarnations: &BTreeMap<RaftGroupId, u32>) -> QueueMachine {
         self.queues.values_mut().for_each(|queue| queue.forget_later_arrivals(incarnations));
         self
     }
@@ -211,7 +211,7 @@ impl QueueMachine {
         self.sequences = Sequences::default();
         self.queues.values_mut().for_each(|queue| queue.forget_consumers());
         self.streams_mut().for_each(|(_, stream)| stream.forget_consumers());
-        self.users = Users::default();
+        self.users = ChannelIndex::default();
     }
 
     /// The highest command number that was applied from a gateway; 0 if there was none.
@@ -232,7 +232,7 @@ impl QueueMachine {
             queue.positions().map(|(consumer, last)| QueueEffect::ConsumerAt { consumer, queue: *id, last })
         });
         let deleted = self.deleted.recent().map(|queue| QueueEffect::QueueDeleted { queue });
-        confirms.chain(replies).chain(positions).chain(self.stream_turns()).chain(deleted).collect()
+        confirms.chain(replies).chain(positions).chain(self.stream_consumer_epochs()).chain(deleted).collect()
     }
 
     /// Unsettled deliveries of a consumer above a delivery number, at most `limit`. `None` if the consumer does not
@@ -296,7 +296,7 @@ impl QueueMachine {
         command: QueueCommand,
         effects: &mut Vec<QueueEffect>,
     ) -> Option<QueueReply> {
-        if self.has_gap && takes_what_is_next(&command) {
+        if self.has_gap && depends_on_queue_state(&command) {
             return None;
         }
         match command {
@@ -344,7 +344,9 @@ impl QueueMachine {
                 self.version = self.version.max(MachineVersion::TRANSACTIONS);
                 return self.apply_for_kafka(at, command, effects);
             }
-            QueueCommand::CheckRoom { queue, messages, bytes } => self.check_room(queue, messages, bytes, effects),
+            QueueCommand::CheckCapacity { queue, messages, bytes } => {
+                self.check_capacity(queue, messages, bytes, effects)
+            }
             QueueCommand::PauseTimers { queue } => {
                 self.version = self.version.max(MachineVersion::PAUSED_TIMERS);
                 self.pause_timers(queue);
@@ -379,11 +381,11 @@ impl QueueMachine {
                 return Some(self.lost_progress(queue, source));
             }
             QueueCommand::Settle { queue, consumer, spans, outcome } => {
-                let (now_ms, mut departed) = (self.time_ms, Departed::default());
+                let (now_ms, mut departed) = (self.time_ms, RemovedMessages::default());
                 if let Some(queue) = self.touch(queue) {
                     queue.settle(&consumer, &spans, outcome, now_ms, &mut departed);
                 }
-                self.depart(queue, departed);
+                self.handle_removed(queue, departed);
             }
             QueueCommand::Credit { queue, consumer, up_to } => {
                 if let Some(queue) = self.touch(queue) {
@@ -402,8 +404,8 @@ impl QueueMachine {
             | QueueCommand::GetToMove { .. }
             | QueueCommand::SubscribeToMove { .. }
             | QueueCommand::Browse { .. } => {
-                self.version = self.version.max(MachineVersion::STEERING);
-                return self.steer(command, effects);
+                self.version = self.version.max(MachineVersion::MESSAGE_OPERATIONS);
+                return self.apply_message_operation(command, effects);
             }
             QueueCommand::SetPrefetch { queue, consumer, prefetch } => {
                 if let Some(queue) = self.touch(queue) {
@@ -442,12 +444,12 @@ impl QueueMachine {
                 let stored = self.dead_letters.stored(&spans);
                 self.release(&stored);
                 if !stored.is_empty() {
-                    self.after_landing(effects);
+                    self.after_dead_letters_handled(effects);
                 }
             }
             QueueCommand::MoveDeadLetters { spans } => {
                 if self.dead_letters.park_or_return(&spans) {
-                    self.after_landing(effects);
+                    self.after_dead_letters_handled(effects);
                 }
             }
             QueueCommand::RaiseVersion { version } => self.version = self.version.max(version),
@@ -494,7 +496,7 @@ impl QueueMachine {
                 }
                 let new = || Box::new(Queue::new(queue, vhost, name, settings));
                 self.queues.entry(queue).or_insert_with(new).times_deliveries =
-                    self.version >= MachineVersion::STEERING;
+                    self.version >= MachineVersion::MESSAGE_OPERATIONS;
                 QueueReply::Created
             }
             QueueCommand::DeleteQueue { queue, if_unused, if_empty } => {
@@ -526,7 +528,7 @@ impl QueueMachine {
                 let mut gone = Vec::new();
                 let purged = self.queues.get_mut(&queue).map(|queue| queue.purge(&mut gone));
                 self.release(&gone);
-                self.note_deadline(queue);
+                self.update_deadline(queue);
                 purged.map_or(QueueReply::NoSuchQueue, |messages| QueueReply::Purged { messages })
             }
             QueueCommand::Stat { queue } => {
@@ -552,8 +554,8 @@ impl QueueMachine {
         let (now_ms, version) = (self.time_ms, self.version);
         let Some(queue) = self.touch(id).filter(|queue| !queue.is_duplicate(message)) else { return };
         let held = match version >= MachineVersion::QUEUE_LIMITS {
-            true => queue.held(at, message, now_ms, version),
-            false => Held { at, size: size_of(message), ..Held::default() },
+            true => queue.message_record(at, message, now_ms, version),
+            false => MessageRecord { at, size: size_of(message), ..MessageRecord::default() },
         };
         queue.store(held, message, now_ms);
         self.live.add(at.index);
@@ -572,11 +574,11 @@ impl QueueMachine {
 
     fn recover(&mut self, range: RangeInclusive<ConsumerId>) {
         for id in self.users.queues_of(&self.queues, &range) {
-            let mut departed = Departed::default();
+            let mut departed = RemovedMessages::default();
             let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.has_consumer_in(&range)) else { continue };
             queue.recover(range.clone(), self.time_ms, &mut departed);
             self.touched.insert(id);
-            self.depart(id, departed);
+            self.handle_removed(id, departed);
         }
     }
 
@@ -588,11 +590,11 @@ impl QueueMachine {
     ) {
         self.leave_streams(&range, effects);
         for id in self.users.queues_of(&self.queues, &range) {
-            let mut departed = Departed::default();
+            let mut departed = RemovedMessages::default();
             let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.has_consumer_in(&range)) else { continue };
             let ended = queue.close(range.clone(), ended_by, self.time_ms, &mut departed);
             self.touched.insert(id);
-            self.depart(id, departed);
+            self.handle_removed(id, departed);
             if ended {
                 self.renew_lease_of(id);
                 self.drop_if_abandoned(id, effects);
@@ -622,7 +624,7 @@ impl QueueMachine {
         let was_listed = self.deadlines.remove(&(queue.noted_deadline_ms, id));
         invariant!(was_listed == (queue.noted_deadline_ms > 0), "a deleted queue leaves no deadline behind");
         let mut gone = Vec::new();
-        queue.dissolve(&mut gone, effects);
+        queue.delete(&mut gone, effects);
         self.mqtt.queue_deleted(id);
         gone.extend(self.dead_letters.forget(id));
         invariant!(self.dead_letters_of(id) == 0, "dead letters are deleted with their queue");
@@ -647,13 +649,13 @@ impl QueueMachine {
         self.limit_offline_backlog(id);
         if let Some(queue) = self.queues.get_mut(&id).filter(|_| !self.has_gap) {
             queue.dispatch(self.time_ms, effects);
-            self.mqtt.note_backlog(queue);
+            self.mqtt.record_backlog(queue);
         }
-        self.note_deadline(id);
+        self.update_deadline(id);
     }
 
     /// Handles the messages that left a queue: dead letters are kept until they are stored in their target queues.
-    pub(super) fn depart(&mut self, queue: QueueId, departed: Departed) {
+    pub(super) fn handle_removed(&mut self, queue: QueueId, departed: RemovedMessages) {
         for dead in departed.dead {
             self.add_dead_letter(queue, dead);
         }
@@ -755,7 +757,7 @@ impl Machine for QueueMachine {
         let deaths = self.dead.len();
         let (dead_letters, deadline_ms) = (self.dead_letters.last(), self.next_deadline_ms());
         self.advance_time(Stamp::from_bits(entry.time_ms), meta.index);
-        self.marks.note(meta.index, self.time_ms);
+        self.marks.record(meta.index, self.time_ms);
         self.prepare_streams(&entry);
         self.may_move = MOVE_AT_ONCE;
         self.new_places.clear();
@@ -801,7 +803,7 @@ impl Machine for QueueMachine {
     fn snapshot(&self) -> Bytes {
         let format = match self.version {
             _ if !self.repacked.is_empty() => SNAPSHOT_WITH_REPACKED,
-            _ if self.steered_queues().next().is_some() => SNAPSHOT_WITH_STEERING,
+            _ if self.queues_with_special_dispatch().next().is_some() => SNAPSHOT_WITH_MESSAGE_OPERATIONS,
             _ if !self.mqtt.offline_limits.is_empty() => SNAPSHOT_WITH_OFFLINE_LIMITS,
             _ if self.mqtt.has_exchange_ids() => SNAPSHOT_WITH_EXCHANGE_IDS,
             _ if !self.mqtt.sessions.is_empty() => SNAPSHOT_WITH_MQTT,
@@ -845,8 +847,8 @@ impl Machine for QueueMachine {
             if format >= SNAPSHOT_WITH_OFFLINE_LIMITS {
                 self.mqtt.offline_limits.encode(out);
             }
-            if format >= SNAPSHOT_WITH_STEERING {
-                self.encode_steering(out);
+            if format >= SNAPSHOT_WITH_MESSAGE_OPERATIONS {
+                self.encode_message_operations(out);
             }
             if format >= SNAPSHOT_WITH_REPACKED {
                 self.repacked.encode(out);
@@ -855,8 +857,8 @@ impl Machine for QueueMachine {
     }
 
     /// Readers may have got other messages under the next offsets.
-    fn doubt_the_rest(&mut self) {
-        self.streams_mut().for_each(|(_, stream)| stream.leave_out_offsets());
+    fn begin_uncertain_entries(&mut self) {
+        self.streams_mut().for_each(|(_, stream)| stream.skip_offsets());
     }
 
     fn records(&self) -> usize {
@@ -872,7 +874,7 @@ impl Machine for QueueMachine {
             let mut machine = QueueMachine {
                 version,
                 time_ms,
-                adrift_since,
+                no_cluster_time_since: adrift_since,
                 queues: Codec::decode(input)?,
                 deleted: Codec::decode(input)?,
                 sequences: Codec::decode(input)?,
@@ -903,8 +905,8 @@ impl Machine for QueueMachine {
             if format >= SNAPSHOT_WITH_OFFLINE_LIMITS {
                 machine.mqtt.offline_limits = Codec::decode(input)?;
             }
-            if format >= SNAPSHOT_WITH_STEERING {
-                machine.decode_steering(input)?;
+            if format >= SNAPSHOT_WITH_MESSAGE_OPERATIONS {
+                machine.decode_message_operations(input)?;
             }
             if format >= SNAPSHOT_WITH_REPACKED {
                 machine.repacked = Codec::decode(input)?;

@@ -1,66 +1,66 @@
 //! The machine of a queue group: its queues, and the command sequences of the gateways that use them.
 
-mod activity;
-mod backlogs;
 mod browsing;
+mod channel_index;
 mod command;
 mod consumer;
+mod consumer_group_store;
+mod consumer_rotation;
+mod data_loss;
+mod dead_letter_counts;
+mod dead_letter_store;
 mod dead_lettering;
-mod dead_letters;
-mod deleted;
-mod duplicates;
+mod deduplication;
+mod deleted_queues;
 mod effect;
-mod exactly_once;
-mod forwarded;
-mod group_store;
-mod group_time;
-mod held;
-mod incarnations;
+mod in_place_restore;
+mod incarnation_numbering;
 mod invariants;
-mod least;
-mod lengths;
-mod lifetimes;
+mod length_limits;
 mod limits;
-mod live;
-mod loss;
-mod lost_messages;
+mod link_deduplication;
+mod live_entries;
+mod lost_message_restore;
 mod machine;
-mod memory;
+mod memory_usage;
 mod message_groups;
+mod message_operations;
+mod message_properties;
+mod message_rates;
+mod message_record;
 pub mod mqtt;
+mod mqtt_backlogs;
+mod mqtt_exactly_once;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
-mod properties;
-mod ready;
+mod ready_messages;
 mod repacking;
-mod restoring;
-mod rotation;
-mod single_active;
+mod replicated_clock;
+mod single_active_consumer;
 mod state;
-mod steering;
 mod stream;
-mod tallies;
-mod unacked;
-mod usage;
-mod users;
+mod top_k;
+mod ttl;
+mod unacked_listing;
+mod usage_stats;
 
-pub use activity::{Activity, Meter, Ready};
 pub use browsing::{Bookmark, WantedPage};
 pub use command::{IfFull, Outcome, QueueCommand, QueueSettings, Span};
-pub use dead_letters::{DEAD_LETTER_WINDOW, DeadLetter, DeathReason};
+pub use consumer_group_store::{ConsumerGroupChange, TRANSACTIONS_KEY};
+pub use dead_letter_store::{DEAD_LETTER_WINDOW, DeadLetter, DeathReason};
 pub use effect::{CancelReason, Delivery, QueueEffect, QueueReply, QueueStats};
-pub use forwarded::{IDS_KEPT_MS, MOST_IDS, Provenance};
-pub use group_store::{GroupChange, TRANSACTIONS_KEY};
-pub use lengths::Room;
+pub use length_limits::QueueCapacity;
 pub use limits::{Overflow, QueueLimits, Retry};
-pub use lost_messages::{LostBatch, LostRecord};
+pub use link_deduplication::{IDS_KEPT_MS, MAX_IDS, Provenance};
+pub use lost_message_restore::{LostBatch, LostRecord};
 pub use machine::{Outstanding, QueueMachine};
-pub use message_groups::{GroupBy, GroupSummary, Grouping, GroupsReport, with_original_key};
-pub use repacking::{Repack, SURVIVOR_OVERHEAD_BYTES, Survey, SurveyedEntry};
+pub use message_groups::{GroupBy, Grouping, MessageGroupSummary, MessageGroupsReport, with_original_key};
+pub use message_rates::{Activity, Meter, Ready};
+pub use repacking::{LiveScan, Repack, SURVIVOR_OVERHEAD_BYTES, ScannedEntry};
 pub use stream::{
-    BatchHeader, BatchSender, Cleaned, ClosedChunk, MOST_NAMES, NamedConsumer, Pack, Packer, Payload, Producers,
+    BatchHeader, BatchSender, Cleaned, ClosedChunk, MAX_NAMES, NamedConsumer, Pack, Packer, Payload, Producers,
     RECORD_TIMESTAMP, RestoredChunk, Stream, StreamDamage, StreamMessage, StreamOutline, StreamStart, StreamSummary,
     UseTime, filter_value, stored_size,
 };
-pub use stream::{Decision, Hidden, OpenTransaction, ProducerState, TransactionId, TransactionalSender};
-pub use unacked::{UnackedMessage, UnackedPage, UnackedPlace};
+pub use stream::{Decision, HiddenBatches, OpenTransaction, ProducerState, TransactionId, TransactionalSender};
+pub use unacked_listing::{UnackedMessage, UnackedPage, UnackedPlace};

@@ -6,11 +6,11 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-pub use super::backlogs::{LEAST_BACKLOG_BYTES, OfflineLimit};
 use super::effect::{CancelReason, QueueEffect, QueueReply};
-use super::exactly_once::Marks;
-pub use super::exactly_once::{ExchangeId, LastMark, MANY_MARKS_BYTES, MOST_MARKS, Mark};
 use super::machine::QueueMachine;
+pub use super::mqtt_backlogs::{MIN_BACKLOG_BYTES, OfflineLimit};
+use super::mqtt_exactly_once::Qos2Marks;
+pub use super::mqtt_exactly_once::{LastQos2Mark, MANY_MARKS_BYTES, MAX_MARKS, Qos2ExchangeId, Qos2Mark};
 use super::state::{EndedBy, Queue};
 use crate::codec::{Message, codec_enum, codec_struct};
 use crate::ids::{ConsumerId, MessageRef, QueueId, SessionId};
@@ -34,11 +34,11 @@ pub enum MqttRequest {
     /// Forgets the QoS 2 messages of the publishers that were silent longest, until the rest takes this much.
     TrimMarks { to_bytes: u64 },
     /// Forgets publishers that will repeat nothing, unless they have published since.
-    ForgetMarks { settled: Vec<LastMark> },
+    ForgetMarks { settled: Vec<LastQos2Mark> },
 }
 
 /// The limits for one page of a [`Search`].
-pub const MOST_KEYS_SEEN: usize = 10_000;
+pub const MAX_KEYS_SEEN: usize = 10_000;
 pub const PAGE_MESSAGES: usize = 256;
 /// The last message of a page may exceed this.
 pub const PAGE_BYTES: usize = 128 << 10;
@@ -70,7 +70,7 @@ pub enum PacketId {
 /// What a session stores before it publishes a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Opening {
-    pub exchange: ExchangeId,
+    pub exchange: Qos2ExchangeId,
     /// Of the message. It tells a repeat from another message with the same packet id.
     pub digest: u64,
 }
@@ -84,7 +84,7 @@ pub struct Search {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Exchanges {
+pub(super) struct Qos2Exchanges {
     holder: SessionId,
     received: BTreeSet<u16>,
     sent: BTreeMap<u16, Option<MessageRef>>,
@@ -92,11 +92,11 @@ pub(super) struct Exchanges {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct MqttState {
-    pub sessions: BTreeMap<QueueId, Exchanges>,
+    pub sessions: BTreeMap<QueueId, Qos2Exchanges>,
     /// By the session's queue and the packet id.
     pub openings: BTreeMap<(QueueId, u16), Opening>,
     /// By the queue that has got the messages.
-    pub marks: BTreeMap<QueueId, Marks>,
+    pub marks: BTreeMap<QueueId, Qos2Marks>,
     pub offline_limits: BTreeMap<QueueId, OfflineLimit>,
     /// Not in snapshots: see [`QueueMachine::mqtt_backlogs`].
     pub backlogs: BTreeSet<QueueId>,
@@ -120,7 +120,7 @@ codec_enum!(PacketId, "step of a packet id" {
 });
 codec_struct! {
     Search { queue, pattern, after }
-    Exchanges { holder, received, sent }
+    Qos2Exchanges { holder, received, sent }
     Opening { exchange, digest }
 }
 
@@ -129,7 +129,7 @@ impl MqttState {
         !self.openings.is_empty() || !self.marks.is_empty()
     }
 
-    pub(super) fn note_backlog(&mut self, queue: &Queue) {
+    pub(super) fn record_backlog(&mut self, queue: &Queue) {
         if queue.has_mqtt_backlog() {
             self.backlogs.insert(queue.id);
         } else {
@@ -178,7 +178,7 @@ impl QueueMachine {
         MqttBytes {
             retained: topics.map_or(0, |topics| topics.len() as u64 * RETAINED_BYTES + topics.bytes),
             exchanges: open as u64 * EXCHANGE_BYTES,
-            marks: self.mqtt.marks.get(&id).map_or(0, Marks::bytes),
+            marks: self.mqtt.marks.get(&id).map_or(0, Qos2Marks::bytes),
         }
     }
 
@@ -205,7 +205,7 @@ impl QueueMachine {
     /// At least the size of the next page of a search. Its topics, which [`PAGE_BYTES`] leaves out, take less than that.
     pub fn page_bytes(&self, search: &Search) -> u64 {
         let Some(queue) = self.queues.get(&search.queue) else { return 0 };
-        let found = self.retained(search).take(MOST_KEYS_SEEN + 1).filter(|(key, _)| search.matches(key));
+        let found = self.retained(search).take(MAX_KEYS_SEEN + 1).filter(|(key, _)| search.matches(key));
         let sizes =
             found.take(PAGE_MESSAGES).filter_map(|(key, at)| Some(key.len() + queue.ready.size_at(at)? as usize));
         sizes.fold(0, |page, size| if page < 2 * PAGE_BYTES { page + size } else { page }) as u64
@@ -218,7 +218,7 @@ impl QueueMachine {
         {
             queue.known_values.forget(&old.at);
             self.release(&[old.at.index]);
-            self.note_deadline(id);
+            self.update_deadline(id);
         }
         message.body.is_empty()
     }

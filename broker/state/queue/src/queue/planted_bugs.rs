@@ -1,25 +1,25 @@
 //! The conditions and actions of the bugs that the simulator plants in queues and streams.
 
 use super::command::{Outcome, Span};
-use super::held::Held;
+use super::dead_letter_counts::Amount;
 use super::machine::QueueMachine;
+use super::message_record::MessageRecord;
 use super::state::Queue;
 use super::stream::{Payload, StreamMessage};
-use super::tallies::Amount;
 use crate::codec::Message;
 use crate::ids::{ConsumerId, MessageRef, QueueId};
 use crate::machine::Machine;
-use crate::packed::PackedMap;
+use crate::packed_map::PackedMap;
 use std::collections::VecDeque;
 
 const ALL_DELIVERIES: Span = Span { first: 0, last: u64::MAX };
 
-pub(super) fn requeue_some_acks(outcome: Outcome, message: &Held) -> Outcome {
+pub(super) fn requeue_some_acks(outcome: Outcome, message: &MessageRecord) -> Outcome {
     if outcome == Outcome::Ack && message.at.index.is_multiple_of(64) { Outcome::Requeue } else { outcome }
 }
 
 /// If `first` is a redelivery, puts it back and takes the message after it.
-pub(super) fn overtake(line: &mut PackedMap<Held>, first: Held) -> Option<Held> {
+pub(super) fn overtake(line: &mut PackedMap<MessageRecord>, first: MessageRecord) -> Option<MessageRecord> {
     let Some(next) = line.first().filter(|_| first.redelivered) else { return Some(first) };
     line.insert(first);
     line.remove(&next.at)
@@ -54,6 +54,6 @@ impl QueueMachine {
     /// Whether the message would exceed the queue's length limit.
     pub(super) fn is_full(&self, id: QueueId, at: MessageRef, message: &Message, dead_letters: Amount) -> bool {
         let Some(queue) = self.queues.get(&id) else { return false };
-        !queue.has_room_for(&queue.held(at, message, self.time_ms(), self.version()), dead_letters)
+        !queue.has_capacity_for(&queue.message_record(at, message, self.time_ms(), self.version()), dead_letters)
     }
 }

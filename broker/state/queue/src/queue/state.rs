@@ -1,24 +1,24 @@
 //! One queue: its ready messages and its consumers.
 
-use super::activity::Activity;
 use super::command::{Outcome, QueueSettings, Span};
 use super::consumer::{Consumer, Unsettled};
-use super::dead_letters::{Arrivals, Dead, DeadLetterOrigin, DeathReason, Departed};
-use super::duplicates::KnownValues;
+use super::consumer_group_store::ConsumerGroupStore;
+use super::consumer_rotation::{Rotation, RotationSlot};
+use super::dead_letter_store::{DeadLetterOrigin, DeadMessage, DeathReason, ReceivedDeadLetters, RemovedMessages};
+use super::deduplication::DeduplicationIndex;
 use super::effect::{CancelReason, Delivery, QueueEffect, QueueStats};
-use super::forwarded::Forwarded;
-use super::group_store::GroupStore;
-use super::held::Held;
+use super::in_place_restore::Restore;
 use super::limits::QueueLimits;
-use super::lost_messages::LostPositions;
+use super::link_deduplication::ForwardedIds;
+use super::lost_message_restore::LostPositions;
 use super::message_groups::Taker;
-use super::ready::ReadyLine;
-use super::restoring::Restore;
-use super::rotation::{Rotation, RotationSlot};
+use super::message_rates::Activity;
+use super::message_record::MessageRecord;
+use super::ready_messages::ReadyMessages;
 use super::stream::Stream;
-use super::usage::Usage;
+use super::usage_stats::Usage;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
-use crate::ids::{ConsumerId, GroupId, MessageRef, QueueId};
+use crate::ids::{ConsumerId, MessageRef, QueueId, RaftGroupId};
 use crate::{impossible, invariant, planted_bug};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -30,13 +30,13 @@ pub(super) struct Queue {
     pub(super) name: String,
     pub(super) settings: QueueSettings,
     pub(super) limits: QueueLimits,
-    pub(super) ready: ReadyLine,
+    pub(super) ready: ReadyMessages,
     pub(super) consumers: BTreeMap<ConsumerId, Consumer>,
     pub(super) rotation: Rotation,
     pub(super) restore: Restore,
     pub(super) lost_positions: LostPositions,
     /// Dead letters from other queues that were stored here.
-    arrivals: Arrivals,
+    arrivals: ReceivedDeadLetters,
     /// The last consumer of this `auto_delete` queue has ended. The queue is deleted once its dead letters are stored.
     pub(super) leaving: bool,
     /// Group time (see `QueueMachine::time_ms`) at which the queue is deleted unless somebody uses it (`x-expires`). It
@@ -46,16 +46,16 @@ pub(super) struct Queue {
     pub(super) active_consumer: Option<ConsumerId>,
     /// Group time since which only movers get messages.
     pub(super) paused_since_ms: Option<u64>,
-    /// See [`super::steering`].
+    /// See [`super::message_operations`].
     pub(super) movers: BTreeSet<ConsumerId>,
     /// Derived from the machine's version.
     pub(super) times_deliveries: bool,
-    pub(super) known_values: KnownValues,
-    pub(super) forwarded: Forwarded,
+    pub(super) known_values: DeduplicationIndex,
+    pub(super) forwarded: ForwardedIds,
     /// A stream has its messages here, and none in `ready`.
     pub(super) stream: Option<Box<Stream>>,
-    /// Only the queue [`crate::meta::GROUPS_QUEUE`] has this.
-    pub(super) groups: Option<Box<GroupStore>>,
+    /// Only the queue [`crate::meta::CONSUMER_GROUPS_QUEUE`] has this.
+    pub(super) groups: Option<Box<ConsumerGroupStore>>,
     /// Not in snapshots.
     pub(super) activity: Activity,
     /// Not in snapshots.
@@ -94,20 +94,20 @@ impl Queue {
             name,
             settings,
             limits: QueueLimits::default(),
-            ready: ReadyLine::default(),
+            ready: ReadyMessages::default(),
             consumers: BTreeMap::new(),
             rotation: Rotation::default(),
             restore: Restore::None,
             lost_positions: LostPositions::new(),
-            arrivals: Arrivals::default(),
+            arrivals: ReceivedDeadLetters::default(),
             leaving: false,
             lease_ends_ms: 0,
             active_consumer: None,
             paused_since_ms: None,
             movers: BTreeSet::new(),
             times_deliveries: false,
-            known_values: KnownValues::default(),
-            forwarded: Forwarded::default(),
+            known_values: DeduplicationIndex::default(),
+            forwarded: ForwardedIds::default(),
             stream: None,
             groups: None,
             activity: Activity::default(),
@@ -134,13 +134,13 @@ impl Queue {
         }
     }
 
-    /// Records a dead letter from another queue. True if it is new here and must be added; see [`Arrivals::admit`].
+    /// Records a dead letter from another queue. True if it is new here and must be added; see [`ReceivedDeadLetters::admit`].
     pub(super) fn admit(&mut self, origin: DeadLetterOrigin, now_ms: u64) -> bool {
         self.arrivals.admit(origin, now_ms)
     }
 
     /// True if the queue has had this dead letter, or the letter is not sent any more.
-    pub(super) fn has_had(&self, from: GroupId, number: u64) -> bool {
+    pub(super) fn has_had(&self, from: RaftGroupId, number: u64) -> bool {
         self.arrivals.has_had(from, number)
     }
 
@@ -187,7 +187,7 @@ impl Queue {
         spans: &[Span],
         outcome: Outcome,
         now_ms: u64,
-        departed: &mut Departed,
+        departed: &mut RemovedMessages,
     ) {
         let taker = self.taker(id);
         let outcome = if taker == Taker::Mover && outcome == Outcome::Requeue { Outcome::Return } else { outcome };
@@ -204,7 +204,7 @@ impl Queue {
                     Outcome::Requeue => self.put_back(message, now_ms, departed),
                     // Later messages may already have been delivered, so the next consumer gets this one out of order
                     // and marked as redelivered.
-                    Outcome::Return => self.ready.put_back(Held { redelivered: true, ..message }),
+                    Outcome::Return => self.ready.put_back(MessageRecord { redelivered: true, ..message }),
                 }
                 self.ready.settled(&message, taker);
             }
@@ -213,7 +213,7 @@ impl Queue {
         self.offer(*id);
     }
 
-    pub(super) fn take_unacked(&mut self, id: &ConsumerId, span: &Span) -> Option<Held> {
+    pub(super) fn take_unacked(&mut self, id: &ConsumerId, span: &Span) -> Option<MessageRecord> {
         let consumer = self.consumers.get_mut(id)?;
         let message = match span.first >= span.last {
             true => consumer.unacked.remove(&span.first)?.message,
@@ -228,28 +228,28 @@ impl Queue {
     }
 
     /// Returns a message to its place, or dead-letters or drops it if it has exceeded the delivery limit.
-    fn put_back(&mut self, mut message: Held, now_ms: u64, departed: &mut Departed) {
+    fn put_back(&mut self, mut message: MessageRecord, now_ms: u64, departed: &mut RemovedMessages) {
         message.returns = message.returns.saturating_add(1);
         message.redelivered = true;
         match self.settings.delivery_limit {
             // As in RabbitMQ's quorum queues: with a limit of 2 a message is delivered three times.
             Some(limit) if message.returns > limit => self.give_up(message, DeathReason::DeliveryLimit, departed),
-            _ => self.ready.put_back(Held { ready_ms: self.rests_until_ms(&message, now_ms), ..message }),
+            _ => self.ready.put_back(MessageRecord { ready_ms: self.delayed_until_ms(&message, now_ms), ..message }),
         }
     }
 
     /// Group time until which a returned message is delayed; 0 = not at all. A message that expires earlier is delayed
     /// only until it expires.
-    fn rests_until_ms(&self, message: &Held, now_ms: u64) -> u64 {
+    fn delayed_until_ms(&self, message: &MessageRecord, now_ms: u64) -> u64 {
         let Some(retry) = self.limits.retry else { return 0 };
         planted_bug!(RetriedAtOnce => return 0);
         let ready_ms = now_ms.saturating_add(retry.pause_ms(message.returns));
         if message.due_ms > 0 { ready_ms.min(message.due_ms + 1) } else { ready_ms }
     }
 
-    pub(super) fn give_up(&mut self, message: Held, reason: DeathReason, departed: &mut Departed) {
+    pub(super) fn give_up(&mut self, message: MessageRecord, reason: DeathReason, departed: &mut RemovedMessages) {
         match self.settings.dead_letters {
-            true => departed.dead.push(Dead { message, reason }),
+            true => departed.dead.push(DeadMessage { message, reason }),
             false => departed.gone.push(message.at.index),
         }
         planted_bug!(RejectedStillKnown if reason == DeathReason::Rejected => return);
@@ -301,7 +301,7 @@ impl Queue {
     }
 
     /// Replies are kept in snapshots, whose format stays the same. Only AMQP 1.0 needs the flag, and it has no get.
-    fn got(&self, id: ConsumerId, number: u64, message: &Held) -> Delivery {
+    fn got(&self, id: ConsumerId, number: u64, message: &MessageRecord) -> Delivery {
         Delivery { was_only_released: false, ..self.delivery(id, number, message) }
     }
 
@@ -312,7 +312,7 @@ impl Queue {
 
     /// Puts all unsettled messages of the consumers in `range` back into the queue. The consumers continue. Messages
     /// over the delivery limit go to `departed`.
-    pub(super) fn recover(&mut self, range: RangeInclusive<ConsumerId>, now_ms: u64, departed: &mut Departed) {
+    pub(super) fn recover(&mut self, range: RangeInclusive<ConsumerId>, now_ms: u64, departed: &mut RemovedMessages) {
         for id in self.ids(range) {
             self.settle(&id, &[Span { first: 0, last: u64::MAX }], Outcome::Requeue, now_ms, departed);
         }
@@ -325,7 +325,7 @@ impl Queue {
         range: RangeInclusive<ConsumerId>,
         ended_by: EndedBy,
         now_ms: u64,
-        departed: &mut Departed,
+        departed: &mut RemovedMessages,
     ) -> bool {
         let mut ended = false;
         for id in self.ids(range.clone()) {
@@ -345,7 +345,7 @@ impl Queue {
     fn take_back(&mut self, range: RangeInclusive<ConsumerId>) {
         for id in self.ids(range) {
             while let Some(message) = self.take_unacked(&id, &Span { first: 0, last: u64::MAX }) {
-                self.ready.put_back(Held { redelivered: true, ..message });
+                self.ready.put_back(MessageRecord { redelivered: true, ..message });
                 self.ready.settled(&message, self.taker(&id));
             }
             self.forget_if_done(&id);
@@ -357,7 +357,7 @@ impl Queue {
     pub(super) fn forget_consumers(&mut self) {
         for (id, consumer) in std::mem::take(&mut self.consumers) {
             for Unsettled { message, .. } in consumer.unacked.iter() {
-                self.ready.put_back(Held { redelivered: true, ..message });
+                self.ready.put_back(MessageRecord { redelivered: true, ..message });
                 self.ready.settled(&message, self.taker(&id));
             }
         }
@@ -372,9 +372,9 @@ impl Queue {
         consumers.for_each(|consumer| consumer.begin_incarnation(counter));
     }
 
-    /// See [`Arrivals::go_back`].
-    pub(super) fn forget_later_arrivals(&mut self, incarnations: &BTreeMap<GroupId, u32>) {
-        self.arrivals.go_back(incarnations);
+    /// See [`ReceivedDeadLetters::rewind`].
+    pub(super) fn forget_later_arrivals(&mut self, incarnations: &BTreeMap<RaftGroupId, u32>) {
+        self.arrivals.rewind(incarnations);
     }
 
     /// For each ready or unsettled message, the index of the log entry that published it. The index is repeated if
@@ -387,7 +387,7 @@ impl Queue {
     /// Removes the messages whose contents were in lost log entries, including unsettled messages. Returns the index of
     /// the log entry of each message.
     pub(super) fn lose(&mut self, is_lost_at: &dyn Fn(MessageRef) -> bool) -> Vec<u64> {
-        let is_lost = |message: &Held| is_lost_at(message.at);
+        let is_lost = |message: &MessageRecord| is_lost_at(message.at);
         let is_lost_entry = |index| is_lost_at(MessageRef { index, sub: 0 });
         let mut lost: Vec<u64> = self.ready.iter().filter(is_lost).map(|message| message.at.index).collect();
         if !lost.is_empty() {
@@ -400,7 +400,7 @@ impl Queue {
         let out: Vec<(ConsumerId, Vec<u64>)> = self.consumers.iter().map(is_out).collect();
         for (id, numbers) in out.into_iter().filter(|(_, numbers)| !numbers.is_empty()) {
             let taken = numbers.iter().filter_map(|number| self.take_unacked(&id, &Span::one(*number)));
-            for message in taken.collect::<Vec<Held>>() {
+            for message in taken.collect::<Vec<MessageRecord>>() {
                 self.ready.settled(&message, self.taker(&id));
                 lost.push(message.at.index);
             }
@@ -437,7 +437,7 @@ impl Queue {
     }
 
     /// Deletes the queue and cancels its consumers. Adds the index of the log entry of each message to `gone`.
-    pub(super) fn dissolve(mut self, gone: &mut Vec<u64>, effects: &mut Vec<QueueEffect>) {
+    pub(super) fn delete(mut self, gone: &mut Vec<u64>, effects: &mut Vec<QueueEffect>) {
         self.purge(gone);
         if let Some(stream) = &self.stream {
             let (queue, reason) = (self.id, CancelReason::QueueDeleted);
@@ -462,7 +462,7 @@ impl Queue {
         if self.ready.has_overdue(now_ms) {
             return; // Overdue messages must leave first, and one entry removes only a limited number.
         }
-        if self.is_steered() {
+        if self.has_special_dispatch() {
             self.dispatch_to_movers(now_ms, effects);
             if self.paused_since_ms.is_some() {
                 return;
@@ -483,7 +483,7 @@ impl Queue {
             };
             invariant!(consumer.place.is_taken(), "a consumer in the rotation knows its slot");
             consumer.place = RotationSlot::default();
-            if !consumer.has_room() {
+            if !consumer.has_capacity() {
                 continue;
             }
             let Some(message) = self.ready.pop() else {
@@ -491,7 +491,7 @@ impl Queue {
                 break;
             };
             let number = consumer.take(message, delivered_ms);
-            if consumer.has_room() {
+            if consumer.has_capacity() {
                 consumer.place = self.rotation.push(consumer.priority, id);
             }
             self.count_unacked(&message, now_ms);
@@ -500,16 +500,16 @@ impl Queue {
         self.rotation.tidy();
     }
 
-    pub(super) fn has_room(&self, id: &ConsumerId) -> bool {
-        self.consumers.get(id).is_some_and(Consumer::has_room)
+    pub(super) fn has_capacity(&self, id: &ConsumerId) -> bool {
+        self.consumers.get(id).is_some_and(Consumer::has_capacity)
     }
 
     /// The consumer whose turn it is. It keeps its place until it gets a message.
-    pub(super) fn next_with_room(&mut self) -> Option<ConsumerId> {
+    pub(super) fn next_with_capacity(&mut self) -> Option<ConsumerId> {
         loop {
             let (_, id) = self.rotation.first()?;
             let consumer = self.consumers.get_mut(&id)?;
-            if consumer.has_room() {
+            if consumer.has_capacity() {
                 return Some(id);
             }
             consumer.place = RotationSlot::default();
@@ -518,7 +518,7 @@ impl Queue {
     }
 
     /// Delivers a message to a consumer with room, whether or not it is that one's turn.
-    pub(super) fn hand_to(&mut self, id: ConsumerId, message: Held, now_ms: u64) -> Option<QueueEffect> {
+    pub(super) fn deliver_to(&mut self, id: ConsumerId, message: MessageRecord, now_ms: u64) -> Option<QueueEffect> {
         let delivered_ms = self.time_to_record(now_ms);
         let consumer = self.consumers.get_mut(&id)?;
         let number = consumer.take(message, delivered_ms);
@@ -528,7 +528,7 @@ impl Queue {
         } else {
             self.rotation.remove(consumer.priority, place);
         }
-        if consumer.has_room() {
+        if consumer.has_capacity() {
             consumer.place = self.rotation.push(consumer.priority, id);
         }
         self.count_unacked(&message, now_ms);
@@ -569,7 +569,7 @@ impl Queue {
         Some((through, deliveries))
     }
 
-    pub(super) fn delivery(&self, consumer: ConsumerId, number: u64, message: &Held) -> Delivery {
+    pub(super) fn delivery(&self, consumer: ConsumerId, number: u64, message: &MessageRecord) -> Delivery {
         Delivery {
             queue: self.id,
             consumer,
@@ -581,7 +581,7 @@ impl Queue {
         }
     }
 
-    pub(super) fn count_unacked(&mut self, message: &Held, now_ms: u64) {
+    pub(super) fn count_unacked(&mut self, message: &MessageRecord, now_ms: u64) {
         invariant!(message.ready_ms == 0 || !self.movers.is_empty(), "a message is not delivered during its backoff");
         self.delivered(message.redelivered, now_ms);
         self.unacked += 1;
@@ -595,7 +595,7 @@ impl Queue {
 
     /// Adds a consumer to the rotation if it has room and no place there yet.
     fn offer(&mut self, id: ConsumerId) {
-        let waits = |consumer: &&mut Consumer| !consumer.place.is_taken() && consumer.has_room();
+        let waits = |consumer: &&mut Consumer| !consumer.place.is_taken() && consumer.has_capacity();
         if let Some(consumer) = self.consumers.get_mut(&id).filter(waits) {
             consumer.place = self.rotation.push(consumer.priority, id);
         }

@@ -1,29 +1,29 @@
 //! Routing: finds the queues for an exchange and routing key.
 
-mod downstream;
+mod binding_targets;
+mod federation_upstream;
+mod hash_exchanges;
 mod headers;
-mod one_of;
-mod targets;
 mod topic;
 
-pub(crate) use downstream::MAX_HOPS;
-pub(crate) use one_of::weight;
-pub(crate) use targets::Target;
+pub(crate) use binding_targets::Target;
+pub(crate) use federation_upstream::MAX_HOPS;
+pub(crate) use hash_exchanges::weight;
 
 use crate::arguments::Arguments;
 use crate::ids::QueueId;
 use crate::meta::{Binding, Destination, ExchangeInfo, ExchangeKind, QueueOperation, Refusal, Vhost, queue_names};
 use crate::planted_bug;
 use crate::version::MachineVersion;
+use binding_targets::Targets;
 use bytes::Bytes;
-use downstream::{Downstream, gets_copies};
-use one_of::OneOf;
+use federation_upstream::{Downstream, gets_copies};
+use hash_exchanges::OneOf;
 use std::collections::{BTreeMap, BTreeSet};
-use targets::Targets;
 use topic::TopicTrie;
 
 /// The longest delay: ten years.
-pub(crate) const MOST_DELAY_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
+pub(crate) const MAX_DELAY_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 /// The routes of all virtual hosts. They are derived from the metadata and updated with them, so that a publish needs
 /// only a look-up by exchange and key.

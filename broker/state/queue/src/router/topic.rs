@@ -2,7 +2,7 @@
 //! number of words (AMQP 0-9-1 §3.1.3.3).
 
 use super::Targets;
-use super::targets::Target;
+use super::binding_targets::Target;
 use std::collections::BTreeMap;
 
 const STAR: &[u8] = b"*";

@@ -9,7 +9,7 @@ fn put_user(name: &str) -> MetaCommand {
 
 /// The machine after these commands and a snapshot; `None` if it rejects one.
 fn after(mut meta: MetaMachine, commands: impl IntoIterator<Item = MetaCommand>) -> Option<MetaMachine> {
-    commands.into_iter().try_for_each(|command| meta.try_out(command)).ok()?;
+    commands.into_iter().try_for_each(|command| meta.apply_unlogged(command)).ok()?;
     Some(MetaMachine::restore(&meta.snapshot()).expect("its own snapshot"))
 }
 

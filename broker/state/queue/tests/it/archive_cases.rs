@@ -2,14 +2,14 @@
 
 use crate::support::*;
 use holdfast_queue::Machine;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::HandOverStage::{self, *};
 use holdfast_queue::meta::{
     ArchiveCommand, ArchiveRecord, MetaCommand, MetaMachine, NewMember, Promotion, Restoration, Superseded,
 };
 
 fn cluster() -> Group<MetaMachine> {
-    founded_in(MetaMachine::new(), 1, 1, |n| NewMember { name: format!("m{n}"), ..NewMember::default() })
+    bootstrapped_in(MetaMachine::new(), 1, 1, |n| NewMember { name: format!("m{n}"), ..NewMember::default() })
 }
 
 fn run(group: &mut Group<MetaMachine>, command: ArchiveCommand) {
@@ -74,7 +74,7 @@ fn late_commands_do_not_move_a_hand_over_and_nothing_undoes_a_claim() {
 }
 
 #[test]
-fn a_cluster_that_is_founded_from_the_archive_has_no_record_of_it() {
+fn a_cluster_that_is_bootstrapped_from_the_archive_has_no_record_of_it() {
     let mut group = cluster();
     let format = group.machine.snapshot()[0];
     for command in [ArchiveCommand::Write { url: "a".into(), token: 1, found: 0 }, hand_over("1"), supersede(false)] {
@@ -82,14 +82,14 @@ fn a_cluster_that_is_founded_from_the_archive_has_no_record_of_it() {
     }
     let restoration = Restoration {
         cluster_id: "new".into(),
-        groups: [(GroupId::META, 9)].into(),
+        groups: [(RaftGroupId::META, 9)].into(),
         is_successor: true,
         ..Default::default()
     };
     // Later versions record the cluster's ancestors, in a newer format.
     let mut released = group.machine.clone().of_version(holdfast_queue::MachineVersion(10));
-    released.refound(&restoration).unwrap();
+    released.rebootstrap(&restoration).unwrap();
     assert_eq!((released.archive(), released.snapshot()[0]), (&ArchiveRecord::default(), format));
-    group.machine.refound(&restoration).unwrap();
+    group.machine.rebootstrap(&restoration).unwrap();
     assert_eq!(group.machine.archive(), &ArchiveRecord::default());
 }

@@ -2,9 +2,9 @@
 
 use crate::support::*;
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::{BootId, GroupId, MemberId, ReplicaId, SessionId};
+use holdfast_queue::ids::{BootId, MemberId, RaftGroupId, ReplicaId, SessionId};
 use holdfast_queue::meta::{
-    ApplyTo, DiskUsage, GroupInfo, MetaCommand, MetaMachine, NewMember, NewPolicy, PolicyKind, Relocation,
+    ApplyTo, DiskUsage, MetaCommand, MetaMachine, NewMember, NewPolicy, PolicyKind, RaftGroupMetadata, Relocation,
 };
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ fn member(n: u64, zone: char) -> NewMember {
 /// A cluster with members 1, 2, … in these zones.
 pub fn cluster(zones: &str) -> Group<MetaMachine> {
     let zone = |n: u64| zones.chars().nth(n as usize - 1).expect("a zone");
-    founded(zones.len() as u64, 3, |n| member(n, zone(n)))
+    bootstrapped(zones.len() as u64, 3, |n| member(n, zone(n)))
 }
 
 pub fn join(group: &mut Group<MetaMachine>, n: u64, zone: char) {
@@ -49,8 +49,8 @@ fn lead_in_zones(group: &mut Group<MetaMachine>, zones: &str) {
     group.lead(MetaCommand::PutPolicy { kind: PolicyKind::User, vhost: "/".into(), name: "p".into(), policy });
 }
 
-pub fn queue_groups(group: &Group<MetaMachine>) -> Vec<(GroupId, GroupInfo)> {
-    group.machine.groups().filter(|(id, _)| *id != GroupId::META).map(|(id, info)| (id, info.clone())).collect()
+pub fn queue_groups(group: &Group<MetaMachine>) -> Vec<(RaftGroupId, RaftGroupMetadata)> {
+    group.machine.groups().filter(|(id, _)| *id != RaftGroupId::META).map(|(id, info)| (id, info.clone())).collect()
 }
 
 /// Records that every group has the replicas that it should have.
@@ -85,11 +85,16 @@ fn rest(group: &mut Group<MetaMachine>) -> Vec<Relocation> {
 }
 
 /// Moves one leadership at a time until none is left to move, and returns all moves.
-fn even_leaders_out(group: &mut Group<MetaMachine>, may_lead: &dyn Fn(GroupId, MemberId) -> bool) -> Vec<Relocation> {
+fn even_leaders_out(
+    group: &mut Group<MetaMachine>,
+    may_lead: &dyn Fn(RaftGroupId, MemberId) -> bool,
+) -> Vec<Relocation> {
     let squares = |group: &Group<MetaMachine>| leaders(group).values().map(|led| led * led).sum::<usize>();
     let mut all = Vec::new();
-    while let Some(next) =
-        group.machine.next_lead(may_lead, &DiskUsage::default()).expect("every member is there and every group settled")
+    while let Some(next) = group
+        .machine
+        .next_leader_move(may_lead, &DiskUsage::default())
+        .expect("every member is there and every group settled")
     {
         let before = squares(group);
         relocate(group, &next);
@@ -106,7 +111,7 @@ fn leaders(group: &Group<MetaMachine>) -> BTreeMap<u64, usize> {
     counts(group, |info| vec![info.target.preferred_leader])
 }
 
-fn counts(group: &Group<MetaMachine>, of: impl Fn(&GroupInfo) -> Vec<MemberId>) -> BTreeMap<u64, usize> {
+fn counts(group: &Group<MetaMachine>, of: impl Fn(&RaftGroupMetadata) -> Vec<MemberId>) -> BTreeMap<u64, usize> {
     let mut counts: BTreeMap<u64, usize> = group.machine.members().map(|(id, _)| (id.0, 0)).collect();
     for (_, info) in queue_groups(group) {
         of(&info).into_iter().for_each(|member| *counts.entry(member.0).or_default() += 1);
@@ -114,7 +119,7 @@ fn counts(group: &Group<MetaMachine>, of: impl Fn(&GroupInfo) -> Vec<MemberId>) 
     counts
 }
 
-pub fn voters(info: &GroupInfo) -> Vec<MemberId> {
+pub fn voters(info: &RaftGroupMetadata) -> Vec<MemberId> {
     info.voters.iter().map(|voter: &ReplicaId| voter.member).collect()
 }
 
@@ -212,7 +217,8 @@ fn leaders_are_balanced_over_all_members_that_can_lead() {
     assert_eq!(even_leaders_out(&mut group, &anybody).len(), 10);
     assert_eq!(leaders(&group), [(1, 10), (2, 10), (3, 10)].into());
     group.lead(MetaCommand::BootEnded { boot: BootId(200) });
-    let why = group.machine.next_lead(&anybody, &DiskUsage::default()).expect_err("a member is missing").to_string();
+    let why =
+        group.machine.next_leader_move(&anybody, &DiskUsage::default()).expect_err("a member is missing").to_string();
     assert!(why.contains("'m2'"), "{why}");
 }
 
@@ -249,17 +255,17 @@ fn leaders_return_to_their_preferred_zone_with_its_member() {
         group.lead(MetaCommand::BootStarted { member: MemberId(back), boot: BootId(back * 100 + 1) });
     }
     assert_eq!(leaders(&group), [(1, 3), (2, 0), (3, 0)].into());
-    let give_all = |group: &mut Group<MetaMachine>, may_lead: &dyn Fn(GroupId, MemberId) -> bool| {
+    let give_all = |group: &mut Group<MetaMachine>, may_lead: &dyn Fn(RaftGroupId, MemberId) -> bool| {
         for _ in 0..3 {
             let next = group
                 .machine
-                .next_lead(may_lead, &DiskUsage::default())
+                .next_leader_move(may_lead, &DiskUsage::default())
                 .expect("every member is there")
                 .expect("one is misplaced");
             assert!(next.why.contains("zone"), "{next:?}");
             relocate(group, &next);
         }
-        assert_eq!(group.machine.next_lead(may_lead, &DiskUsage::default()), Ok(None));
+        assert_eq!(group.machine.next_leader_move(may_lead, &DiskUsage::default()), Ok(None));
     };
     give_all(&mut group, &|_, member| member != MemberId(3));
     assert_eq!(leaders(&group), [(1, 0), (2, 3), (3, 0)].into(), "the second zone, while the first cannot lead");
@@ -268,7 +274,7 @@ fn leaders_return_to_their_preferred_zone_with_its_member() {
 }
 
 /// How many pairs of a group's replicas share a zone; 0 is best.
-fn crowd(group: &Group<MetaMachine>, info: &GroupInfo) -> usize {
+fn crowd(group: &Group<MetaMachine>, info: &RaftGroupMetadata) -> usize {
     let zone = |member: MemberId| group.machine.member(member).map(|info| info.zone.clone());
     let zones: Vec<_> = voters(info).into_iter().map(zone).collect();
     zones.iter().enumerate().map(|(at, zone)| zones[..at].iter().filter(|other| *other == zone).count()).sum()
@@ -301,10 +307,10 @@ proptest! {
             join(&mut group, n, zone.chars().next().expect("one"));
         }
         let members = group.machine.members().count();
-        let lacks_voters = |info: &GroupInfo, declared: i64| info.voters.len() < (declared as usize).min(members);
+        let lacks_voters = |info: &RaftGroupMetadata, declared: i64| info.voters.len() < (declared as usize).min(members);
         let before = queue_groups(&group);
         let lacking = before.iter().zip(&queues).filter(|((_, info), (_, declared, _))| lacks_voters(info, *declared));
-        let short: Vec<GroupId> = lacking.map(|((id, _), _)| *id).collect();
+        let short: Vec<RaftGroupId> = lacking.map(|((id, _), _)| *id).collect();
         let moved = rest(&mut group);
         let total: usize = before.iter().map(|(_, info)| info.voters.len()).sum();
         prop_assert!(moved.len() <= 2 * total, "{} moves of {total} replicas", moved.len());
@@ -342,7 +348,8 @@ fn a_queue_moves_to_its_leaders_preferred_zone_when_it_has_members() {
     settle(&mut group);
     let moved = rest(&mut group);
     assert!(moved[0].why.contains("a policy wants its leader"), "{moved:?}");
-    while let Some(next) = group.machine.next_lead(&|_, _| true, &DiskUsage::default()).expect("every member is there")
+    while let Some(next) =
+        group.machine.next_leader_move(&|_, _| true, &DiskUsage::default()).expect("every member is there")
     {
         relocate(&mut group, &next);
     }

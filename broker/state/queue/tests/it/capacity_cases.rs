@@ -3,7 +3,7 @@
 use crate::balance_cases::{cluster, declare, join, queue_groups, relocate, settle, voters};
 use crate::support::*;
 use holdfast_queue::arguments::Arguments;
-use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_queue::ids::{MemberId, RaftGroupId};
 use holdfast_queue::meta::{DiskUsage, Fit, MetaCommand, MetaMachine, NewSuperStream, Partitions, Relocation, Volume};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,11 +22,11 @@ fn ids(members: &[u64]) -> Vec<MemberId> {
 
 struct World {
     meta: Group<MetaMachine>,
-    sizes: BTreeMap<GroupId, u64>,
+    sizes: BTreeMap<RaftGroupId, u64>,
     /// By member, what other files take.
     foreign: BTreeMap<u64, u64>,
     backlogs_last: bool,
-    peaks: BTreeMap<GroupId, u64>,
+    peaks: BTreeMap<RaftGroupId, u64>,
 }
 
 impl World {
@@ -42,31 +42,31 @@ impl World {
         }
     }
 
-    fn sized(&mut self, size: u64) -> GroupId {
-        let group = GroupId(self.sizes.len() as u64 + 1);
+    fn sized(&mut self, size: u64) -> RaftGroupId {
+        let group = RaftGroupId(self.sizes.len() as u64 + 1);
         self.sizes.insert(group, size);
         group
     }
 
-    fn queue(&mut self, size: u64, replicas: i64) -> GroupId {
+    fn queue(&mut self, size: u64, replicas: i64) -> RaftGroupId {
         declare(&mut self.meta, &format!("q{}", self.sizes.len()), 1, replicas);
         self.sized(size)
     }
 
-    fn queue_on(&mut self, size: u64, members: &[u64]) -> GroupId {
+    fn queue_on(&mut self, size: u64, members: &[u64]) -> RaftGroupId {
         let group = self.queue(size, members.len() as i64);
         self.aim(group, members);
         settle(&mut self.meta);
         group
     }
 
-    fn aim(&mut self, group: GroupId, members: &[u64]) {
+    fn aim(&mut self, group: RaftGroupId, members: &[u64]) {
         let (voters, preferred_leader) = (ids(members), MemberId(members[0]));
         self.meta.lead(MetaCommand::SetTarget { group, voters, learners: Vec::new(), preferred_leader });
     }
 
     /// The group's new replicas join as learners.
-    fn begin_copy(&mut self, group: GroupId) {
+    fn begin_copy(&mut self, group: RaftGroupId) {
         let info = self.meta.machine.group(group).expect("a group").clone();
         let learners = info.target.replicas().filter(|new| !info.voters.contains(new)).collect();
         self.meta.lead(MetaCommand::SetReplicas {
@@ -77,7 +77,7 @@ impl World {
         });
     }
 
-    fn topic(&mut self, sizes: &[u64]) -> Vec<GroupId> {
+    fn topic(&mut self, sizes: &[u64]) -> Vec<RaftGroupId> {
         let (name, partitions) = (format!("t{}", self.sizes.len()), Partitions::OfTopic { count: sizes.len() as u32 });
         let new = NewSuperStream { vhost: "/".into(), name, partitions, arguments: Arguments::default() };
         self.meta.lead(MetaCommand::CreateSuperStream { new, silent: Vec::new() });
@@ -92,7 +92,7 @@ impl World {
         held
     }
 
-    fn led(&self, groups: &[GroupId]) -> Vec<usize> {
+    fn led(&self, groups: &[RaftGroupId]) -> Vec<usize> {
         let leaders = || groups.iter().filter_map(|id| Some(self.meta.machine.group(*id)?.target.preferred_leader));
         self.meta.machine.members().map(|(member, _)| leaders().filter(|it| *it == member).count()).collect()
     }
@@ -118,7 +118,7 @@ impl World {
         let mut moved = Vec::new();
         for _ in 0..1000 {
             let (usage, machine) = (self.usage(), &self.meta.machine);
-            if let Some(next) = machine.next_lead(&|_, _| true, &usage).expect("calm") {
+            if let Some(next) = machine.next_leader_move(&|_, _| true, &usage).expect("calm") {
                 relocate(&mut self.meta, &next);
                 continue;
             }
@@ -133,7 +133,7 @@ impl World {
         panic!("it does not come to rest: {:?}", moved.last_chunk::<6>());
     }
 
-    fn zones_of(&self, group: GroupId) -> usize {
+    fn zones_of(&self, group: RaftGroupId) -> usize {
         let members = voters(self.meta.machine.group(group).expect("a group"));
         BTreeSet::from_iter(members.iter().filter_map(|it| Some(&self.meta.machine.member(*it)?.zone))).len()
     }
@@ -142,7 +142,7 @@ impl World {
     fn missing(&mut self) -> Vec<(u64, u64)> {
         let plan = self.meta.machine.plan_copies(&self.usage());
         for Relocation { group, from, to, .. } in plan.redirects {
-            self.meta.machine.try_out(MetaCommand::Redirect { group, from, to }).expect("a valid redirect");
+            self.meta.machine.apply_unlogged(MetaCommand::Redirect { group, from, to }).expect("a valid redirect");
         }
         plan.missing_bytes.iter().map(|(member, bytes)| (member.0, bytes / MIB)).collect()
     }
@@ -159,7 +159,7 @@ fn new_members_get_half_of_a_topic_and_of_its_leaders_despite_many_empty_queues(
     assert_eq!(world.rest().len(), 18, "none moves twice");
     assert_eq!(world.held(), [300; 6]);
     assert!(world.led(&topic).iter().all(|led| (1..=3).contains(led)), "{:?}", world.led(&topic));
-    assert_eq!((world.meta.machine.unbalanced_bytes(&world.usage()), world.meta.machine.most_replicas()), (0, 26));
+    assert_eq!((world.meta.machine.unbalanced_bytes(&world.usage()), world.meta.machine.max_replicas()), (0, 26));
 }
 
 #[test]
@@ -350,7 +350,9 @@ fn a_copy_needs_reports_and_space_beside_the_running_ones() {
     assert_eq!(world.missing(), []);
     settle(&mut world.meta);
     assert_eq!(world.held(), [600, 0], "both moves are cancelled");
-    assert!(world.meta.machine.try_out(MetaCommand::Redirect { group: next, from: MemberId(1), to: TO }).is_err());
+    assert!(
+        world.meta.machine.apply_unlogged(MetaCommand::Redirect { group: next, from: MemberId(1), to: TO }).is_err()
+    );
 }
 
 proptest! {

@@ -14,7 +14,7 @@ const SESSION: SessionId = SessionId { boot: HOME, conn: 1 };
 fn cluster(version: MachineVersion) -> Group<MetaMachine> {
     let member =
         |n: u64| NewMember { uuid: n.to_string(), name: format!("m{n}"), boot: Some(HOME), ..NewMember::default() };
-    founded_in(MetaMachine::new().of_version(version), 1, 1, member)
+    bootstrapped_in(MetaMachine::new().of_version(version), 1, 1, member)
 }
 
 /// Sends a command. Returns `ok`, or the code and text of the refusal.

@@ -86,7 +86,7 @@ fn a_multiplier_makes_the_pauses_grow_exponentially() {
 
 #[test]
 fn time_limits_that_began_adrift_are_postponed_by_the_jump_to_the_agreed_time() {
-    let adrift = |time_ms| Stamp::Adrift(time_ms).to_bits();
+    let adrift = |time_ms| Stamp::NoClusterTime(time_ms).to_bits();
     let ready = |group: &Queue| group.machine.stats(QUEUE).expect("a queue").ready;
     let retry = Some(Retry { min_ms: 100, max_ms: 100, multiplier: None });
     let mut group = queue_with(QueueLimits { message_ttl_ms: Some(1_000), retry, ..QueueLimits::default() });
@@ -144,7 +144,7 @@ fn a_duplicate_is_accepted_again_when_its_message_is_gone() {
 }
 
 fn cluster() -> Group<MetaMachine> {
-    founded(1, 1, |n| NewMember {
+    bootstrapped(1, 1, |n| NewMember {
         uuid: format!("u{n}"),
         name: format!("m{n}"),
         boot: Some(BootId(n)),
@@ -257,7 +257,7 @@ fn topic_permissions_and_vhost_limits_are_enforced() {
 #[test]
 fn lookahead_patterns_are_refused_until_all_members_support_them() {
     let machine = MetaMachine::new().of_version(MachineVersion::OLDEST);
-    let mut group = founded_in(machine, 1, 1, |n| NewMember { name: format!("m{n}"), ..NewMember::default() });
+    let mut group = bootstrapped_in(machine, 1, 1, |n| NewMember { name: format!("m{n}"), ..NewMember::default() });
     let user = holdfast_queue::meta::NewUser { name: "ann".into(), ..Default::default() };
     ask(&mut group, MetaCommand::PutUser { user });
     let all = || ".*".to_owned();

@@ -17,7 +17,7 @@ const TYPE: &str = "x-federation-upstream";
 
 fn cluster(version: MachineVersion) -> Group<MetaMachine> {
     let first = |_| NewMember { uuid: "one".into(), boot: Some(SESSION.boot), ..NewMember::default() };
-    founded_in(MetaMachine::new().of_version(version), 1, 1, first)
+    bootstrapped_in(MetaMachine::new().of_version(version), 1, 1, first)
 }
 
 /// The text of the refusal; empty if there is none.

@@ -8,7 +8,7 @@ use holdfast_queue::meta::{MetaCommand, MetaEffect, MetaMachine, MetaReply, NewM
 const GATEWAY: BootId = BootId(1);
 
 fn cluster() -> Group<MetaMachine> {
-    founded(1, 1, |n| NewMember { name: format!("m{n}"), boot: Some(GATEWAY), ..NewMember::default() })
+    bootstrapped(1, 1, |n| NewMember { name: format!("m{n}"), boot: Some(GATEWAY), ..NewMember::default() })
 }
 
 /// Sets a parameter. Returns the text of the refusal, or an empty text.

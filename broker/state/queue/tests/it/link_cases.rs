@@ -1,10 +1,10 @@
 //! The parameters of shovels and federation: revisions, pauses, limits, and what restores make of them.
 
 use crate::support::*;
-use holdfast_queue::ids::{BootId, GroupId, MemberId, SessionId};
+use holdfast_queue::ids::{BootId, MemberId, RaftGroupId, SessionId};
 use holdfast_queue::meta::{
     Author, Binding, Component, Destination, LinkCommand, LinkParameter, MetaCommand, MetaEffect, MetaMachine,
-    MetaReply, NewMember, ParameterName, Pause, Reborn, Recovery, Restoration, Vhost,
+    MetaReply, NewMember, ParameterName, Pause, RecoveredIncarnation, Recovery, Restoration, Vhost,
 };
 use holdfast_queue::{Machine, MachineVersion};
 
@@ -12,7 +12,7 @@ const GATEWAY: BootId = BootId(1);
 type Meta = Group<MetaMachine>;
 
 fn cluster_in(machine: MetaMachine) -> Meta {
-    let mut group = founded_in(machine, 1, 1, |_| NewMember { boot: Some(GATEWAY), ..NewMember::default() });
+    let mut group = bootstrapped_in(machine, 1, 1, |_| NewMember { boot: Some(GATEWAY), ..NewMember::default() });
     group.lead(MetaCommand::PutVhost { name: "/".into() });
     group
 }
@@ -111,9 +111,9 @@ fn a_restore_pauses_links_and_new_ones_but_a_promotion_or_a_recovery_does_not() 
         [(true, None), (false, Some(LinkCommand::ResumeRestored)), (false, Some(LinkCommand::Resume { only: None }))]
     {
         let mut group = before();
-        let groups = [(GroupId::META, 9)].into();
+        let groups = [(RaftGroupId::META, 9)].into();
         let wanted = Restoration { cluster_id: "new".into(), groups, is_successor, ..Restoration::default() };
-        group.machine.refound(&wanted).unwrap();
+        group.machine.rebootstrap(&wanted).unwrap();
         group.reload();
         run(&mut group, put(shovel("c"), "1", None));
         let paused = restore.filter(|_| !is_successor);
@@ -128,7 +128,11 @@ fn a_restore_pauses_links_and_new_ones_but_a_promotion_or_a_recovery_does_not() 
         assert_eq!((pauses(&group), group.machine.links_paused_by_restore()), (vec![None, by_hand, None, None], false));
     }
     let mut group = before();
-    let groups = [(GroupId::META, Reborn { member: MemberId(1), index: 9, ..Reborn::default() })].into();
+    let groups = [(
+        RaftGroupId::META,
+        RecoveredIncarnation { member: MemberId(1), index: 9, ..RecoveredIncarnation::default() },
+    )]
+    .into();
     group.machine.recover(&Recovery { epoch: 2, members: [MemberId(1)].into(), groups, ..Recovery::default() });
     assert_eq!(pauses(&group), [None, hand]);
 }
@@ -183,8 +187,8 @@ fn an_older_machine_version_has_no_links_and_keeps_its_snapshot_format() {
     let format = group.machine.snapshot()[0];
     assert!(refusal(&mut group, put(shovel("s"), "1", None)).contains("until all members run"));
     let wanted =
-        Restoration { cluster_id: "new".into(), groups: [(GroupId::META, 9)].into(), ..Restoration::default() };
-    group.machine.refound(&wanted).unwrap();
+        Restoration { cluster_id: "new".into(), groups: [(RaftGroupId::META, 9)].into(), ..Restoration::default() };
+    group.machine.rebootstrap(&wanted).unwrap();
     assert_eq!([group.machine.snapshot()[0], cluster().machine.snapshot()[0]], [format; 2]);
 }
 
@@ -193,8 +197,11 @@ fn links_begin_paused_in_a_cluster_that_was_restored_before_it_could_have_any() 
     for is_restored in [false, true] {
         let mut group = cluster_in(MetaMachine::new().of_version(MachineVersion::MANAGEMENT));
         if is_restored {
-            let groups = [(GroupId::META, 9)].into();
-            group.machine.refound(&Restoration { cluster_id: "new".into(), groups, ..Restoration::default() }).unwrap();
+            let groups = [(RaftGroupId::META, 9)].into();
+            group
+                .machine
+                .rebootstrap(&Restoration { cluster_id: "new".into(), groups, ..Restoration::default() })
+                .unwrap();
         }
         group.lead(MetaCommand::RaiseVersion { version: MachineVersion::LINKS });
         run(&mut group, put(shovel("s"), "1", None));
@@ -246,7 +253,8 @@ fn a_shovel_keeps_its_creation_until_it_is_deleted() {
 #[test]
 fn clusters_with_the_same_history_give_a_shovel_different_ids() {
     let [one, other] = ["one", "other"].map(|disk| {
-        let mut group = founded_in(MetaMachine::new(), 1, 1, |_| NewMember { uuid: disk.into(), ..<_>::default() });
+        let mut group =
+            bootstrapped_in(MetaMachine::new(), 1, 1, |_| NewMember { uuid: disk.into(), ..<_>::default() });
         run(&mut group, put(shovel("s"), "1", None));
         group.machine.link_parameter("/", Component::Shovel, "s").unwrap().creation
     });

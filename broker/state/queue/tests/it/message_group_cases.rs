@@ -35,17 +35,17 @@ impl Shop {
         Shop { group, twin, now_ms: 1_000, stamp: Stamp::Agreed, payloads: vec![Bytes::new()], out: BTreeMap::new() }
     }
 
-    fn grouped(by: GroupBy, most_unacked: u16, limits: QueueLimits) -> Shop {
+    fn grouped(by: GroupBy, max_unacked: u16, limits: QueueLimits) -> Shop {
         let mut shop = Shop::plain(MachineVersion::NEWEST);
         let settings = QueueSettings { dead_letters: true, delivery_limit: Some(2), auto_delete: false };
-        let grouped = QueueCommand::GroupMessages { queue: QUEUE, grouping: Grouping { by, most_unacked } };
+        let grouped = QueueCommand::GroupMessages { queue: QUEUE, grouping: Grouping { by, max_unacked } };
         shop.run([QueueCommand::Configure { queue: QUEUE, settings, limits }, grouped]);
         assert!(shop.group.machine.grouping(QUEUE).is_some());
         shop
     }
 
-    fn new(most_unacked: u16, limits: QueueLimits) -> Shop {
-        Shop::grouped(GroupBy::RoutingKey, most_unacked, limits)
+    fn new(max_unacked: u16, limits: QueueLimits) -> Shop {
+        Shop::grouped(GroupBy::RoutingKey, max_unacked, limits)
     }
 
     fn body(&self, at: MessageRef) -> String {
@@ -288,7 +288,7 @@ fn the_name_of_a_group() {
 fn unacknowledged_messages_are_paged_by_the_time_of_their_delivery() {
     let mut shop = Shop::plain(MachineVersion(10));
     shop.run([subscribe(worker(2), 0), publish("old")]);
-    shop.run([QueueCommand::RaiseVersion { version: MachineVersion::STEERING }, subscribe(worker(1), 0)]);
+    shop.run([QueueCommand::RaiseVersion { version: MachineVersion::MESSAGE_OPERATIONS }, subscribe(worker(1), 0)]);
     for _ in 0..3 {
         shop.now_ms += 10;
         shop.run(vec![publish("m"); 500]);
@@ -348,16 +348,16 @@ proptest! {
     /// The machine's invariants, which are checked after each entry, include order and exclusiveness.
     #[test]
     fn no_mix_of_features_breaks_or_strands_a_group(
-        most_unacked in 1..4u16,
+        max_unacked in 1..4u16,
         has_retry: bool,
         max_length in prop::option::of(3..9u64),
         steps in prop::collection::vec((0..24u8, 0..60usize), 1..80),
     ) {
         let limits = QueueLimits { retry: RETRY.filter(|_| has_retry), max_length, max_priority: 1, ..QueueLimits::default() };
-        let mut shop = Shop::new(most_unacked, limits);
+        let mut shop = Shop::new(max_unacked, limits);
         for (number, (step, pick)) in (1..).zip(steps) {
             let some = shop.out.iter().cycle().nth(pick).map(|(body, delivery)| (body.clone(), delivery.consumer));
-            shop.stamp = if pick % 7 == 0 { Stamp::Adrift } else { Stamp::Agreed };
+            shop.stamp = if pick % 7 == 0 { Stamp::NoClusterTime } else { Stamp::Agreed };
             match (step, some) {
                 (0..6, Some((body, _))) => shop.settle(&body, [Ack, Requeue, Requeue, Reject, Return][pick % 5]),
                 (6, Some((_, consumer))) => shop.run([leave(consumer.number)]),
@@ -373,7 +373,7 @@ proptest! {
             };
         }
         let Shop { mut group, now_ms, .. } = shop;
-        group.machine.go_on_without(group.index / 2);
+        group.machine.continue_without(group.index / 2);
         group.machine.check_invariants().expect("consistent after a loss");
         group.machine.forget_gateways();
         for round in 1..=90 {

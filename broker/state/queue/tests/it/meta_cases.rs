@@ -3,7 +3,7 @@
 use crate::support::*;
 use bytes::Bytes;
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::{BootId, GroupId, MemberId, QueueId, ReplicaId, SessionId};
+use holdfast_queue::ids::{BootId, MemberId, QueueId, RaftGroupId, ReplicaId, SessionId};
 use holdfast_queue::meta::{
     Binding, Change, Destination, ExpectedMember, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember,
     NewPolicy, NewUser, Permission, Placement, PolicyKind, queue_settings,
@@ -102,15 +102,15 @@ fn declared(group: &mut Group<MetaMachine>, declare: Declare) -> QueueId {
     }
 }
 
-fn group_of(group: &Group<MetaMachine>, queue: QueueId) -> GroupId {
+fn group_of(group: &Group<MetaMachine>, queue: QueueId) -> RaftGroupId {
     match group.machine.queue(queue).expect("a queue").placement {
         Placement::Replicated { group } => group,
         Placement::Transient { .. } => panic!("transient"),
     }
 }
 
-fn founders(members: &[u64]) -> Vec<ReplicaId> {
-    members.iter().map(|member| ReplicaId::founder(MemberId(*member))).collect()
+fn initial_voters(members: &[u64]) -> Vec<ReplicaId> {
+    members.iter().map(|member| ReplicaId::initial_voter(MemberId(*member))).collect()
 }
 
 fn changes(effects: &[MetaEffect]) -> Vec<Change> {
@@ -193,7 +193,7 @@ fn a_queue_is_led_by_the_declaring_member_and_spread_over_zones() {
     let queue = declared(&mut group, declare);
     let info = group.machine.group(group_of(&group, queue)).expect("a group");
     assert_eq!((info.target.preferred_leader, info.first_leader), (MemberId(4), MemberId(4)));
-    assert_eq!(info.voters, founders(&[2, 3, 4]));
+    assert_eq!(info.voters, initial_voters(&[2, 3, 4]));
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn replicas_and_leaders_of_new_queues_are_balanced() {
         let declare = Declare { session: SessionId::default(), ..durable(name) };
         declared(&mut group, declare);
     }
-    let groups = || group.machine.groups().filter(|(id, _)| *id != GroupId::META).map(|(_, info)| info);
+    let groups = || group.machine.groups().filter(|(id, _)| *id != RaftGroupId::META).map(|(_, info)| info);
     assert!(groups().all(|info| info.voters.len() == 3));
     for n in (1..=5).map(MemberId) {
         assert_eq!(groups().filter(|info| info.target.preferred_leader == n).count(), 2, "leaders on {n}");
@@ -218,12 +218,12 @@ fn stopped_members_get_replicas_only_if_too_few_others_run() {
     let mut group = cluster(3);
     group.lead(MetaCommand::BootEnded { boot: boot(2) });
     let queue = declared(&mut group, durable("q"));
-    assert_eq!(group.machine.group(group_of(&group, queue)).expect("a group").voters, founders(&[1, 2, 3]));
+    assert_eq!(group.machine.group(group_of(&group, queue)).expect("a group").voters, initial_voters(&[1, 2, 3]));
     let mut group = cluster(5);
     group.lead(MetaCommand::BootEnded { boot: boot(2) });
     group.lead(MetaCommand::BootEnded { boot: boot(3) });
     let queue = declared(&mut group, durable("q"));
-    assert_eq!(group.machine.group(group_of(&group, queue)).expect("a group").voters, founders(&[1, 4, 5]));
+    assert_eq!(group.machine.group(group_of(&group, queue)).expect("a group").voters, initial_voters(&[1, 4, 5]));
 }
 
 #[test]
@@ -294,7 +294,7 @@ fn invalid_queue_arguments_are_refused() {
 
 #[test]
 fn unsupported_queue_arguments_are_refused() {
-    let mut group = founded_in(MetaMachine::new().of_version(MachineVersion::OLDEST), 1, 1, member);
+    let mut group = bootstrapped_in(MetaMachine::new().of_version(MachineVersion::OLDEST), 1, 1, member);
     let cases = [("x-delayed-retry-type", Value::string("all")), ("x-deduplication-header", Value::string("id"))];
     for (name, value) in cases {
         let text = format!(
@@ -322,7 +322,7 @@ fn unsupported_queue_arguments_are_refused() {
 #[test]
 fn queue_limits_are_refused_until_all_members_support_them() {
     for version in [MachineVersion::OLDEST, MachineVersion::QUEUE_LIMITS] {
-        let mut group = founded_in(MetaMachine::new().of_version(version), 1, 1, member);
+        let mut group = bootstrapped_in(MetaMachine::new().of_version(version), 1, 1, member);
         let cases = [
             ("x-message-ttl", Value::I32(100)),
             ("x-expires", Value::I32(200)),
@@ -385,7 +385,7 @@ fn the_retry_multiplier_comes_from_arguments_and_policies_once_all_members_know_
     for (version, wanted) in
         [(MachineVersion::QUEUE_LIMITS, [None, None]), (MachineVersion::NEWEST, [Some(2), Some(3)])]
     {
-        let mut group = founded_in(MetaMachine::new().of_version(version), 1, 1, member);
+        let mut group = bootstrapped_in(MetaMachine::new().of_version(version), 1, 1, member);
         let retrying = |name, multiplier: Option<Value>| {
             let mut arguments = Arguments::from([
                 ("x-delayed-retry-type", Value::string("all")),

@@ -4,9 +4,9 @@ use crate::support::*;
 use bytes::Bytes;
 use holdfast_queue::codec::{Codec, Message};
 use holdfast_queue::ids::{MessageRef, QueueId, SessionId};
-use holdfast_queue::meta::mqtt::{ClientId, RETAINED_QUEUE, SessionCommand, Will};
+use holdfast_queue::meta::mqtt_sessions::{ClientId, RETAINED_QUEUE, SessionCommand, Will};
 use holdfast_queue::meta::{MetaCommand, MetaMachine, NewMember, NewUser};
-use holdfast_queue::queue::mqtt::{ExchangeId, Mark, MqttRequest, Opening, PacketId, Search};
+use holdfast_queue::queue::mqtt::{MqttRequest, Opening, PacketId, Qos2ExchangeId, Qos2Mark, Search};
 use holdfast_queue::queue::{QueueCommand, QueueLimits, QueueMachine};
 use holdfast_queue::{Machine, MachineVersion};
 use std::fmt::Debug;
@@ -57,7 +57,7 @@ fn retained_queue() -> String {
 
 fn metadata(version: u32, user: Option<&str>) -> String {
     let member = |_| NewMember { name: "m".into(), uuid: "u".into(), ..NewMember::default() };
-    let mut group = founded_in(MetaMachine::new().of_version(MachineVersion(version)), 1, 1, member);
+    let mut group = bootstrapped_in(MetaMachine::new().of_version(MachineVersion(version)), 1, 1, member);
     group.lead(MetaCommand::PutVhost { name: "v".into() });
     group.lead(MetaCommand::PutUser { user: NewUser { name: "ann".into(), ..NewUser::default() } });
     let claim = |retain| {
@@ -94,9 +94,9 @@ fn mqtt_records_of_version_10_keep_their_bytes() {
 
 #[test]
 fn mqtt_records_of_version_11_keep_their_bytes() {
-    let exchange = ExchangeId { run: 0x0102_0304, number: 6 };
+    let exchange = Qos2ExchangeId { run: 0x0102_0304, number: 6 };
     let steps = vec![PacketId::Opened { id: 300, opening: Opening { exchange, digest: 0x0a0b_0c0d } }];
-    let mark = Mark { session: QueueId(9), exchange, done_below: 4 }.into();
+    let mark = Qos2Mark { session: QueueId(9), exchange, done_below: 4 }.into();
     let publish = QueueCommand::PublishOnce { queue: QUEUE, mark, is_request: true, message: message() };
     let written = session_queue(11, steps, publish) + &metadata(11, Some("ann"));
     assert_eq!(written, include_str!("snapshots/mqtt-11.hex"));

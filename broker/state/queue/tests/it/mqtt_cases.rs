@@ -4,7 +4,7 @@ use crate::support::*;
 use holdfast_queue::Machine;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{QueueId, SessionId};
-use holdfast_queue::queue::mqtt::{ExchangeId, MOST_MARKS, Mark, MqttRequest, OfflineLimit, Opening, PacketId};
+use holdfast_queue::queue::mqtt::{MAX_MARKS, MqttRequest, OfflineLimit, Opening, PacketId, Qos2ExchangeId, Qos2Mark};
 use holdfast_queue::queue::{Overflow, QueueCommand, QueueLimits, QueueMachine, QueueReply};
 
 fn queue() -> Group<QueueMachine> {
@@ -14,7 +14,7 @@ fn queue() -> Group<QueueMachine> {
 }
 
 fn once(session: u64, run: u64, number: u64, done_below: u64) -> QueueCommand {
-    let mark = Mark { session: QueueId(session), exchange: ExchangeId { run, number }, done_below }.into();
+    let mark = Qos2Mark { session: QueueId(session), exchange: Qos2ExchangeId { run, number }, done_below }.into();
     QueueCommand::PublishOnce { queue: QUEUE, mark, is_request: true, message: Message::default() }
 }
 
@@ -69,7 +69,7 @@ fn a_recovery_forgets_open_exchanges_and_a_switchover_does_not() {
     for is_switchover in [false, true] {
         let (group, holder) = (&mut queue(), SessionId::default());
         let ask = |request| QueueCommand::Mqtt { queue: QUEUE, request };
-        let opening = Opening { exchange: ExchangeId { run: 1, number: 0 }, digest: 7 };
+        let opening = Opening { exchange: Qos2ExchangeId { run: 1, number: 0 }, digest: 7 };
         let steps = vec![PacketId::Opened { id: 1, opening }, PacketId::Received { id: 1 }];
         group.lead(ask(MqttRequest::Resume { holder }));
         group.lead(ask(MqttRequest::Store { holder, steps: steps.clone() }));
@@ -86,7 +86,7 @@ fn a_recovery_forgets_open_exchanges_and_a_switchover_does_not() {
 fn marks_are_limited_and_one_publisher_displaces_no_other() {
     let group = &mut queue();
     let flood = |group: &mut Group<QueueMachine>, command: fn(u64) -> QueueCommand| {
-        let commands = (0..MOST_MARKS / 8).map(command).chain([QueueCommand::Purge { queue: QUEUE }]).collect();
+        let commands = (0..MAX_MARKS / 8).map(command).chain([QueueCommand::Purge { queue: QUEUE }]).collect();
         group.apply(&[holdfast_queue::codec::Batch { origin: None, commands }]);
     };
     group.lead(once(1, 1, 0, 0));

@@ -5,7 +5,7 @@ use crate::support::*;
 use holdfast_queue::MachineVersion;
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{BootId, ConsumerId, GroupId, Incarnation, MemberId, QueueId, SessionId};
+use holdfast_queue::ids::{BootId, ConsumerId, Incarnation, MemberId, QueueId, RaftGroupId, SessionId};
 use holdfast_queue::meta::{
     ApplyTo, Binding, Destination, ExpectedMember, MetaCommand, MetaMachine, NewMember, NewPolicy, NextIncarnation,
     PolicyKind,
@@ -90,7 +90,7 @@ fn queue_command(dice: &mut Dice, boot: BootId) -> QueueCommand {
         23 if dice.one_in(2) => QueueCommand::SessionClosed { session: here.session },
         23 => QueueCommand::ChannelClosed { channel: here },
         24 => {
-            let (from, number) = (GroupId(5 + dice.below(2)), 1 + dice.below(20));
+            let (from, number) = (RaftGroupId(5 + dice.below(2)), 1 + dice.below(20));
             let first = dice.below(number);
             let stored = Span { first, last: first + dice.below(number - first) };
             QueueCommand::TakeDeadLetter { queue, from, number, stored, message }
@@ -197,7 +197,7 @@ fn change_of_members(dice: &mut Dice) -> MetaCommand {
 
 /// A random change of a group's replicas. Most often, the group reaches its target.
 fn change_of_group(dice: &mut Dice, machine: &MetaMachine) -> MetaCommand {
-    let groups: Vec<GroupId> = machine.groups().map(|(id, _)| id).collect();
+    let groups: Vec<RaftGroupId> = machine.groups().map(|(id, _)| id).collect();
     let group = dice.pick(&groups);
     let Some(info) = machine.group(group) else { return MetaCommand::CancelSynchronise { group } };
     let (target, member) = (info.target.clone(), MemberId(1 + dice.below(6)));

@@ -3,7 +3,7 @@
 use crate::support::*;
 use holdfast_queue::MachineVersion;
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::{BootId, GroupId, MemberId, QueueId, SessionId};
+use holdfast_queue::ids::{BootId, MemberId, QueueId, RaftGroupId, SessionId};
 use holdfast_queue::meta::{
     ApplyTo, Change, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewPolicy, Placement, PolicyKind,
     keys_not_honoured,
@@ -24,7 +24,7 @@ fn member(n: u64) -> NewMember {
 }
 
 fn cluster(members: u64) -> Group<MetaMachine> {
-    founded(members, 3, member)
+    bootstrapped(members, 3, member)
 }
 
 /// Sends a command as a gateway does, and returns the reply.
@@ -84,7 +84,7 @@ fn all() -> Arguments {
     Arguments::from([("ha-mode", Value::string("all"))])
 }
 
-fn group_of(group: &Group<MetaMachine>, queue: QueueId) -> GroupId {
+fn group_of(group: &Group<MetaMachine>, queue: QueueId) -> RaftGroupId {
     match group.machine.queue(queue).expect("declared").placement {
         Placement::Replicated { group } => group,
         Placement::Transient { .. } => panic!("not replicated"),
@@ -502,7 +502,7 @@ fn keys_of_a_later_version_are_refused_until_the_cluster_has_it() {
         let definition = Arguments::from([(key, value), ("max-length", number(5))]);
         let command = || put(kind, "p", policy("", 0, definition.clone()));
         for version in [MachineVersion(7), MachineVersion(8)] {
-            let mut old = founded_in(MetaMachine::new().of_version(version), 3, 3, member);
+            let mut old = bootstrapped_in(MetaMachine::new().of_version(version), 3, 3, member);
             let (_, text) = refusal(&mut old, command());
             assert!(text.contains(key) && !text.contains(", target-group-size"), "{text}");
         }

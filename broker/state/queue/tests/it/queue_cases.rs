@@ -3,7 +3,7 @@
 use crate::support::*;
 use bytes::Bytes;
 use holdfast_queue::codec::{Batch, EntryBuilder, Origin, message_at};
-use holdfast_queue::ids::{BootId, ConsumerId, GroupId, QueueId};
+use holdfast_queue::ids::{BootId, ConsumerId, QueueId, RaftGroupId};
 use holdfast_queue::queue::{
     CancelReason, DeathReason, Outcome, QueueCommand, QueueEffect, QueueMachine, QueueReply, QueueSettings, Span,
 };
@@ -240,7 +240,7 @@ fn a_dead_letter_sent_by_two_leaders_is_stored_once() {
     let QueueCommand::Publish { message, .. } = publish("a") else { unreachable!() };
     let letter = |number| QueueCommand::TakeDeadLetter {
         queue: QUEUE,
-        from: GroupId(3),
+        from: RaftGroupId(3),
         number,
         stored: Span::one(0),
         message: message.clone(),
@@ -257,7 +257,7 @@ fn a_dead_letter_sent_by_two_leaders_is_stored_once() {
 fn a_dead_letter_for_a_deleted_queue_is_refused() {
     let mut group = queue();
     let QueueCommand::Publish { message, .. } = publish("a") else { unreachable!() };
-    let from = GroupId(3);
+    let from = RaftGroupId(3);
     let letter = || QueueCommand::TakeDeadLetter {
         queue: QUEUE,
         from,

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::support::*;
 use holdfast_queue::Machine;
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId, QueueId, ReplicaId, SessionId};
+use holdfast_queue::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId, ReplicaId, SessionId};
 use holdfast_queue::meta::{
-    Adopted, FROM_A_COPY, FROM_NOTHING, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NextIncarnation,
-    Placement, Reborn, Recovery, SEEDED_GENERATION, SOURCE_GENERATION, Standing,
+    AdoptedQueue, FROM_A_COPY, FROM_NOTHING, MemberLifecycle, MetaCommand, MetaEffect, MetaMachine, MetaReply,
+    NewMember, NextIncarnation, Placement, RecoveredIncarnation, Recovery, SEEDED_GENERATION, SOURCE_GENERATION,
 };
 use holdfast_queue::queue::{Outcome, QueueCommand, QueueMachine, QueueSettings, Span};
 
-const META: GroupId = GroupId::META;
+const META: RaftGroupId = RaftGroupId::META;
 
 fn member(n: u64) -> NewMember {
     let (uuid, name, address) = (format!("uuid-{n}"), format!("m{n}"), format!("m{n}:5680"));
@@ -21,10 +21,10 @@ fn member(n: u64) -> NewMember {
 
 /// Three members, with three replicas for each queue.
 fn cluster() -> Group<MetaMachine> {
-    founded(3, 3, member)
+    bootstrapped(3, 3, member)
 }
 
-fn declare(group: &mut Group<MetaMachine>, name: &str) -> (QueueId, GroupId) {
+fn declare(group: &mut Group<MetaMachine>, name: &str) -> (QueueId, RaftGroupId) {
     let (vhost, name, session) = ("/".to_owned(), name.to_owned(), SessionId { boot: BootId(100), conn: 1 });
     let (durable, exclusive, auto_delete, arguments) = (true, false, false, Arguments::default());
     group.lead(MetaCommand::DeclareQueue {
@@ -43,18 +43,18 @@ fn declare(group: &mut Group<MetaMachine>, name: &str) -> (QueueId, GroupId) {
     }
 }
 
-fn reborn(member: u64, index: u64) -> Reborn {
+fn reborn(member: u64, index: u64) -> RecoveredIncarnation {
     let incarnation = Incarnation { counter: 2, nonce: 77 };
-    Reborn { incarnation, member: MemberId(member), index, adopted: Vec::new() }
+    RecoveredIncarnation { incarnation, member: MemberId(member), index, adopted: Vec::new() }
 }
 
 /// A recovery in which only member 2 is left, and these groups continue there.
-fn recovery(groups: &[(GroupId, Reborn)]) -> Recovery {
+fn recovery(groups: &[(RaftGroupId, RecoveredIncarnation)]) -> Recovery {
     Recovery {
         epoch: 2,
         members: BTreeSet::from([MemberId(2)]),
         groups: groups.iter().cloned().collect::<BTreeMap<_, _>>(),
-        last_group: GroupId(9),
+        last_group: RaftGroupId(9),
         last_queue: QueueId(12),
         last_member: MemberId(5),
     }
@@ -81,7 +81,7 @@ fn recovered_groups_continue_with_one_voter_and_a_new_incarnation() {
     group.reload();
     assert_eq!(group.machine.digest(), digest);
     group.lead(MetaCommand::BootStarted { member: MemberId(2), boot: BootId(201) });
-    assert_eq!(declare(&mut group, "new"), (QueueId(13), GroupId(10)));
+    assert_eq!(declare(&mut group, "new"), (QueueId(13), RaftGroupId(10)));
 }
 
 /// After a forced recovery of the whole cluster, a group's `changed_at` is the index at which its copy ended.
@@ -130,8 +130,9 @@ fn surviving_members_without_a_replica_get_one_after_a_recovery() {
     let both = BTreeSet::from([MemberId(2), MemberId(3)]);
     let groups = recovery(&[(META, reborn(2, 40)), (id, reborn(3, 8)), (empty, reborn(2, 0))]);
     group.machine.recover(&Recovery { members: both, ..groups });
-    let voters =
-        |id: GroupId| group.machine.group(id).map(|info| (info.voters.clone(), info.target.voters.clone())).unwrap();
+    let voters = |id: RaftGroupId| {
+        group.machine.group(id).map(|info| (info.voters.clone(), info.target.voters.clone())).unwrap()
+    };
     let (seeded, source) = (SEEDED_GENERATION, SOURCE_GENERATION);
     assert_eq!(voters(META), (vec![replica(2, source)], vec![replica(2, source), replica(3, seeded)]));
     assert_eq!(voters(id), (vec![replica(3, source)], vec![replica(2, seeded), replica(3, source)]));
@@ -144,29 +145,29 @@ fn a_disk_is_in_the_new_epoch_when_it_has_the_metadata() {
     let mut group = cluster();
     let both = BTreeSet::from([MemberId(2), MemberId(3)]);
     group.machine.recover(&Recovery { members: both, ..recovery(&[(META, reborn(2, 40))]) });
-    let come = |group: &Group<MetaMachine>| ["uuid-1", "uuid-2", "uuid-3"].map(|uuid| group.machine.has_come(uuid));
+    let come = |group: &Group<MetaMachine>| ["uuid-1", "uuid-2", "uuid-3"].map(|uuid| group.machine.has_rejoined(uuid));
     assert_eq!(come(&group), [true, true, false]);
     let (voters, learners) = (vec![replica(2, SOURCE_GENERATION)], vec![replica(3, SEEDED_GENERATION)]);
     group.lead(MetaCommand::SetReplicas { group: META, voters, learners, changed_at: 41 });
     assert_eq!(come(&group), [true; 3]);
 }
 
-fn orders(settings: QueueSettings) -> Adopted {
-    Adopted { queue: QueueId(12), vhost: "/".into(), name: "orders".into(), settings, is_stream: false }
+fn orders(settings: QueueSettings) -> AdoptedQueue {
+    AdoptedQueue { queue: QueueId(12), vhost: "/".into(), name: "orders".into(), settings, is_stream: false }
 }
 
 #[test]
 fn a_queue_newer_than_the_recovered_metadata_is_adopted() {
     let mut group = cluster();
     let (old, old_group) = declare(&mut group, "orders");
-    let newer = Reborn { adopted: vec![orders(QueueSettings::default())], ..reborn(2, 8) };
-    let groups = [(META, reborn(2, 40)), (old_group, reborn(2, 8)), (GroupId(9), newer)];
+    let newer = RecoveredIncarnation { adopted: vec![orders(QueueSettings::default())], ..reborn(2, 8) };
+    let groups = [(META, reborn(2, 40)), (old_group, reborn(2, 8)), (RaftGroupId(9), newer)];
     group.machine.recover(&recovery(&groups));
     let session = SessionId { boot: BootId(201), conn: 1 };
     let (found, info) = group.machine.queue_named("/", "orders", session).expect("the newer one");
-    assert_eq!((found, info.placement), (QueueId(12), Placement::Replicated { group: GroupId(9) }));
+    assert_eq!((found, info.placement), (QueueId(12), Placement::Replicated { group: RaftGroupId(9) }));
     assert!(group.machine.queue(old).is_none() && group.machine.group(old_group).is_none());
-    assert_eq!(group.machine.group(GroupId(9)).unwrap().voters, [replica(2, SOURCE_GENERATION)]);
+    assert_eq!(group.machine.group(RaftGroupId(9)).unwrap().voters, [replica(2, SOURCE_GENERATION)]);
 }
 
 /// The recovered metadata lack the declaration of the queue `orders`. Its settings come from the copy of its own group,
@@ -174,8 +175,8 @@ fn a_queue_newer_than_the_recovered_metadata_is_adopted() {
 fn with_adopted_orders() -> Group<MetaMachine> {
     let mut group = cluster();
     let settings = QueueSettings { delivery_limit: Some(5), ..QueueSettings::default() };
-    let newer = Reborn { adopted: vec![orders(settings)], ..reborn(2, 8) };
-    group.machine.recover(&recovery(&[(META, reborn(2, 40)), (GroupId(9), newer)]));
+    let newer = RecoveredIncarnation { adopted: vec![orders(settings)], ..reborn(2, 8) };
+    group.machine.recover(&recovery(&[(META, reborn(2, 40)), (RaftGroupId(9), newer)]));
     group.lead(MetaCommand::BootStarted { member: MemberId(2), boot: BootId(201) });
     group.reload();
     group
@@ -222,14 +223,14 @@ fn answer(group: &mut Group<MetaMachine>, command: MetaCommand) -> MetaReply {
 
 /// Of four members, 2 and 3 are left. Member 2 was about to leave the cluster, and has the copies of group 0 and of a
 /// queue's group.
-fn left_with_a_leaving_source() -> (Group<MetaMachine>, GroupId) {
+fn left_with_a_leaving_source() -> (Group<MetaMachine>, RaftGroupId) {
     let mut group = cluster();
     let (_, id) = declare(&mut group, "kept");
     group.lead(MetaCommand::AddMember { member: member(4) });
     assert_eq!(answer(&mut group, MetaCommand::RetireMember { member: MemberId(2) }), MetaReply::Done);
     let members = BTreeSet::from([MemberId(2), MemberId(3)]);
     group.machine.recover(&Recovery { members, ..recovery(&[(META, reborn(2, 40)), (id, reborn(2, 8))]) });
-    assert_eq!(group.machine.member(MemberId(2)).unwrap().standing, Standing::Leaving);
+    assert_eq!(group.machine.member(MemberId(2)).unwrap().lifecycle, MemberLifecycle::Leaving);
     group.lead(MetaCommand::BootStarted { member: MemberId(2), boot: BootId(201) });
     (group, id)
 }
@@ -258,7 +259,7 @@ fn a_blank_disk_takes_over_the_only_replica_of_a_leaving_member() {
     let blank = NewMember { uuid: "uuid-blank".into(), boot: Some(BootId(601)), ..member(3) };
     let reply = answer(&mut group, MetaCommand::AddMember { member: blank });
     assert_eq!(reply, MetaReply::MemberAdded { member: MemberId(6) });
-    assert_eq!(group.machine.member(MemberId(3)).unwrap().standing, Standing::Replaced { by: MemberId(6) });
+    assert_eq!(group.machine.member(MemberId(3)).unwrap().lifecycle, MemberLifecycle::Replaced { by: MemberId(6) });
     for id in [META, id] {
         let voters = &group.machine.group(id).expect("a group").target.voters;
         assert_eq!(voters.iter().map(|replica| replica.member).collect::<Vec<_>>(), [MemberId(6)], "group {id}");
@@ -290,7 +291,7 @@ fn a_recovered_queue_continues_after_a_lost_entry() {
     let lost = group.batch(HOME, vec![publish("in the lost entry")]);
     let next = group.batch(HOME, vec![subscribe(consumer(1), 1), publish("d")]);
     let mut whole = group.machine.clone();
-    group.machine.go_on_after_loss();
+    group.machine.continue_after_loss();
     group.apply(std::slice::from_ref(&next));
     let waiting = group.machine.messages(QUEUE).expect("the queue");
     assert_eq!(waiting.len(), 4, "what comes after the gap counts");
@@ -320,7 +321,7 @@ fn a_queue_recovered_from_a_partial_replica_keeps_its_consumers() {
     assert_eq!(group.machine.messages_up_to(missing_up_to), 3);
     let last_seq = group.machine.last_seq(HOME);
     group.machine = group.machine.clone().in_incarnation(2);
-    assert_eq!(group.machine.go_on_without(missing_up_to), BTreeMap::from([(QUEUE, 3)]));
+    assert_eq!(group.machine.continue_without(missing_up_to), BTreeMap::from([(QUEUE, 3)]));
     assert_eq!(group.machine.last_seq(HOME), last_seq, "its gateway goes on where it was");
     let stats = group.machine.stats(QUEUE).expect("the queue");
     assert_eq!(
@@ -345,11 +346,12 @@ fn an_adopted_queue_gets_the_replicas_of_its_next_declaration() {
         let (uuid, name) = (format!("uuid-blank-{n}"), format!("m{n}"));
         group.lead(MetaCommand::AddMember { member: NewMember { uuid, name, ..member(n) } });
     }
-    let targets = |group: &Group<MetaMachine>| group.machine.group(GroupId(9)).expect("a group").target.voters.len();
+    let targets =
+        |group: &Group<MetaMachine>| group.machine.group(RaftGroupId(9)).expect("a group").target.voters.len();
     assert_eq!(targets(&group), 3);
     let wanted = [("x-delivery-limit", Value::I32(5)), ("x-quorum-initial-group-size", Value::I32(5))];
     declare_orders(&mut group, Arguments::from(wanted));
-    assert_eq!((targets(&group), group.machine.voters_expected(GroupId(9))), (5, 5));
+    assert_eq!((targets(&group), group.machine.voters_expected(RaftGroupId(9))), (5, 5));
 }
 
 /// Makes a second copy of a group, and applies these commands to the first one only. Returns the copy that lacks the
@@ -358,7 +360,7 @@ fn with_a_gap(whole: &mut Group<QueueMachine>, lost: Vec<QueueCommand>) -> Group
     let mut damaged = Group::new(whole.machine.clone());
     whole.send(HOME, lost);
     damaged.index = whole.index;
-    damaged.machine.go_on_after_loss();
+    damaged.machine.continue_after_loss();
     damaged
 }
 

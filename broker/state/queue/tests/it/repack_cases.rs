@@ -56,7 +56,7 @@ impl Log {
 
     fn repack_commands(&self) -> Vec<QueueCommand> {
         let (machine, mut repack) = (&self.group.machine, Repack::default());
-        let mut survey = machine.survey(machine.oldest_live().unwrap()..=u64::MAX).unwrap();
+        let mut survey = machine.scan_live(machine.oldest_live().unwrap()..=u64::MAX).unwrap();
         while !survey.advance(3) {}
         while let Some(entry) = survey.pop() {
             repack.append(Repack::of(&entry, &self.payloads[&entry.index], machine).unwrap());
@@ -81,7 +81,7 @@ fn configure(limits: QueueLimits) -> Option<QueueCommand> {
 #[test]
 fn survivors_are_found_wherever_they_wait_and_only_their_contents_move() {
     let (plain, retry) = (QueueLimits::default(), Some(Retry { min_ms: 5000, max_ms: 5000, multiplier: None }));
-    let grouping = Grouping { by: GroupBy::RoutingKey, most_unacked: 1 };
+    let grouping = Grouping { by: GroupBy::RoutingKey, max_unacked: 1 };
     let cases = [
         ("unacknowledged", None, None),
         ("requeued", None, Some(Outcome::Requeue)),
@@ -142,7 +142,7 @@ fn a_recovery_loses_repacked_messages_only_with_their_new_entry() {
     log.apply(log.repack_commands());
     let Group { mut machine, index, .. } = log.group;
     assert_eq!([index - 1, index].map(|up_to| machine.messages_up_to(up_to)), [0, 2 * BATCHES]);
-    assert_eq!(machine.go_on_without(index - 1), BTreeMap::new());
+    assert_eq!(machine.continue_without(index - 1), BTreeMap::new());
     assert_eq!(machine.lose(&BTreeSet::from([index])), BTreeMap::from([(QUEUE, 2 * BATCHES)]));
     assert_eq!((machine.live_indexes(), machine.check_invariants()), (vec![], Ok(())));
 }
@@ -152,7 +152,7 @@ fn a_recovery_loses_repacked_messages_only_with_their_new_entry() {
 fn a_repack_counts_after_lost_settlements() {
     let [mut whole, mut damaged] = [None, None].map(Log::sparse);
     whole.apply(vec![settle(consumer(1), 1, BATCH - 1, Outcome::Ack)]);
-    damaged.group.machine.go_on_after_loss();
+    damaged.group.machine.continue_after_loss();
     damaged.apply(whole.repack_commands());
     assert_eq!((damaged.payloads.len(), damaged.messages()), (1, whole.messages()));
 }

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::support::*;
 use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId, QueueId, ReplicaId, SessionId};
+use holdfast_queue::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId, ReplicaId, SessionId};
 use holdfast_queue::meta::{
     ApplyTo, Binding, Destination, ExpectedMember, MetaCommand, MetaMachine, NewMember, NewPolicy, NewUser, Placement,
-    PolicyKind, Refounded, Restoration, SOURCE_GENERATION, Vhost,
+    PolicyKind, Rebootstrapped, Restoration, SOURCE_GENERATION, Vhost,
 };
 
-const META: GroupId = GroupId::META;
+const META: RaftGroupId = RaftGroupId::META;
 const NONCE: u64 = 0xfeed;
 
 fn member(n: u64) -> NewMember {
@@ -36,7 +36,7 @@ fn declare(group: &mut Group<MetaMachine>, name: &str, exclusive: bool) -> (Queu
     (queue, info.placement)
 }
 
-fn group_of(placement: Placement) -> GroupId {
+fn group_of(placement: Placement) -> RaftGroupId {
     match placement {
         Placement::Replicated { group } => group,
         Placement::Transient { .. } => panic!("transient"),
@@ -44,8 +44,8 @@ fn group_of(placement: Placement) -> GroupId {
 }
 
 /// Three members, a user with permissions, a policy, an exchange, and a queue that is bound to it.
-fn cluster() -> (Group<MetaMachine>, GroupId) {
-    let mut group = founded(3, 3, member);
+fn cluster() -> (Group<MetaMachine>, RaftGroupId) {
+    let mut group = bootstrapped(3, 3, member);
     let (_, kept) = declare(&mut group, "kept", false);
     let (vhost, name) = (|| "/".to_owned(), || "app".to_owned());
     group.lead(MetaCommand::PutUser {
@@ -82,14 +82,14 @@ fn cluster() -> (Group<MetaMachine>, GroupId) {
     (group, group_of(kept))
 }
 
-fn restoration(groups: &[(GroupId, u64)]) -> Restoration {
+fn restoration(groups: &[(RaftGroupId, u64)]) -> Restoration {
     let expected = |n: u64| {
         let NewMember { name, address, zone, .. } = member(n);
         ExpectedMember { name, address, zone }
     };
     Restoration {
         cluster_id: "new".into(),
-        founder: NewMember { boot: None, uuid: "fresh".into(), ..member(8) },
+        bootstrap_member: NewMember { boot: None, uuid: "fresh".into(), ..member(8) },
         expected: vec![expected(8), expected(9)],
         defaults: None,
         user: None,
@@ -107,9 +107,9 @@ fn replica(member: u64, generation: u32) -> ReplicaId {
 fn a_restore_keeps_queues_and_users_but_no_members_or_sessions() {
     let (mut group, kept) = cluster();
     let before = group.machine.group(kept).unwrap().clone();
-    let refounded = group.machine.refound(&restoration(&[(META, 40), (kept, 8)])).expect("a new cluster");
+    let rebootstrapped = group.machine.rebootstrap(&restoration(&[(META, 40), (kept, 8)])).expect("a new cluster");
     let dropped = vec![("/".into(), "mine".into())];
-    assert_eq!(refounded, Refounded { founder: MemberId(4), dropped, abandoned: BTreeSet::new() });
+    assert_eq!(rebootstrapped, Rebootstrapped { bootstrap_member: MemberId(4), dropped, abandoned: BTreeSet::new() });
     group.reload();
     let machine = &group.machine;
     let cluster = machine.cluster().unwrap();
@@ -141,15 +141,15 @@ fn members_that_join_a_restored_cluster_get_replicas() {
     let (mut group, kept) = cluster();
     let (_, other) = declare(&mut group, "other", false);
     let groups = [(META, 40), (kept, 8), (group_of(other), 5)];
-    group.machine.refound(&restoration(&groups)).expect("a new cluster");
+    group.machine.rebootstrap(&restoration(&groups)).expect("a new cluster");
     group.lead(MetaCommand::BootStarted { member: MemberId(4), boot: BootId(401) });
     for n in [9, 10] {
         group.lead(MetaCommand::AddMember { member: member(n) });
     }
-    let wanted = |id: GroupId| group.machine.group(id).unwrap().target.voters.len();
+    let wanted = |id: RaftGroupId| group.machine.group(id).unwrap().target.voters.len();
     assert_eq!((wanted(META), wanted(kept), wanted(group_of(other))), (3, 2, 3));
     let (queue, placement) = declare(&mut group, "new", false);
-    assert_eq!((queue, group_of(placement)), (QueueId(4), GroupId(3)), "no number is given twice");
+    assert_eq!((queue, group_of(placement)), (QueueId(4), RaftGroupId(3)), "no number is given twice");
 }
 
 #[test]
@@ -159,8 +159,8 @@ fn queues_missing_from_a_backup_are_dropped() {
     let (empty, placement) = declare(&mut group, "empty", false);
     let empty_group = group_of(placement);
     let groups = [(META, 40), (kept, 8), (empty_group, 0)];
-    let refounded = group.machine.refound(&restoration(&groups)).expect("a new cluster");
-    let dropped: Vec<_> = refounded.dropped.iter().map(|(_, name)| name.as_str()).collect();
+    let rebootstrapped = group.machine.rebootstrap(&restoration(&groups)).expect("a new cluster");
+    let dropped: Vec<_> = rebootstrapped.dropped.iter().map(|(_, name)| name.as_str()).collect();
     assert_eq!(dropped, ["mine", "gone"]);
     assert!(group.machine.queue(gone).is_none() && group.machine.queue(empty).is_some());
     let info = group.machine.group(empty_group).unwrap();
@@ -191,10 +191,10 @@ fn queues_half_restored_at_the_time_of_a_backup_are_dropped() {
     let in_part = [group_named(&group, "/", "half"), group_named(&group, "old", "inside")];
     let groups = [(META, 40), (kept, 8), (whole, 3), (in_part[0], 5), (in_part[1], 7)];
 
-    let refounded = group.machine.refound(&restoration(&groups)).expect("a new cluster");
+    let rebootstrapped = group.machine.rebootstrap(&restoration(&groups)).expect("a new cluster");
     group.reload();
-    assert_eq!(refounded.abandoned, BTreeSet::from(in_part));
-    let dropped: Vec<_> = refounded.dropped.iter().map(|(vhost, name)| format!("{vhost} {name}")).collect();
+    assert_eq!(rebootstrapped.abandoned, BTreeSet::from(in_part));
+    let dropped: Vec<_> = rebootstrapped.dropped.iter().map(|(vhost, name)| format!("{vhost} {name}")).collect();
     assert_eq!(dropped, ["/ mine", "/ half", "old inside"]);
     assert!(group.machine.vhost("old").is_none());
     assert!(in_part.iter().all(|id| group.machine.group(*id).is_none()));
@@ -210,7 +210,7 @@ fn a_restore_sets_the_password_of_the_new_clusters_user() {
     for (name, tags) in [("app", "monitoring"), ("fresh", "administrator")] {
         let (mut group, _) = cluster();
         let wanted = Restoration { user: Some(user(name)), ..restoration(&[(META, 40)]) };
-        group.machine.refound(&wanted).expect("a new cluster");
+        group.machine.rebootstrap(&wanted).expect("a new cluster");
         let known = group.machine.user(name).expect("a user");
         assert_eq!((known.hash.as_str(), known.tags.as_slice()), ("new", [tags.to_owned()].as_slice()));
         assert_eq!(group.machine.vhosts_of(name).collect::<Vec<_>>(), ["/"]);
@@ -221,8 +221,8 @@ fn a_restore_sets_the_password_of_the_new_clusters_user() {
 fn a_restore_under_the_old_cluster_id_is_refused() {
     let (mut group, _) = cluster();
     let same = Restoration { cluster_id: "c".into(), ..restoration(&[(META, 40)]) };
-    assert_eq!(group.machine.refound(&same).map_err(|refusal| refusal.code), Err(406));
-    assert!(MetaMachine::new().refound(&restoration(&[(META, 40)])).is_err());
+    assert_eq!(group.machine.rebootstrap(&same).map_err(|refusal| refusal.code), Err(406));
+    assert!(MetaMachine::new().rebootstrap(&restoration(&[(META, 40)])).is_err());
     let many = Restoration { defaults: Some((3, 8)), ..restoration(&[(META, 40)]) };
-    assert_eq!(group.machine.refound(&many).map_err(|refusal| refusal.code), Err(406));
+    assert_eq!(group.machine.rebootstrap(&many).map_err(|refusal| refusal.code), Err(406));
 }

@@ -4,8 +4,10 @@ use crate::support::stream::*;
 use crate::support::*;
 use bytes::Bytes;
 use holdfast_queue::codec::Message;
-use holdfast_queue::queue::QueueReply::{Floor, NoRoomForProducer, OutOfRange, OutOfSequence, Produced, StaleEpoch};
-use holdfast_queue::queue::{BatchHeader, BatchSender, GroupChange, Producers, QueueCommand, QueueMachine};
+use holdfast_queue::queue::QueueReply::{
+    Floor, NoCapacityForProducer, OutOfRange, OutOfSequence, Produced, StaleEpoch,
+};
+use holdfast_queue::queue::{BatchHeader, BatchSender, ConsumerGroupChange, Producers, QueueCommand, QueueMachine};
 use holdfast_queue::{Machine, MachineVersion};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -91,7 +93,7 @@ fn only_a_user_s_unused_producers_are_forgotten_even_if_time_stands_still() {
     let since = log.stream().producers().present(log.now_ms);
     log.group.reload();
     assert_eq!(log.ask(produce_as("ann", 1, true)), Produced { offset: 1 });
-    assert_eq!(log.ask(produce_as("ann", 4, true)), NoRoomForProducer);
+    assert_eq!(log.ask(produce_as("ann", 4, true)), NoCapacityForProducer);
     log.send([2, 4].map(|producer| QueueCommand::KeepProducer { queue: QUEUE, producer }).into());
     let forget =
         |user: &str| vec![QueueCommand::ForgetProducers { queue: QUEUE, idle_since: [(user.into(), since)].into() }];
@@ -122,10 +124,12 @@ fn other_producers_and_a_leap_of_time_push_none_out_unless_the_version_is_old() 
     }
 }
 
-fn change() -> impl Strategy<Value = GroupChange> {
+fn change() -> impl Strategy<Value = ConsumerGroupChange> {
     let size = prop::option::of(prop_oneof![9 => 0..300_usize, 1 => 2_000..5_000_usize]);
-    (prop::collection::vec(0..3_u8, 0..5), size, any::<u8>())
-        .prop_map(|(key, size, byte)| GroupChange { key: key.into(), value: size.map(|size| vec![byte; size].into()) })
+    (prop::collection::vec(0..3_u8, 0..5), size, any::<u8>()).prop_map(|(key, size, byte)| ConsumerGroupChange {
+        key: key.into(),
+        value: size.map(|size| vec![byte; size].into()),
+    })
 }
 
 proptest! {
@@ -145,7 +149,7 @@ proptest! {
             restarted.ask(command);
             restarted.group.reload();
             let expected = plain.clone().into_iter().filter_map(|(key, value)| Some((key, value?)));
-            prop_assert!(running.group.machine.group_records(QUEUE).eq(expected));
+            prop_assert!(running.group.machine.consumer_group_records(QUEUE).eq(expected));
             prop_assert_eq!(running.group.machine.snapshot(), restarted.group.machine.snapshot());
         }
     }

@@ -4,7 +4,7 @@ use crate::support::stream::*;
 use crate::support::*;
 use bytes::Bytes;
 use holdfast_queue::codec::{Batch, Codec, Message, Origin};
-use holdfast_queue::ids::{BootId, GroupId};
+use holdfast_queue::ids::{BootId, RaftGroupId};
 use holdfast_queue::meta::StreamRules;
 use holdfast_queue::queue::{
     IfFull, Pack, Provenance, QueueCommand, QueueEffect, QueueMachine, QueueReply, Span, StreamStart, stored_size,
@@ -58,7 +58,7 @@ fn commands_that_were_not_applied_have_no_offsets() {
 
 #[test]
 fn every_command_that_brings_a_message_adds_it_once() {
-    let (queue, from, stored) = (QUEUE, GroupId(9), Span { first: 0, last: 0 });
+    let (queue, from, stored) = (QUEUE, RaftGroupId(9), Span { first: 0, last: 0 });
     let if_full = IfFull::Wait { after: 0 };
     let forward = |is_request| {
         let from = Box::new(Provenance { message: 1, number: 1, ..Provenance::default() });
@@ -71,7 +71,7 @@ fn every_command_that_brings_a_message_adds_it_once() {
         QueueCommand::OfferDeadLetter { queue, from, number: 2, stored, if_full, message: message("offered dead") },
         forward(false),
         forward(true),
-        QueueCommand::CheckRoom { queue, messages: 1, bytes: 7 },
+        QueueCommand::CheckCapacity { queue, messages: 1, bytes: 7 },
         QueueCommand::Offer { queue, message: message("offered") },
     ];
     let mut log = StreamLog::new(UNLIMITED);
@@ -199,7 +199,7 @@ fn retention_by_age_needs_no_publisher_and_may_empty_the_stream() {
 fn a_jump_of_the_time_does_not_age_messages_that_arrived_adrift() {
     let mut log = StreamLog::new(StreamRules { max_age_ms: Some(1_600), ..UNLIMITED });
     log.publish_each(&["old"]);
-    log.now_ms = Stamp::Adrift(1_500).to_bits();
+    log.now_ms = Stamp::NoClusterTime(1_500).to_bits();
     log.publish_each(&["adrift"]);
     log.group.reload();
     log.now_ms = 900_000;
@@ -288,7 +288,7 @@ fn offsets_jump_after_a_recovery_and_differ_between_restores_of_one_state() {
 fn messages_after_lost_entries_do_not_get_their_offsets() {
     let mut log = StreamLog::new(StreamRules { max_age_ms: Some(10), ..UNLIMITED });
     log.publish_each(&["a"]);
-    log.group.machine.go_on_after_loss();
+    log.group.machine.continue_after_loss();
     log.now_ms += 100;
     log.apply(&[numbered(HOME, 3, &["c"])]);
     assert_eq!(log.listing(), format!("0:a {}:c", (1u64 << 32) + 1), "a lost entry may have raised the limit");
@@ -301,7 +301,7 @@ fn a_forwarded_message_that_was_lost_is_taken_again() {
     let mut log = StreamLog::new(UNLIMITED);
     log.ask(forward.clone());
     assert_eq!(log.ask(forward.clone()), QueueReply::HadIt);
-    log.group.machine.go_on_without(log.group.index);
+    log.group.machine.continue_without(log.group.index);
     assert_eq!((log.ask(forward), log.listing().as_str()), (QueueReply::Taken, "1:a"));
 }
 
@@ -322,7 +322,7 @@ fn two_restores_that_are_adrift_jump_by_the_clocks_of_their_leaders() {
     let [earlier, later] = [1, 2].map(|hours| {
         let mut log = StreamLog::of(QueueMachine::new(), UNLIMITED, SUMMER_MS);
         log.recover(2);
-        log.now_ms = Stamp::Adrift(SUMMER_MS).to_bits();
+        log.now_ms = Stamp::NoClusterTime(SUMMER_MS).to_bits();
         log.apply(&[]);
         let clock = QueueCommand::LeadersClock { now_ms: SUMMER_MS + hours * HOUR_MS };
         log.apply(&[numbered(BootId(3), 1, &["a"]), Batch { origin: None, commands: vec![clock] }]);

@@ -21,7 +21,7 @@ fn cluster(version: MachineVersion) -> Group<MetaMachine> {
         boot: Some(BootId(HOME.0 + n - 1)),
         ..NewMember::default()
     };
-    founded_in(MetaMachine::new().of_version(version), 3, 3, member)
+    bootstrapped_in(MetaMachine::new().of_version(version), 3, 3, member)
 }
 
 /// The code and text of the refusal; empty if there is none.

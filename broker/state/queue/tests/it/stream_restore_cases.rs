@@ -3,13 +3,13 @@
 use crate::support::stream::*;
 use crate::support::*;
 use holdfast_queue::arguments::Value;
-use holdfast_queue::ids::{BootId, GroupId, SessionId};
-use holdfast_queue::in_place::RestoreTarget;
+use holdfast_queue::ids::{BootId, RaftGroupId, SessionId};
 use holdfast_queue::meta::{
     KAFKA_TOPIC, Limits, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewSuperStream, Partitions,
     Restoration, StreamRestoreCommand, StreamRules, TopicCommand, TopicSettings,
 };
-use holdfast_queue::queue::{GroupChange, QueueCommand, QueueMachine, QueueReply, StreamStart};
+use holdfast_queue::queue::{ConsumerGroupChange, QueueCommand, QueueMachine, QueueReply, StreamStart};
+use holdfast_queue::restore_steps::RestoreTarget;
 use proptest::prelude::*;
 
 const LATER_MS: u64 = 1_000 * HOUR_MS;
@@ -96,14 +96,17 @@ fn a_stream_in_use_takes_no_chunks() {
 #[test]
 fn a_restored_offset_replaces_only_one_into_an_earlier_stream() {
     let record = |stream: u64, offset: u8| {
-        vec![GroupChange { key: "k".into(), value: Some([&stream.to_be_bytes()[..], &[offset]].concat().into()) }]
+        vec![ConsumerGroupChange {
+            key: "k".into(),
+            value: Some([&stream.to_be_bytes()[..], &[offset]].concat().into()),
+        }]
     };
     for (stream, offset, keeps_coordinator) in [(6, 2, false), (7, 1, true), (8, 1, true)] {
         let mut log = StreamLog::new(UNLIMITED);
         log.ask(QueueCommand::StoreGroups { queue: QUEUE, token: 1, claims: true, changes: record(stream, 1) });
         log.ask(QueueCommand::RestoreOffsets { queue: QUEUE, records: record(7, 2) });
-        assert_eq!(log.group.machine.group_records(QUEUE).next().expect("a record").1[8], offset);
-        assert_eq!(log.group.machine.groups_token(QUEUE) == Some(1), keeps_coordinator);
+        assert_eq!(log.group.machine.consumer_group_records(QUEUE).next().expect("a record").1[8], offset);
+        assert_eq!(log.group.machine.consumer_groups_token(QUEUE) == Some(1), keeps_coordinator);
     }
 }
 
@@ -134,7 +137,7 @@ fn step(name: &str, id: &str, command: StreamRestoreCommand) -> MetaCommand {
 }
 
 fn with_topic() -> Group<MetaMachine> {
-    let mut group = founded(3, 3, member);
+    let mut group = bootstrapped(3, 3, member);
     assert_eq!(code(&mut group, creation("t")), 0);
     group
 }
@@ -198,8 +201,14 @@ fn a_refused_or_abandoned_restore_leaves_nothing() {
     assert_eq!([begin("new", "r"), filled("new#0")].map(|it| code(&mut group, it)), [0; 2]);
 
     let mut copy = group.machine.clone();
-    let groups = (0..5).map(|group| (GroupId(group), 1)).collect();
-    copy.refound(&Restoration { cluster_id: "copy".into(), founder: member(9), groups, ..Default::default() }).unwrap();
+    let groups = (0..5).map(|group| (RaftGroupId(group), 1)).collect();
+    copy.rebootstrap(&Restoration {
+        cluster_id: "copy".into(),
+        bootstrap_member: member(9),
+        groups,
+        ..Default::default()
+    })
+    .unwrap();
     assert_eq!((copy.queue_count(), copy.stream_restore("/", "new")), (2, None));
 
     assert_eq!([abandon("r"), creation("new")].map(|it| code(&mut group, it)), [0; 2]);

@@ -7,7 +7,7 @@ use holdfast_queue::codec::Message;
 use holdfast_queue::meta::StreamRules;
 use holdfast_queue::queue::Decision::{self, Abort, Commit};
 use holdfast_queue::queue::QueueMachine;
-use holdfast_queue::queue::QueueReply::{NoRoomForProducer, NotInTransaction, Produced, StaleEpoch, Taken};
+use holdfast_queue::queue::QueueReply::{NoCapacityForProducer, NotInTransaction, Produced, StaleEpoch, Taken};
 use holdfast_queue::queue::{BatchHeader, BatchSender, QueueCommand, TransactionId, TransactionalSender, UseTime};
 
 /// The machine reads only the header.
@@ -92,7 +92,7 @@ fn aborted_transactions_are_charged_and_limited_until_their_records_go() {
     assert!(before >= 120 * 24 && charged(&log) == before);
     let message = batch(BatchHeader::TRANSACTIONAL, 1, 0, 120);
     let at_the_limit = QueueCommand::ProduceIn { queue: QUEUE, from: from(121, true), message };
-    assert_eq!(log.ask(at_the_limit.clone()), NoRoomForProducer);
+    assert_eq!(log.ask(at_the_limit.clone()), NoCapacityForProducer);
     log.ask(QueueCommand::DeleteRecords { queue: QUEUE, before: None });
     log.lead(vec![QueueCommand::Expire]);
     assert_eq!((charged(&log), log.ask(at_the_limit)), (0, Produced { offset: 360 }));

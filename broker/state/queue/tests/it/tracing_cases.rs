@@ -6,7 +6,7 @@ use holdfast_queue::{Machine, MachineVersion};
 
 fn cluster(version: MachineVersion) -> Group<MetaMachine> {
     let machine = MetaMachine::new().of_version(version);
-    founded_in(machine, 1, 1, |n| NewMember { name: format!("m{n}"), ..NewMember::default() })
+    bootstrapped_in(machine, 1, 1, |n| NewMember { name: format!("m{n}"), ..NewMember::default() })
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::support::*;
 use bytes::Bytes;
 use holdfast_queue::codec::{Batch, Codec, DecodeError, EntryBuilder};
-use holdfast_queue::ids::{BootId, GroupId};
+use holdfast_queue::ids::{BootId, RaftGroupId};
 use holdfast_queue::meta::{Change, MetaCommand, MetaEffect, MetaMachine, NewMember};
 use holdfast_queue::queue::{QueueCommand, QueueMachine, QueueSettings};
 use holdfast_queue::{Machine, MachineVersion};
@@ -88,7 +88,7 @@ fn a_new_group_gets_the_clusters_machine_version() {
     assert_eq!(group.lead(raise), []);
     declare(&mut group, "late");
     group.reload();
-    let births = [1, 2].map(|id| group.machine.version_at_birth(GroupId(id)));
+    let births = [1, 2].map(|id| group.machine.initial_version(RaftGroupId(id)));
     assert_eq!(births, [MachineVersion::OLDEST, MachineVersion::NEWEST]);
     assert_eq!(group.machine.version(), MachineVersion::NEWEST);
 }

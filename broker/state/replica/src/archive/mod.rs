@@ -2,10 +2,10 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `notes` | what they have reached, for the archive's points |
-//! | `floor` | keeps what the archive lacks |
-//! | `source` | gives it entries and states |
+//! | `log_positions` | what they have reached, for the archive's points |
+//! | `log_retention` | keeps what the archive lacks |
+//! | `export` | gives it entries and states |
 
-pub(crate) mod floor;
-pub(crate) mod notes;
-pub(crate) mod source;
+pub(crate) mod export;
+pub(crate) mod log_positions;
+pub(crate) mod log_retention;

@@ -16,7 +16,7 @@
 use bytes::Bytes;
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;
-use holdfast_queue::ids::{GroupId, ReplicaId};
+use holdfast_queue::ids::{RaftGroupId, ReplicaId};
 use holdfast_queue::time::Instant;
 use raft::ProgressState;
 use raft::eraftpb::{Message, MessageType};
@@ -35,7 +35,7 @@ impl Envelope {
         let Body::Raft(message) = &self.body else {
             // A sample stays ahead of the append that follows it.
             return matches!(self.body, Body::Quiesce { .. } | Body::Wake | Body::Resigned)
-                || (matches!(self.body, Body::Sample(_)) && self.group() == GroupId::META);
+                || (matches!(self.body, Body::Sample(_)) && self.group() == RaftGroupId::META);
         };
         match message.get_msg_type() {
             MessageType::MsgHeartbeat => message.context == OVERTAKES,
@@ -49,7 +49,7 @@ impl Envelope {
             | MessageType::MsgTimeoutNow => true,
             // A member serves its clients only if it has applied the latest committed entries of group 0. So all
             // messages of group 0 go first.
-            _ => self.group() == GroupId::META,
+            _ => self.group() == RaftGroupId::META,
         }
     }
 }
@@ -59,7 +59,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// heartbeat, which keeps its place behind the entries.
     pub fn send_heartbeat(&mut self, to: ReplicaId, message: Message, cx: &mut Context<M::Effect>) {
         self.pinged_at = cx.now;
-        if self.is_in_crowd(cx) && !cx.is_live(to.member) {
+        if self.is_overloaded(cx) && !cx.is_live(to.member) {
             return; // If it is only slow, they would pile up there.
         }
         let lacks = self.raw.raft.prs().get(to.raft_id()).is_some_and(|progress| progress.matched < self.last());
@@ -71,7 +71,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Notes when entries are sent to a follower in raft-rs' probe state. The follower gets no more entries until it
     /// has answered.
-    pub fn note_probe(&mut self, to: ReplicaId, message: &Message, now: Instant) {
+    pub fn record_probe(&mut self, to: ReplicaId, message: &Message, now: Instant) {
         let is_probed = |id: u64| self.raw.raft.prs().get(id).is_some_and(|peer| peer.state == ProgressState::Probe);
         if !message.entries.is_empty() && is_probed(to.raft_id()) {
             self.probed.insert(to.raft_id(), now);
@@ -80,7 +80,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Handles the answer to a heartbeat if it only says that the follower is alive. Returns false for any other
     /// message, which the caller must pass to raft-rs.
-    pub fn take_sign_of_life(&mut self, from: ReplicaId, message: &Message, cx: &Context<M::Effect>) -> bool {
+    pub fn handle_liveness_response(&mut self, from: ReplicaId, message: &Message, cx: &Context<M::Effect>) -> bool {
         let is_answer = message.get_msg_type() == MessageType::MsgHeartbeatResponse;
         if !is_answer || message.term != self.term() || !self.is_leader() {
             return false;

@@ -38,7 +38,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     /// Called when a follower in this term has echoed the `sent_at` of one of this leader's envelopes.
-    pub fn note_heard(&mut self, from: ReplicaId, echo: Instant) {
+    pub fn record_heard(&mut self, from: ReplicaId, echo: Instant) {
         if echo > Instant(0) {
             let at = self.heard.entry(from.raft_id()).or_default();
             *at = (*at).max(echo);

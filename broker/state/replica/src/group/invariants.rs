@@ -3,19 +3,19 @@
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::invariant::Inconsistency;
 
 use crate::group::Group;
 use crate::host::Host;
-use crate::host::replica::Replica;
+use crate::host::replica_state::Replica;
 
 impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Checks the group's replica here, and its machine. Skips a replica that takes no part.
     ///
     /// # Errors
     /// Describes the first invariant that is violated.
-    pub fn check_invariants(&self, group: GroupId) -> Result<(), Inconsistency> {
+    pub fn check_invariants(&self, group: RaftGroupId) -> Result<(), Inconsistency> {
         let Some(Replica::Running(running)) = self.replicas.get(&group) else {
             return match self.cx.active.contains(&group) {
                 true => Err(Inconsistency::Bookkeeping(format!(

@@ -3,49 +3,49 @@
 //! | file | holds |
 //! |---|---|
 //! | `receive` | envelopes from peers |
-//! | `ready` | the Ready loop |
-//! | `writes` | batches handed to the journal, and the actions that follow once they are durable |
-//! | `copies` | counts the voters that have an entry on disk |
-//! | `clock` | ticks and quiescence |
-//! | `partial` | replicas that follow a group without its older messages |
+//! | `ready_loop` | the Ready loop |
+//! | `write_batches` | batches handed to the journal, and the actions that follow once they are durable |
+//! | `in_sync_replicas` | counts the voters that have an entry on disk |
+//! | `ticks` | ticks and quiescence |
+//! | `partial_replica` | replicas that follow a group without its older messages |
 //! | `invariants` | checks of a replica between two calls |
 
-pub(crate) mod clock;
-pub(crate) mod copies;
+pub(crate) mod in_sync_replicas;
 pub(crate) mod invariants;
-pub(crate) mod partial;
-pub(crate) mod ready;
+pub(crate) mod partial_replica;
+pub(crate) mod ready_loop;
 pub(crate) mod receive;
-pub(crate) mod writes;
+pub(crate) mod ticks;
+pub(crate) mod write_batches;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use holdfast_journal::{BatchId, EntryReader, GroupKey};
+use holdfast_journal::{BatchId, EntryReader, RaftGroupKey};
 use holdfast_queue::Machine;
-use holdfast_queue::ids::{GroupId, MemberId, ReplicaId};
+use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
 use holdfast_queue::time::Instant;
 use raft::eraftpb::{ConfState, HardState, MessageType};
 use raft::{Config, ProgressState, RawNode, StateRole};
 
-use crate::api::{GroupStatus, HostOutput, PeerStatus, ProposalId, ProposeError, Role, is_machine_payload};
-use crate::archive::floor::Floor;
-use crate::archive::source::Pin;
-use crate::elections::slow_links::Waiting;
-use crate::elections::suspicion::LateVotes;
+use crate::api::{HostOutput, PeerStatus, ProposalId, ProposeError, RaftGroupStatus, Role, is_machine_payload};
+use crate::archive::export::Pin;
+use crate::archive::log_retention::Floor;
+use crate::elections::leader_failover::LateVotes;
+use crate::elections::slow_network::ReplicationWait;
 use crate::envelope::{Body, entry};
-use crate::host::birth::BIRTH_INDEX;
 use crate::host::context::{Context, Header, mix};
+use crate::host::replica_lifecycle::INITIAL_INDEX;
 use crate::log::GroupLog;
-use crate::log::encoding::Preparing;
-use crate::log::history::History;
-use crate::log::tails::Tail;
-use crate::membership::change_known::ChangeKnown;
-use crate::membership::conf::StoredConf;
-use crate::repair::outdated::Unfit;
-use crate::repair::stuck::Behind;
+use crate::log::background_encoding::Preparing;
+use crate::log::replay_budget::Tail;
+use crate::log::term_history::TermHistory;
+use crate::membership::change_durability::ChangeDurability;
+use crate::membership::encoding::StoredConf;
+use crate::repair::stuck_replicas::LaggingReplica;
+use crate::repair::version_mismatch::QuarantineCause;
+use crate::snapshot::disk_reservation::SpaceBackoff;
 use crate::snapshot::receive::{Incoming, Install, Received};
-use crate::snapshot::room::Crowded;
 use crate::snapshot::send::{Outgoing, Prepared};
 
 /// The leadership as it was last announced.
@@ -64,8 +64,8 @@ pub(crate) struct Leadership {
 /// - Messages that a Ready marks as "after persisting" are sent only after its batch and all earlier batches are
 ///   reported written.
 pub(crate) struct Group<M: Machine, R: EntryReader> {
-    pub key: GroupKey,
-    pub id: GroupId,
+    pub key: RaftGroupKey,
+    pub id: RaftGroupId,
     pub me: ReplicaId,
     pub raw: RawNode<GroupLog<R>>,
     pub machine: M,
@@ -83,7 +83,7 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     pub voter_halves: Vec<Vec<u64>>,
     /// The index of the last membership change that was applied; 0 for the founding membership.
     pub changed_at: u64,
-    pub change_known: ChangeKnown,
+    pub change_known: ChangeDurability,
     /// On the leader: when it sent the newest envelope that each peer has echoed.
     pub heard: BTreeMap<u64, Instant>,
     /// On the leader: when it last sent entries to each peer in raft-rs' probe state.
@@ -91,7 +91,7 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     /// The rounds of votes that ended without a leader.
     pub late_votes: LateVotes,
     /// How long this leader has waited for its followers to get an entry.
-    pub waiting: Waiting,
+    pub waiting: ReplicationWait,
     pub announced: Leadership,
     pub announced_at: Instant,
     /// Outputs that wait until this leader can prove its lease.
@@ -113,9 +113,9 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     /// On the leader: replicas that have not answered since their member restarted, or since they resigned.
     pub unheard: BTreeSet<u64>,
     /// On the leader: replicas that lacked entries at the last tick.
-    pub behind: BTreeMap<u64, Behind>,
+    pub behind: BTreeMap<u64, LaggingReplica>,
     /// Up to `applied`.
-    pub history: History,
+    pub history: TermHistory,
     /// The highest term of any envelope.
     pub highest_term_heard: u64,
     /// Whether a candidate of another history was logged.
@@ -131,7 +131,7 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     pub checkpoint_size: u64,
     /// Entries and bytes applied since the last checkpoint that was not an early one.
     pub applied_since: (u64, u64),
-    /// What a start would have to replay: see [`crate::log::tails`].
+    /// What a start would have to replay: see [`crate::log::replay_budget`].
     pub tail: Tail,
     /// The commit index in the last append of a leader. Only for reports.
     pub leaders_commit: u64,
@@ -177,7 +177,7 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     /// What is here of a snapshot that was not installed yet.
     pub received: Option<Received>,
     /// Set after an incoming snapshot was given up for lack of disk space.
-    pub crowded: Option<Crowded>,
+    pub space_backoff: Option<SpaceBackoff>,
     /// The received snapshot that raft-rs is about to hand out in a Ready.
     pub install: Option<Box<Install<M>>>,
     /// The log position of an installed snapshot is still being written. Until it is durable, raft-rs must not
@@ -189,17 +189,17 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     pub delivers_until: Instant,
     /// The next snapshot must bring all payloads, because a payload was missing here.
     pub distrust_bodies: bool,
-    /// Payloads at or below this index may be missing here; see [`crate::group::partial`]. The index is 0 for a complete
+    /// Payloads at or below this index may be missing here; see [`crate::group::partial_replica`]. The index is 0 for a complete
     /// replica, and `u64::MAX` for a partial replica that has received nothing yet.
     pub missing_up_to: u64,
     /// Set when the replica has read something that only a newer build understands, or has diverged. It is about to
     /// be quarantined.
-    pub outdated: Option<Unfit>,
+    pub outdated: Option<QuarantineCause>,
 }
 
 /// The state that a replica starts from.
 pub(crate) struct Start<M, R> {
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     pub generation: u32,
     /// The index of the membership change that is in force.
     pub changed_at: u64,
@@ -212,7 +212,7 @@ pub(crate) struct Start<M, R> {
     pub commit: u64,
     /// See [`Group::missing_up_to`].
     pub missing_up_to: u64,
-    pub history: History,
+    pub history: TermHistory,
 }
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
@@ -234,12 +234,12 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let (term, vote) = start.vote;
         let written_state = HardState { term, vote, commit: start.commit, ..HardState::default() };
         let started_last = start.log.last();
-        let raw = RawNode::new(&config, start.log, &cx.raft_warnings.logger(GroupId(start.key.group)))?;
+        let raw = RawNode::new(&config, start.log, &cx.raft_warnings.logger(RaftGroupId(start.key.group)))?;
         let started_commit_term = raw.raft.raft_log.term(start.commit).unwrap_or(0);
-        let birth = (cx.archived.is_on && start.applied == BIRTH_INDEX).then(|| start.machine.snapshot());
+        let birth = (cx.archived.is_on && start.applied == INITIAL_INDEX).then(|| start.machine.snapshot());
         let mut group = Self {
             key: start.key,
-            id: GroupId(start.key.group),
+            id: RaftGroupId(start.key.group),
             me,
             raw,
             machine: start.machine,
@@ -250,11 +250,11 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             echo: None,
             voter_halves: Vec::new(),
             changed_at: start.changed_at,
-            change_known: ChangeKnown::new(start.changed_at),
+            change_known: ChangeDurability::new(start.changed_at),
             heard: BTreeMap::new(),
             probed: BTreeMap::new(),
             late_votes: LateVotes::default(),
-            waiting: Waiting::default(),
+            waiting: ReplicationWait::default(),
             announced: Leadership { term, ..Leadership::default() },
             announced_at: cx.now,
             withheld: VecDeque::new(),
@@ -297,7 +297,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             outgoing: BTreeMap::new(),
             incoming: None,
             received: None,
-            crowded: None,
+            space_backoff: None,
             install: None,
             installing: false,
             applying: false,
@@ -306,13 +306,13 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             missing_up_to: start.missing_up_to,
             outdated: None,
         };
-        group.note_membership();
+        group.update_membership();
         group.set_election_timeout(cx);
         Ok(group)
     }
 
     /// Updates `voter_halves` after a possible change of the membership.
-    pub fn note_membership(&mut self) {
+    pub fn update_membership(&mut self) {
         let conf = self.conf();
         self.voter_halves = vec![conf.voters, conf.voters_outgoing];
         self.voter_halves.retain(|half| !half.is_empty());
@@ -343,7 +343,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn is_leading(&self) -> bool {
         // Applying the birth record, the log's first entry, is not enough. It has term 1 too, but the leader of term 1
         // did not propose it.
-        self.is_leader() && self.applied > BIRTH_INDEX && self.raw.raft.apply_to_current_term()
+        self.is_leader() && self.applied > INITIAL_INDEX && self.raw.raft.apply_to_current_term()
     }
 
     pub fn commit(&self) -> u64 {
@@ -467,7 +467,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.quiesced = false;
         self.quiesced_without = false;
         cx.active.insert(self.id);
-        cx.woken += u64::from(self.id != GroupId::META);
+        cx.woken += u64::from(self.id != RaftGroupId::META);
         self.raw.raft.election_elapsed = 0;
         if self.is_leader() {
             self.raw.ping();
@@ -491,14 +491,14 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
     }
 
-    pub fn status<E>(&self, cx: &Context<E>) -> GroupStatus {
+    pub fn status<E>(&self, cx: &Context<E>) -> RaftGroupStatus {
         let role = match self.raw.raft.state {
             StateRole::Leader => Role::Leader,
             StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
             StateRole::Follower if self.raw.raft.promotable() => Role::Follower,
             StateRole::Follower => Role::Learner,
         };
-        GroupStatus {
+        RaftGroupStatus {
             key: self.key,
             generation: Some(self.me.generation),
             role,

@@ -28,7 +28,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         match body {
             Body::Raft(message) => {
                 if message.get_msg_type() == MessageType::MsgHeartbeatResponse && echo > Instant(0) {
-                    cx.crowd.heartbeat_answered(cx.now.since(echo));
+                    cx.throttle.heartbeat_answered(cx.now.since(echo));
                 }
                 self.step(from, *message, sent_at, cx);
             }
@@ -45,7 +45,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             Body::Fetch { .. } | Body::Fetched { .. } => return,
             Body::SnapshotOffer(offer) => self.snapshot_offered(from, term, offer, cx),
             Body::SnapshotChunk(chunk) => self.snapshot_chunk(from, chunk, cx),
-            Body::SnapshotAnswer(answer) => self.snapshot_answered(from, answer.id, answer.state, cx),
+            Body::SnapshotResponse(answer) => self.snapshot_answered(from, answer.id, answer.state, cx),
         }
         if term != self.term() {
             return;
@@ -60,10 +60,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
         if self.is_leader() {
             planted_bug!(LeaderLeaseFromAnswer if echo > Instant(0) => let echo = cx.now);
-            self.note_heard(from, echo);
+            self.record_heard(from, echo);
             self.release_withheld(cx);
             // By its next tick, the lease may have ended again.
-            if self.is_in_crowd(cx) {
+            if self.is_overloaded(cx) {
                 self.quiesce_if_idle(cx);
             }
         }
@@ -104,7 +104,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             MessageType::MsgTimeoutNow if self.leader() != Some(from) || self.installing => return,
             // The leader has stepped down. In a crowd, this replica would trust it for long, and refuse all votes.
             MessageType::MsgRequestPreVote
-                if self.is_in_crowd(cx) && self.leader() == Some(from) && term > self.term() =>
+                if self.is_overloaded(cx) && self.leader() == Some(from) && term > self.term() =>
             {
                 self.leader_gone(cx);
                 self.set_election_timeout(cx);
@@ -118,7 +118,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             }
             _ => {}
         }
-        if !self.take_sign_of_life(from, &message, cx)
+        if !self.handle_liveness_response(from, &message, cx)
             && let Err(error) = self.raw.step(message)
         {
             trace!(group = %self.id, %from, ?kind, %error, "raft dropped a message");
@@ -130,7 +130,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             self.outrank(theirs, cx);
         }
         if matches!(kind, MessageType::MsgAppend | MessageType::MsgHeartbeat) && term == self.term() {
-            self.leader_speaks(from);
+            self.heard_from_leader(from);
         }
         if matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse) {
             self.unheard.remove(&from.raft_id());
@@ -138,7 +138,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if kind == MessageType::MsgAppendResponse {
             self.correct_probe(from);
             if self.is_leader() {
-                self.tell_change(cx);
+                self.report_change(cx);
             }
         }
     }

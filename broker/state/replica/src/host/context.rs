@@ -2,20 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_journal::GroupKey;
-use holdfast_queue::ids::{BootId, GroupId, MemberId, ReplicaId};
+use holdfast_journal::RaftGroupKey;
+use holdfast_queue::ids::{BootId, MemberId, RaftGroupId, ReplicaId};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::api::HostOutput;
-use crate::archive::floor::Archived;
+use crate::archive::log_retention::Archived;
 use crate::config::HostConfig;
 use crate::envelope::{Body, Envelope, Generations};
-use crate::group::writes::Writes;
+use crate::group::write_batches::WriteBatches;
 use crate::host::raft_warnings::RaftWarnings;
-use crate::load::crowd::Crowd;
-use crate::load::turns::Turns;
-use crate::snapshot::pace::Pace;
-use crate::snapshot::room::Room;
+use crate::load::heartbeat_throttle::HeartbeatThrottle;
+use crate::load::work_queue::GroupWorkQueue;
+use crate::snapshot::disk_reservation::DiskBudget;
+use crate::snapshot::rate_limit::SnapshotRateLimiter;
 
 /// Everything that a group's code uses besides the group itself.
 pub(crate) struct Context<E> {
@@ -25,9 +25,9 @@ pub(crate) struct Context<E> {
     /// The time of the present call.
     pub now: Instant,
     pub outbox: VecDeque<HostOutput<E>>,
-    pub writes: Writes,
+    pub writes: WriteBatches,
     pub cache: Cache,
-    pub pace: Pace,
+    pub pace: SnapshotRateLimiter,
     /// Members that the caller of the replica host considers dead or unreachable.
     pub suspected: BTreeSet<MemberId>,
     /// Members that report that their disks have stalled.
@@ -36,24 +36,24 @@ pub(crate) struct Context<E> {
     pub slow: BTreeSet<MemberId>,
     pub boots: BTreeMap<MemberId, BootId>,
     /// Groups whose raft-rs node may have a Ready to process.
-    pub dirty: BTreeSet<GroupId>,
+    pub dirty: BTreeSet<RaftGroupId>,
     /// Groups that get ticks, because they are not quiesced.
-    pub active: BTreeSet<GroupId>,
-    pub crowd: Crowd,
+    pub active: BTreeSet<RaftGroupId>,
+    pub throttle: HeartbeatThrottle,
     /// Groups that need an election, or must wake because a member has returned.
-    pub waking: Turns,
+    pub waking: GroupWorkQueue,
     /// Groups whose replicas have done anything since [`crate::Host::take_touched`]. `None` while nobody asks.
-    pub touched: Option<BTreeSet<GroupId>>,
+    pub touched: Option<BTreeSet<RaftGroupId>>,
     /// How often a quiesced replica of a queue was woken.
     pub woken: u64,
     /// Groups whose replica was restarted from its disk after a panic, in this run of the process.
-    pub rebuilt: BTreeSet<GroupKey>,
+    pub rebuilt: BTreeSet<RaftGroupKey>,
     /// Scheduled campaigns, by time. Of campaigns with the same time, those of groups that were not quiesced come
     /// first.
-    pub campaigns: BTreeSet<(Instant, bool, GroupId)>,
+    pub campaigns: BTreeSet<(Instant, bool, RaftGroupId)>,
     /// Groups whose last checkpoint found no room on the disk, with the time of the retry. They are listed here because
     /// a quiesced group gets no ticks.
-    pub checkpoint_retries: BTreeSet<(Instant, GroupId)>,
+    pub checkpoint_retries: BTreeSet<(Instant, RaftGroupId)>,
     /// How much the tails of all groups have grown since they were last added up.
     pub unchecked_tail_bytes: u64,
     /// The id of the last encoding of a machine's state that was started. By the id, a group tells a late result from
@@ -66,7 +66,7 @@ pub(crate) struct Context<E> {
     pub history_until: Option<Instant>,
     pub archived: Archived,
     pub raft_warnings: RaftWarnings,
-    pub room: Room,
+    pub disk_budget: DiskBudget,
     /// The bytes that may still be read for followers in this tick; see [`HostConfig::max_tick_reads`].
     pub reads_left: u64,
     /// How long the oldest unfinished batch of this member's replica hosts has been at the journal.
@@ -85,7 +85,7 @@ impl<E> Context<E> {
         !self.suspected.contains(&member)
     }
 
-    pub fn touch(&mut self, group: GroupId) {
+    pub fn touch(&mut self, group: RaftGroupId) {
         if let Some(touched) = &mut self.touched {
             touched.insert(group);
         }
@@ -120,7 +120,7 @@ impl<E> Context<E> {
 /// The fields that a group puts on every envelope.
 #[derive(Clone, Copy)]
 pub(crate) struct Header {
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     /// The sender's generation.
     pub from: u32,
     pub to: ReplicaId,
@@ -133,7 +133,7 @@ pub(crate) struct Header {
 pub(crate) struct Cache {
     budget: usize,
     bytes: usize,
-    queue: VecDeque<(GroupId, u64, usize)>,
+    queue: VecDeque<(RaftGroupId, u64, usize)>,
     last_added: Instant,
 }
 
@@ -143,7 +143,7 @@ impl Cache {
     }
 
     /// Counts a durable payload that stays in memory.
-    pub fn add(&mut self, group: GroupId, index: u64, bytes: usize, now: Instant) {
+    pub fn add(&mut self, group: RaftGroupId, index: u64, bytes: usize, now: Instant) {
         self.last_added = now;
         // An entry of `queue` takes memory too.
         let bytes = bytes + 64;
@@ -161,7 +161,7 @@ impl Cache {
 
     /// Returns the next payload to evict: the oldest one, if the cache is over its budget or the payload `is_gone`
     /// already.
-    pub fn next_to_evict(&mut self, is_gone: impl Fn(GroupId, u64) -> bool) -> Option<(GroupId, u64)> {
+    pub fn next_to_evict(&mut self, is_gone: impl Fn(RaftGroupId, u64) -> bool) -> Option<(RaftGroupId, u64)> {
         let is_over = self.bytes > self.budget;
         let (group, index, bytes) = self.queue.pop_front_if(|(group, index, _)| is_over || is_gone(*group, *index))?;
         self.bytes -= bytes;
@@ -169,7 +169,7 @@ impl Cache {
     }
 
     /// Returns all payloads for eviction if none was added for `idle`.
-    pub fn take_idle(&mut self, now: Instant, idle: Duration) -> VecDeque<(GroupId, u64, usize)> {
+    pub fn take_idle(&mut self, now: Instant, idle: Duration) -> VecDeque<(RaftGroupId, u64, usize)> {
         if now.since(self.last_added) < idle {
             return VecDeque::new();
         }

@@ -2,92 +2,92 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `replica` | the states that a replica can be in |
-//! | `birth` | create, join, restore, destroy |
+//! | `replica_state` | the states that a replica can be in |
+//! | `replica_lifecycle` | create, join, restore, destroy |
 //! | `context` | the state that all groups of a host share |
-//! | `sharing` | what several hosts of one member share |
-//! | `deliveries` | lets a follower's member deliver messages from its own log |
-//! | `catching_up` | how far replicas are behind their leaders |
-//! | `guard` | a panic takes one replica out of service, not the process |
-//! | `parking` | envelopes for groups that are not known yet |
-//! | `upkeep` | the journal's reports: moved bodies, logs to shorten, lost payloads and checkpoints |
+//! | `shared_resources` | what several hosts of one member share |
+//! | `follower_delivery` | lets a follower's member deliver messages from its own log |
+//! | `replication_lag` | how far replicas are behind their leaders |
+//! | `panic_guard` | a panic takes one replica out of service, not the process |
+//! | `early_messages` | envelopes for groups that are not known yet |
+//! | `journal_maintenance` | the journal's reports: moved bodies, logs to shorten, lost payloads and checkpoints |
 //! | `raft_warnings` | passes raft-rs' warnings on to the log |
 //! | `planted_bugs` | panics that the simulator injects |
 
-pub(crate) mod birth;
-mod catching_up;
 pub(crate) mod context;
-mod deliveries;
-pub(crate) mod guard;
-pub(crate) mod parking;
+pub(crate) mod early_messages;
+mod follower_delivery;
+pub(crate) mod journal_maintenance;
+pub(crate) mod panic_guard;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
 pub(crate) mod raft_warnings;
-pub(crate) mod replica;
-pub(crate) mod sharing;
-pub(crate) mod upkeep;
+pub(crate) mod replica_lifecycle;
+pub(crate) mod replica_state;
+mod replication_lag;
+pub(crate) mod shared_resources;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_journal::{Batch, BatchId, EntryReader, GroupKey, Location, Op, Written};
-use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId, ReplicaId};
+use holdfast_journal::{Batch, BatchId, EntryReader, Location, Op, RaftGroupKey, Written};
+use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId, ReplicaId};
 use holdfast_queue::time::Instant;
 use holdfast_queue::{Machine, invariant};
 use tracing::{info, trace};
 
 use crate::api::{
-    CompactedLog, GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError, ProposalId, ProposeError,
+    CompactedLog, HostOutput, LogTotals, MembershipChange, PayloadError, ProposalId, ProposeError, RaftGroupStatus,
     TransferError,
 };
-use crate::archive::floor::{Archived, Retired};
+use crate::archive::log_retention::{Archived, RetiredReplica};
 use crate::config::HostConfig;
-use crate::elections::resigned::Resigned;
+use crate::elections::resignation::Resignation;
 use crate::envelope::{Body, Envelope};
 use crate::group::Group;
-use crate::group::writes::{After, Writes};
+use crate::group::write_batches::{AfterWrite, WriteBatches};
 use crate::host::context::{Cache, Context};
-use crate::host::parking::Parking;
+use crate::host::early_messages::ParkedEnvelopes;
 use crate::host::raft_warnings::RaftWarnings;
-use crate::host::replica::Replica;
-use crate::load::crowd::Crowd;
-use crate::load::turns::Turns;
-use crate::load::window::Window;
-use crate::log::trimming::Trimming;
-use crate::snapshot::pace::Pace;
-use crate::snapshot::room::Room;
+use crate::host::replica_state::Replica;
+use crate::load::concurrency_window::ConcurrencyWindow;
+use crate::load::heartbeat_throttle::HeartbeatThrottle;
+use crate::load::work_queue::GroupWorkQueue;
+use crate::log::idle_compaction::Trimming;
+use crate::snapshot::disk_reservation::DiskBudget;
+use crate::snapshot::rate_limit::SnapshotRateLimiter;
 
 /// Runs many Raft groups of one member, or of one of its threads, over one journal. It reads no clock, and its only I/O
 /// is to read payloads from disk. After calls of its other methods, call [`Host::poll`] until it returns `None`.
 pub struct Host<M: Machine, R: EntryReader> {
-    pub(crate) replicas: BTreeMap<GroupId, Replica<M, R>>,
+    pub(crate) replicas: BTreeMap<RaftGroupId, Replica<M, R>>,
     pub(crate) cx: Context<M::Effect>,
     pub(crate) reader: R,
-    pub(crate) parking: Parking,
+    pub(crate) parking: ParkedEnvelopes,
     /// Replicas that wait for lost records, for their restart after a panic, or for room on the disk.
-    pub(crate) start_repairs: BTreeSet<GroupId>,
+    pub(crate) start_repairs: BTreeSet<RaftGroupId>,
     /// Notices about replicas that ran and then went out of service. This member repeats them to the peers.
-    pub(crate) resigned: BTreeMap<GroupId, Resigned>,
+    pub(crate) resigned: BTreeMap<RaftGroupId, Resignation>,
     /// Replicas of deleted groups that wait for the archive. They are not in `replicas`.
-    pub(crate) retired: BTreeMap<GroupId, Retired<M, R>>,
-    pub(crate) window: Window,
+    pub(crate) retired: BTreeMap<RaftGroupId, RetiredReplica<M, R>>,
+    pub(crate) window: ConcurrencyWindow,
     pub(crate) trimming: Trimming,
     last_tick: Instant,
     /// Quiesced groups for which [`Host::may_emit`] returned false, with the time of that call. The next poll wakes
     /// them.
-    wake_wanted: RefCell<BTreeMap<GroupId, Instant>>,
+    wake_wanted: RefCell<BTreeMap<RaftGroupId, Instant>>,
 }
 
 impl<M: Machine, R: EntryReader> Host<M, R> {
     /// The same seed and the same calls give the same outputs.
     pub fn new(config: HostConfig, me: MemberId, seed: u64, reader: R, now: Instant) -> Self {
-        let room = Room::new(config.claims.clone());
-        let parking = Parking::new(config.parked_messages, config.parked_groups, config.park_for);
+        let room = DiskBudget::new(config.disk_reservations.clone());
+        let parking = ParkedEnvelopes::new(config.parked_messages, config.parked_groups, config.park_for);
         let cx = Context {
             cache: Cache::new(config.cache_bytes),
-            pace: Pace::new(config.copy_bytes_per_second, now),
+            pace: SnapshotRateLimiter::new(config.copy_bytes_per_second, now),
             reads_left: config.max_tick_reads,
             archived: Archived::new(config.keeps_for_archive),
             config,
@@ -95,15 +95,15 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             seed,
             now,
             outbox: VecDeque::new(),
-            writes: Writes::new(),
+            writes: WriteBatches::new(),
             suspected: BTreeSet::new(),
             stalled: BTreeSet::new(),
             slow: BTreeSet::new(),
             boots: BTreeMap::new(),
             dirty: BTreeSet::new(),
             active: BTreeSet::new(),
-            crowd: Crowd::new(),
-            waking: Turns::default(),
+            throttle: HeartbeatThrottle::new(),
+            waking: GroupWorkQueue::default(),
             touched: None,
             woken: 0,
             rebuilt: BTreeSet::new(),
@@ -112,7 +112,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             unchecked_tail_bytes: 0,
             last_encoding: 0,
             draining_until: None,
-            room,
+            disk_budget: room,
             disk_age: Duration::ZERO,
             left_slow_links: None,
             history_until: None,
@@ -120,7 +120,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         };
         Self {
             replicas: BTreeMap::new(),
-            window: Window::new(cx.config.window),
+            window: ConcurrencyWindow::new(cx.config.window),
             trimming: Trimming::beginning(now + cx.config.trim_interval),
             cx,
             reader,
@@ -151,7 +151,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// Ascending.
-    pub fn groups(&self) -> impl Iterator<Item = GroupId> + '_ {
+    pub fn groups(&self) -> impl Iterator<Item = RaftGroupId> + '_ {
         self.replicas.keys().copied()
     }
 
@@ -160,24 +160,24 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// The groups for which [`Host::is_quarantined`] is true, ascending.
-    pub fn quarantined_groups(&self) -> impl Iterator<Item = GroupId> + '_ {
+    pub fn quarantined_groups(&self) -> impl Iterator<Item = RaftGroupId> + '_ {
         // Called twice a second, for up to ten thousand groups. So it avoids a look-up for each group.
         self.replicas.iter().filter(|(_, replica)| replica.is_quarantined()).map(|(group, _)| *group)
     }
 
     /// Tells whether this member has a replica of the group that runs or is being created.
-    pub fn is_present(&self, group: GroupId) -> bool {
+    pub fn is_present(&self, group: RaftGroupId) -> bool {
         matches!(self.replicas.get(&group), Some(Replica::Running(_) | Replica::Forming(_)))
     }
 
     /// Returns the journal's key for the incarnation of the group that this member has.
-    pub fn key(&self, group: GroupId) -> Option<GroupKey> {
+    pub fn key(&self, group: RaftGroupId) -> Option<RaftGroupKey> {
         self.replicas.get(&group).map(Replica::key)
     }
 
     /// Returns the generation of this member's replica. The outer `None` means that there is no replica. The inner
     /// `None` means that the replica is too damaged to tell.
-    pub fn generation(&self, group: GroupId) -> Option<Option<u32>> {
+    pub fn generation(&self, group: RaftGroupId) -> Option<Option<u32>> {
         match self.replicas.get(&group)? {
             Replica::Forming(_) => Some(Some(0)),
             Replica::Running(group) => Some(Some(group.me.generation)),
@@ -190,7 +190,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 
     /// Tells whether this member's replica takes no part in the group. A replica that waits for lost records counts
     /// only after it has waited for too long.
-    pub fn is_quarantined(&self, group: GroupId) -> bool {
+    pub fn is_quarantined(&self, group: RaftGroupId) -> bool {
         self.replicas.get(&group).is_some_and(Replica::is_quarantined)
     }
 
@@ -199,7 +199,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.cx.draining_until.is_some()
     }
 
-    pub(crate) fn running(&self, group: GroupId) -> Option<&Group<M, R>> {
+    pub(crate) fn running(&self, group: RaftGroupId) -> Option<&Group<M, R>> {
         match self.replicas.get(&group) {
             Some(Replica::Running(group)) => Some(group),
             _ => None,
@@ -207,7 +207,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// Returns the group's machine. It may lag, unless `LeaderChanged` has reported this member as leading.
-    pub fn machine(&self, group: GroupId) -> Option<&M> {
+    pub fn machine(&self, group: RaftGroupId) -> Option<&M> {
         match self.replicas.get(&group)? {
             Replica::Forming(forming) => Some(forming.machine()),
             Replica::Running(group) => Some(&group.machine),
@@ -219,29 +219,29 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// Returns the payload of an entry that is in the log or holds a live message. Reads it from disk if needed.
-    pub fn payload(&self, group: GroupId, index: u64) -> Result<Bytes, PayloadError> {
+    pub fn payload(&self, group: RaftGroupId, index: u64) -> Result<Bytes, PayloadError> {
         let group = self.running(group).ok_or(PayloadError::UnknownGroup)?;
         Ok(group.log().payload(index).ok_or(PayloadError::NoPayload(index))??)
     }
 
     /// As [`Host::payload`], but returns [`PayloadError::OnDisk`] instead of waiting for the disk.
-    pub fn payload_now(&self, group: GroupId, index: u64) -> Result<Bytes, PayloadError> {
+    pub fn payload_now(&self, group: RaftGroupId, index: u64) -> Result<Bytes, PayloadError> {
         self.running(group).ok_or(PayloadError::UnknownGroup)?.log().payload_now(index)
     }
 
     /// Returns the payload's place on disk, or `None` if it is in memory.
-    pub fn place_on_disk(&self, group: GroupId, index: u64) -> Option<Location> {
+    pub fn place_on_disk(&self, group: RaftGroupId, index: u64) -> Option<Location> {
         let log = self.running(group)?.log();
         log.cached(index).is_none().then(|| log.location(index)).flatten()
     }
 
-    pub fn compacted_log(&self, group: GroupId) -> Option<CompactedLog> {
+    pub fn compacted_log(&self, group: RaftGroupId) -> Option<CompactedLog> {
         let log = self.running(group)?.log();
         Some(CompactedLog { up_to: log.prefix().index, kept_bytes: log.body_bytes() })
     }
 
     /// Tells whether this member leads the group and has applied the first entry of its term.
-    pub fn is_leading(&self, group: GroupId) -> bool {
+    pub fn is_leading(&self, group: RaftGroupId) -> bool {
         self.running(group).is_some_and(Group::is_leading)
     }
 
@@ -251,7 +251,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     ///
     /// In a quiesced group the followers are silent, so the first call returns false and wakes the group. Call again
     /// soon.
-    pub fn may_emit(&self, group: GroupId, now: Instant) -> bool {
+    pub fn may_emit(&self, group: RaftGroupId, now: Instant) -> bool {
         let Some(replica) = self.running(group) else { return false };
         let may = replica.has_lease(now, &self.cx);
         if !may && (replica.quiesced || replica.is_ping_overdue(now, &self.cx)) && replica.is_leader() {
@@ -261,97 +261,97 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// As [`Host::may_emit`], but wakes no group.
-    pub fn has_lease(&self, group: GroupId, now: Instant) -> bool {
+    pub fn has_lease(&self, group: RaftGroupId, now: Instant) -> bool {
         self.running(group).is_some_and(|replica| replica.has_lease(now, &self.cx))
     }
 
     /// Whether the other members lag behind the heartbeats of this host's many awake groups.
     pub fn outpaces_peers(&self, now: Instant) -> bool {
-        self.cx.crowd.outpaces_peers(now)
+        self.cx.throttle.outpaces_peers(now)
     }
 
     /// Returns the index up to which the group's machine here has applied the log; 0 without a running replica.
-    pub fn applied(&self, group: GroupId) -> u64 {
+    pub fn applied(&self, group: RaftGroupId) -> u64 {
         self.running(group).map_or(0, |group| group.applied)
     }
 
     /// Returns the highest index that is known here to be committed; 0 without a running replica.
-    pub fn commit(&self, group: GroupId) -> u64 {
+    pub fn commit(&self, group: RaftGroupId) -> u64 {
         self.running(group).map_or(0, Group::commit)
     }
 
     /// As this member knows it; 0 without a running replica.
-    pub fn term(&self, group: GroupId) -> u64 {
+    pub fn term(&self, group: RaftGroupId) -> u64 {
         self.running(group).map_or(0, Group::term)
     }
 
     /// Returns the members that vote, as two lists for a joint membership. Empty without a running replica.
-    pub fn voter_halves(&self, group: GroupId) -> Vec<Vec<MemberId>> {
+    pub fn voter_halves(&self, group: RaftGroupId) -> Vec<Vec<MemberId>> {
         let members = |half: &Vec<u64>| half.iter().map(|id| ReplicaId::from_raft_id(*id).member).collect();
         self.running(group).map_or_else(Vec::new, |group| group.voter_halves.iter().map(members).collect())
     }
 
     /// Returns the term of the last entry of the group's log here; 0 without a running replica.
-    pub fn last_term(&self, group: GroupId) -> u64 {
+    pub fn last_term(&self, group: RaftGroupId) -> u64 {
         self.running(group).map_or(0, |group| group.raw.raft.raft_log.last_term())
     }
 
     /// On the group's leader, counts the voters that have the committed entry at this index on disk, itself included.
     /// Returns 0 elsewhere.
-    pub fn copies(&self, group: GroupId, index: u64) -> usize {
+    pub fn copies(&self, group: RaftGroupId, index: u64) -> usize {
         self.running(group).map_or(0, |group| group.copies(index))
     }
 
     /// On the group's leader, returns the highest committed index that at least `copies` voters have on disk. Returns 0
     /// elsewhere.
-    pub fn durable_on(&self, group: GroupId, copies: usize) -> u64 {
+    pub fn durable_on(&self, group: RaftGroupId, copies: usize) -> u64 {
         self.running(group).map_or(0, |group| group.durable_on(copies))
     }
 
     /// On the group's leader, counts the voters that answer and have nearly the whole log, itself included. Returns 0
     /// elsewhere.
-    pub fn voters_in_sync(&self, group: GroupId) -> usize {
+    pub fn voters_in_sync(&self, group: RaftGroupId) -> usize {
         self.running(group).map_or(0, |group| group.voters_in_sync(&self.cx))
     }
 
     /// As [`Host::voters_in_sync`], but a voter counts only once it has answered this leader. A damaged replica never
     /// answers.
-    pub fn voters_known_in_sync(&self, group: GroupId) -> usize {
+    pub fn voters_known_in_sync(&self, group: RaftGroupId) -> usize {
         self.running(group).map_or(0, |group| group.voters_known_in_sync(&self.cx))
     }
 
     /// On the group's leader, tells whether the member's replica answers and has nearly the whole log. The replica need
     /// not be a voter. A learner that has not reported its log position does not count.
-    pub fn is_in_sync(&self, group: GroupId, member: MemberId) -> bool {
+    pub fn is_in_sync(&self, group: RaftGroupId, member: MemberId) -> bool {
         let replica_in = |group: &Group<M, R>| Some(group.is_in_sync(group.replica_on(member)?.raft_id(), &self.cx));
         self.running(group).and_then(replica_in).unwrap_or(false)
     }
 
     /// The groups that get ticks, ascending. All others are quiesced, forming or quarantined.
-    pub fn awake_groups(&self) -> impl Iterator<Item = GroupId> + '_ {
+    pub fn awake_groups(&self) -> impl Iterator<Item = RaftGroupId> + '_ {
         self.cx.active.iter().copied()
     }
 
     /// As far as this member knows.
-    pub fn leader(&self, group: GroupId) -> Option<MemberId> {
+    pub fn leader(&self, group: RaftGroupId) -> Option<MemberId> {
         self.running(group)?.leader().map(|leader| leader.member)
     }
 
     /// As this member sees it.
-    pub fn status(&self, group: GroupId) -> Option<GroupStatus> {
+    pub fn status(&self, group: RaftGroupId) -> Option<RaftGroupStatus> {
         match self.replicas.get(&group)? {
             Replica::Forming(forming) => Some(forming.status()),
             Replica::Running(group) => Some(group.status(&self.cx)),
             Replica::StartRepair(repair) => {
-                Some(GroupStatus::quarantined(repair.key(), Some(repair.generation()), &repair.why))
+                Some(RaftGroupStatus::quarantined(repair.key(), Some(repair.generation()), &repair.why))
             }
             Replica::RunningRepair(repair) => {
                 let group = &repair.group;
-                Some(GroupStatus::quarantined(group.key, Some(group.me.generation), &repair.why))
+                Some(RaftGroupStatus::quarantined(group.key, Some(group.me.generation), &repair.why))
             }
             Replica::Succeeding(succession) => Some(succession.status()),
             Replica::Quarantined { key, generation, unfit } => {
-                Some(GroupStatus::quarantined(*key, *generation, &unfit.why))
+                Some(RaftGroupStatus::quarantined(*key, *generation, &unfit.why))
             }
         }
     }
@@ -371,7 +371,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// Whether the group has entries that are not durable here yet.
-    pub fn is_writing(&self, group: GroupId) -> bool {
+    pub fn is_writing(&self, group: RaftGroupId) -> bool {
         matches!(self.replicas.get(&group), Some(Replica::Running(it)) if it.raw.raft.raft_log.persisted < it.last())
     }
 
@@ -392,18 +392,22 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 
     /// Appends a payload to the group's log on its leader. A later `Applied` output shows whether the entry was
     /// committed.
-    pub fn propose(&mut self, group: GroupId, payload: Bytes) -> Result<ProposalId, ProposeError> {
+    pub fn propose(&mut self, group: RaftGroupId, payload: Bytes) -> Result<ProposalId, ProposeError> {
         self.with_leader(group, |group, cx| group.propose(payload, cx))
     }
 
     /// Works only on the group's leader.
-    pub fn change_membership(&mut self, group: GroupId, change: &MembershipChange) -> Result<ProposalId, ProposeError> {
+    pub fn change_membership(
+        &mut self,
+        group: RaftGroupId,
+        change: &MembershipChange,
+    ) -> Result<ProposalId, ProposeError> {
         self.with_leader(group, |group, cx| group.change_membership(change, cx))
     }
 
     fn with_leader(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         call: impl FnOnce(&mut Group<M, R>, &mut Context<M::Effect>) -> Result<ProposalId, ProposeError>,
     ) -> Result<ProposalId, ProposeError> {
         match self.replicas.get(&group) {
@@ -417,19 +421,19 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// Starts to transfer the group's leadership to `to`. `LeaderChanged` reports the end of the transfer.
-    pub fn transfer_leader(&mut self, group: GroupId, to: MemberId) -> Result<(), TransferError> {
+    pub fn transfer_leader(&mut self, group: RaftGroupId, to: MemberId) -> Result<(), TransferError> {
         self.guarded(group, |group, cx| group.transfer(to, cx)).unwrap_or(Err(TransferError::NotLeader))
     }
 
     /// Starts to transfer the group's leadership to the voter with the most complete log. Returns false if no voter can
     /// take it now.
-    pub fn hand_over(&mut self, group: GroupId) -> bool {
+    pub fn hand_over(&mut self, group: RaftGroupId) -> bool {
         self.guarded(group, |group, cx| group.transfer_away(cx)).unwrap_or(false)
     }
 
     /// Starts to transfer the group's leadership from this slow member to the first of `heirs` that can take it. Returns
     /// false if none can.
-    pub fn hand_over_to(&mut self, group: GroupId, heirs: &[MemberId]) -> bool {
+    pub fn hand_over_to(&mut self, group: RaftGroupId, heirs: &[MemberId]) -> bool {
         self.guarded(group, |group, cx| group.leave_slow_member(heirs, cx)).unwrap_or(false)
     }
 
@@ -447,13 +451,13 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
     }
 
-    fn leading_groups(&self) -> Vec<GroupId> {
+    fn leading_groups(&self) -> Vec<RaftGroupId> {
         let leads = |replica: &Replica<M, R>| matches!(replica, Replica::Running(group) if group.is_leader());
         self.replicas.iter().filter(|(_, replica)| leads(replica)).map(|(id, _)| *id).collect()
     }
 
     /// Wakes a quiesced group, for example because a client waits for it.
-    pub fn wake(&mut self, group: GroupId) {
+    pub fn wake(&mut self, group: RaftGroupId) {
         self.guarded(group, |group, cx| group.wake_with_leader(cx));
     }
 
@@ -501,7 +505,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.cx.writes.measure(written.batch, now);
         for finished in self.cx.writes.written(written) {
             for record in &finished.records {
-                let id = GroupId(record.key.group);
+                let id = RaftGroupId(record.key.group);
                 let group = match self.replicas.get_mut(&id) {
                     Some(Replica::Running(group)) if group.key == record.key => &mut **group,
                     Some(Replica::RunningRepair(repair)) if repair.group.key == record.key => &mut repair.group,
@@ -527,20 +531,22 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
         self.trim_cache();
         if self.cx.waking.has_waiting() {
-            self.give_turns();
+            self.grant_slots();
         }
     }
 
-    fn finish(&mut self, after: After, batch: BatchId) {
+    fn finish(&mut self, after: AfterWrite, batch: BatchId) {
         let key = after.key();
-        let id = GroupId(key.group);
+        let id = RaftGroupId(key.group);
         match self.replicas.get(&id) {
             // A late report about another incarnation of the group changes nothing.
             Some(replica) if replica.key() != key => {}
             Some(Replica::Forming(_)) => self.begin_to_lead(id),
-            Some(Replica::StartRepair(_)) => self.end_start_repair(id),
-            Some(Replica::Succeeding(_)) => self.go_on_copying(id),
-            Some(Replica::RunningRepair(_)) if matches!(after, After::Repaired { .. }) => self.end_running_repair(id),
+            Some(Replica::StartRepair(_)) => self.end_startup_repair(id),
+            Some(Replica::Succeeding(_)) => self.continue_copying(id),
+            Some(Replica::RunningRepair(_)) if matches!(after, AfterWrite::Repaired { .. }) => {
+                self.end_online_repair(id)
+            }
             Some(Replica::Running(_)) => {
                 self.guarded(id, |group, cx| {
                     if group.last_write == Some(batch) {
@@ -567,7 +573,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
     }
 
-    fn evict(&mut self, id: GroupId, index: u64) {
+    fn evict(&mut self, id: RaftGroupId, index: u64) {
         match self.replicas.get_mut(&id) {
             Some(Replica::Running(group)) => group.log_mut().evict(index),
             Some(Replica::RunningRepair(repair)) => repair.group.log_mut().evict(index),
@@ -578,7 +584,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Must be called when time has passed. Only groups that are awake get ticks.
     pub fn tick(&mut self, now: Instant) {
         self.cx.now = now;
-        self.give_turns();
+        self.grant_slots();
         self.run_campaigns();
         self.retry_checkpoints();
         self.end_history();
@@ -597,8 +603,8 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.drop_idle_cache();
         self.trim_logs();
         self.cx.reads_left = self.cx.config.max_tick_reads;
-        let mut due = self.cx.crowd.tick(&self.cx.active, late, now, &self.cx.config);
-        due.extend(self.cx.waking.under_way().filter(|id| self.cx.active.contains(id)));
+        let mut due = self.cx.throttle.tick(&self.cx.active, late, now, &self.cx.config);
+        due.extend(self.cx.waking.in_flight().filter(|id| self.cx.active.contains(id)));
         due.sort_unstable();
         due.dedup();
         for id in due {
@@ -606,8 +612,8 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
         self.send_held_back();
         self.parking.expire(now);
-        self.tend_start_repairs();
-        self.tend_resigned();
+        self.drive_startup_repairs();
+        self.repeat_resignations();
         self.cx.writes.flush_lazy(now, self.cx.config.election_timeout());
         if self.cx.draining_until.is_some_and(|until| now >= until) {
             self.cx.draining_until = None;
@@ -625,7 +631,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     fn send_held_back(&mut self) {
         self.cx.pace.fill(self.cx.now);
         while let Some((id, to)) = self.cx.pace.next() {
-            self.guarded(id, |group, cx| group.go_on_sending(to, cx));
+            self.guarded(id, |group, cx| group.continue_sending(to, cx));
         }
     }
 
@@ -665,7 +671,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             return;
         }
         info!(%member, "suspected");
-        self.wake_in_turns(self.groups().filter(|id| self.leader(*id) == Some(member)).collect());
+        self.wake_throttled(self.groups().filter(|id| self.leader(*id) == Some(member)).collect());
         self.run_campaigns();
     }
 
@@ -679,10 +685,10 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         info!(%member, restarted, "returned");
         let mut groups = self.running_groups();
         groups.retain(|id| self.guarded(*id, |group, cx| group.peer_returned(member, restarted, cx)) == Some(true));
-        self.wake_in_turns(groups);
+        self.wake_throttled(groups);
     }
 
-    pub(crate) fn running_groups(&self) -> Vec<GroupId> {
+    pub(crate) fn running_groups(&self) -> Vec<RaftGroupId> {
         let running = |replica: &Replica<M, R>| matches!(replica, Replica::Running(_));
         self.replicas.iter().filter(|(_, replica)| running(replica)).map(|(id, _)| *id).collect()
     }
@@ -701,10 +707,9 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
         while let Some((id, now)) = self.wake_wanted.get_mut().pop_first() {
             self.set_time(now);
-            self.guarded(
-                id,
-                |group, cx| if group.quiesced || !group.is_in_crowd(cx) { group.wake(cx) } else { group.raw.ping() },
-            );
+            self.guarded(id, |group, cx| {
+                if group.quiesced || !group.is_overloaded(cx) { group.wake(cx) } else { group.raw.ping() }
+            });
         }
         while let Some(id) = self.cx.dirty.pop_first() {
             self.guarded(id, |group, cx| group.process(cx));

@@ -2,7 +2,7 @@
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 
 use crate::group::Group;
 use crate::host::context::{Context, mix};
@@ -10,7 +10,7 @@ use crate::host::context::{Context, mix};
 impl<E> Context<E> {
     /// Panics at random, once for each replica, while an entry is applied or after a call.
     pub fn maybe_panic<M: Machine, R: EntryReader>(&self, group: &Group<M, R>) {
-        let is_possible = group.id != GroupId::META && !group.installing && group.install.is_none();
+        let is_possible = group.id != RaftGroupId::META && !group.installing && group.install.is_none();
         if is_possible && !self.rebuilt.contains(&group.key) {
             let draw = mix(&[self.seed, group.key.group, group.applied, self.now.0]);
             assert!(!draw.is_multiple_of(200), "planted");

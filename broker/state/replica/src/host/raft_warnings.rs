@@ -6,7 +6,7 @@ use std::fmt::{self, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::time::Instant;
 use slog::{Drain, KV, Key, Level, Logger, Never, OwnedKVList, Record, Serializer};
 use tracing::{error, warn};
@@ -22,7 +22,7 @@ type Kind = (&'static str, u32);
 struct Seen {
     lines: u64,
     /// The group and the text of the first line that was left out.
-    left_out: Option<(GroupId, String)>,
+    left_out: Option<(RaftGroupId, String)>,
 }
 
 /// What all groups of a replica host have logged in this period.
@@ -45,7 +45,7 @@ impl RaftWarnings {
         Self { counts: Counts::default(), period_began: now }
     }
 
-    pub fn logger(&self, group: GroupId) -> Logger {
+    pub fn logger(&self, group: RaftGroupId) -> Logger {
         Logger::root(GroupDrain { group, counts: self.counts.clone() }, slog::o!())
     }
 
@@ -65,7 +65,7 @@ impl RaftWarnings {
 }
 
 struct GroupDrain {
-    group: GroupId,
+    group: RaftGroupId,
     counts: Counts,
 }
 

@@ -2,12 +2,12 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `window` | how much may be under way, judged by how late the ticks are |
-//! | `turns` | groups that wait for a place in such a window |
-//! | `crowd` | the ticks of a host with many awake groups |
-//! | `waking` | wakes groups in turns after a member has died or returned |
+//! | `concurrency_window` | how much may be under way, judged by how late the ticks are |
+//! | `work_queue` | groups that wait for a place in such a window |
+//! | `heartbeat_throttle` | the ticks of a host with many awake groups |
+//! | `election_throttle` | wakes groups in turns after a member has died or returned |
 
-pub(crate) mod crowd;
-pub(crate) mod turns;
-pub(crate) mod waking;
-pub(crate) mod window;
+pub(crate) mod concurrency_window;
+pub(crate) mod election_throttle;
+pub(crate) mod heartbeat_throttle;
+pub(crate) mod work_queue;

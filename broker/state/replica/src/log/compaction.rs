@@ -10,9 +10,9 @@ use tracing::debug;
 
 use crate::group::Group;
 use crate::host::context::Context;
-use crate::host::upkeep::PINNED_BEYOND_MEASURE;
-use crate::log::encoding::{Purpose, StateLabel};
-use crate::log::tails::{MIN_GAIN, Tail};
+use crate::host::journal_maintenance::PINNED_BEYOND_MEASURE;
+use crate::log::background_encoding::{Purpose, StateLabel};
+use crate::log::replay_budget::{MIN_GAIN, Tail};
 
 /// The size of an entry on disk without its payload. In memory it is smaller.
 pub(crate) const ENTRY_OVERHEAD_BYTES: u64 = 64;
@@ -22,11 +22,11 @@ pub(crate) const ENTRY_OVERHEAD_BYTES: u64 = 64;
 ///
 /// Usually there is one report for each full segment. Eight segments of 64 MiB are as much as
 /// [`crate::HostConfig::max_log_bytes`] allows by default.
-const MOST_PINNED_WHILE_SENDING: u32 = 8;
+const MAX_PINNED_WHILE_SENDING: u32 = 8;
 
 /// The delay before a checkpoint that found no room is retried. A user who frees a full disk, for example by a purge,
 /// waits for this retry. New entries cannot cause an earlier checkpoint, because publishers are blocked.
-const NO_ROOM_RETRY: Duration = Duration::from_secs(10);
+const NO_SPACE_RETRY: Duration = Duration::from_secs(10);
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Takes a checkpoint if enough was applied since the last one, or if `checkpoint_wanted` is set.
@@ -93,7 +93,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let StateLabel { id, index, term, conf } = label;
         invariant!(index <= self.written_state.commit, "a checkpoint is written after a commit index that covers it");
         debug!(group = %self.id, index, bytes = machine.len(), "checkpoint");
-        let op = Op::CheckpointAside { key: self.key, id, index, term, conf: conf.encode(), machine };
+        let op = Op::BackgroundCheckpoint { key: self.key, id, index, term, conf: conf.encode(), machine };
         self.last_write = Some(cx.writes.push(op));
     }
 
@@ -110,7 +110,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             self.maybe_checkpoint(cx);
         } else {
             self.checkpoint_wanted = true;
-            self.forced_after = cx.now + NO_ROOM_RETRY;
+            self.forced_after = cx.now + NO_SPACE_RETRY;
             cx.checkpoint_retries.insert((self.forced_after, self.id));
         }
     }
@@ -124,7 +124,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Entries that an archive lacks are kept in any case, unless the log is damaged.
     pub fn maybe_compact(&mut self, cx: &mut Context<M::Effect>) {
         self.compact_if_due(cx);
-        self.note_keeping(cx);
+        self.update_keeping(cx);
     }
 
     fn compact_if_due(&mut self, cx: &mut Context<M::Effect>) {
@@ -184,7 +184,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// snapshot in transfer replaces do not count.
     fn is_log_too_large(&self, cx: &Context<M::Effect>) -> bool {
         let sent = self.snapshot_index();
-        let pinned = if sent.is_some() { MOST_PINNED_WHILE_SENDING } else { 1 };
+        let pinned = if sent.is_some() { MAX_PINNED_WHILE_SENDING } else { 1 };
         // A large stream has this much between two checkpoints, even if no replica is behind.
         let usual = if self.machine.is_stream() { MIN_GAIN * self.checkpoint_size } else { 0 };
         let (log, limit) = (self.log(), cx.config.max_log_bytes + usual);
@@ -199,7 +199,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     /// Tells the journal which payloads below the prefix are dead. Only a limited number is reported in each tick.
-    pub fn note_dead(&mut self, cx: &mut Context<M::Effect>) {
+    pub fn report_dead(&mut self, cx: &mut Context<M::Effect>) {
         let mut dead = self.machine.take_dead();
         // Payloads above the prefix are still needed as log entries. Compaction drops them later.
         let prefix = self.log().prefix().index;
@@ -211,9 +211,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         dead.append(&mut self.deferred_dead);
         // `forget` is faster if the indexes ascend.
         dead.sort_unstable();
-        self.put_off(&mut dead, cx);
+        self.postpone(&mut dead, cx);
         self.sort_out_needed(&mut dead);
-        self.put_off(&mut dead, cx);
+        self.postpone(&mut dead, cx);
         if dead.is_empty() {
             return;
         }
@@ -223,7 +223,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     /// Keeps in `dead` only as many payloads as may be reported in one tick. The rest is left for later ticks.
-    fn put_off(&mut self, dead: &mut Vec<u64>, cx: &Context<M::Effect>) {
+    fn postpone(&mut self, dead: &mut Vec<u64>, cx: &Context<M::Effect>) {
         if dead.len() > cx.config.give_up_at_once {
             self.deferred_dead.append(&mut dead.split_off(cx.config.give_up_at_once));
         }

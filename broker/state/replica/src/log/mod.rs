@@ -2,27 +2,27 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `storage` | raft-rs' view of the log |
-//! | `catch_up` | reads the entries that a follower lacks on another thread |
-//! | `bodies` | payloads of live messages whose log entries were compacted, and their places on disk |
-//! | `needless` | drops payloads from memory |
+//! | `raft_storage` | raft-rs' view of the log |
+//! | `catch_up_reads` | reads the entries that a follower lacks on another thread |
+//! | `body_locations` | payloads of live messages whose log entries were compacted, and their places on disk |
+//! | `cache_eviction` | drops payloads from memory |
 //! | `compaction` | takes checkpoints, and compacts the log |
-//! | `tails` | takes early checkpoints, so that a start has little to replay |
-//! | `trimming` | compacts the logs of slow and idle queues |
-//! | `replay` | the progress of the replay at a start |
-//! | `encoding` | encodes large machine states on another thread |
-//! | `history` | how the last terms began, by which diverged replicas are found after compaction |
+//! | `replay_budget` | takes early checkpoints, so that a start has little to replay |
+//! | `idle_compaction` | compacts the logs of slow and idle queues |
+//! | `replay_progress` | the progress of the replay at a start |
+//! | `background_encoding` | encodes large machine states on another thread |
+//! | `term_history` | how the last terms began, by which diverged replicas are found after compaction |
 
-pub(crate) mod bodies;
-mod catch_up;
+pub(crate) mod background_encoding;
+pub(crate) mod body_locations;
+pub(crate) mod cache_eviction;
+mod catch_up_reads;
 pub(crate) mod compaction;
-pub(crate) mod encoding;
-pub(crate) mod history;
-pub(crate) mod needless;
-pub(crate) mod replay;
-mod storage;
-pub(crate) mod tails;
-pub(crate) mod trimming;
+pub(crate) mod idle_compaction;
+mod raft_storage;
+pub(crate) mod replay_budget;
+pub(crate) mod replay_progress;
+pub(crate) mod term_history;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
@@ -35,7 +35,7 @@ use raft::{RaftState, Storage};
 
 use crate::api::{EntryId, PayloadError};
 use crate::envelope::entry_payload;
-use crate::log::bodies::{Bodies, PlacedBody, Seeker, move_body, total_bytes};
+use crate::log::body_locations::{Bodies, PlacedBody, Seeker, move_body, total_bytes};
 
 /// A compaction adds the places of up to this many payloads to a map together, which is faster than one by one.
 const ADDED_TOGETHER: usize = 1024;
@@ -102,7 +102,7 @@ pub(crate) struct GroupLog<R> {
     /// The bytes that may still be read from disk for followers in this tick.
     pub reads_left: Cell<u64>,
     /// Most groups never need it.
-    catch_up: RefCell<Option<Box<catch_up::CatchUp>>>,
+    catch_up: RefCell<Option<Box<catch_up_reads::CatchUp>>>,
 }
 
 impl<R: EntryReader> GroupLog<R> {
@@ -132,7 +132,7 @@ impl<R: EntryReader> GroupLog<R> {
     }
 
     /// Returns false if a panic interrupted a compaction or a replacement of the log.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_intact(&self) -> bool {
         !self.sorting
     }
 

@@ -9,9 +9,9 @@ use tracing::{error, info, warn};
 use crate::api::{MembershipChange, ProposalId, ProposeError};
 use crate::envelope::entry_payload;
 use crate::group::Group;
-use crate::group::writes::After;
+use crate::group::write_batches::AfterWrite;
 use crate::host::context::Context;
-use crate::membership::conf::{decode_change, encode_change, raft_change};
+use crate::membership::encoding::{decode_change, encode_change, raft_change};
 
 /// A replica that lacks at most this many entries counts as caught up. Under load, the last few entries are always on
 /// their way.
@@ -149,7 +149,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
         self.changed_at = entry.index;
         self.change_known.decided_before = decided;
-        self.note_membership();
+        self.update_membership();
         let (voters, learners) = (self.voters(), self.learners());
         if voters.contains(&self.me) {
             self.missing_up_to = 0;
@@ -166,7 +166,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         // removed replica. After a restart, the remaining replicas must still know the change: otherwise one of them
         // might need the vote of the destroyed replica.
         let batch = self.push_hard_state(cx);
-        let after = After::Change { key: self.key, index: entry.index };
+        let after = AfterWrite::Change { key: self.key, index: entry.index };
         if let Err(after) = cx.writes.after(batch, after) {
             self.written(after, cx);
         }

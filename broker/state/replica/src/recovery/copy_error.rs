@@ -3,7 +3,7 @@
 use holdfast_journal::ReadError;
 use holdfast_queue::codec::DecodeError;
 
-use crate::repair::outdated::Unfit;
+use crate::repair::version_mismatch::QuarantineCause;
 
 /// The texts follow the name of the group or its copy.
 #[derive(Debug, thiserror::Error)]
@@ -22,7 +22,7 @@ pub enum CopyError {
     #[error("its membership cannot be read")]
     UnreadableMembership,
     /// The text has a remedy if a newer build wrote the part.
-    #[error("{}", Unfit::unreadable(.part, .error).why)]
+    #[error("{}", QuarantineCause::unreadable(.part, .error).why)]
     Undecodable { part: String, error: DecodeError },
     #[error("its log does not reach its checkpoint at index {index}")]
     LogMissesCheckpoint { index: u64 },
@@ -45,10 +45,10 @@ pub enum CopyError {
     BeyondSalvage { damage: String, obstacle: Box<CopyError> },
 }
 
-impl From<CopyError> for Unfit {
+impl From<CopyError> for QuarantineCause {
     fn from(error: CopyError) -> Self {
         match error {
-            CopyError::Undecodable { part, error } => Unfit::unreadable(&part, &error),
+            CopyError::Undecodable { part, error } => QuarantineCause::unreadable(&part, &error),
             other => other.to_string().into(),
         }
     }

@@ -4,8 +4,8 @@
 //! |---|---|
 //! | `salvage` | reads a stopped member's copy of the group |
 //! | `copy_error` | why such a copy cannot be used |
-//! | `succession` | turns a running member's copy into the first replica of the next incarnation |
+//! | `forced_takeover` | turns a running member's copy into the first replica of the next incarnation |
 
 pub(crate) mod copy_error;
+pub(crate) mod forced_takeover;
 pub(crate) mod salvage;
-pub(crate) mod succession;

@@ -8,14 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_journal::{EntryReader, GroupKey, HardState, Location, Op, RecoveredGroup};
+use holdfast_journal::{EntryReader, HardState, Location, Op, RaftGroupKey, RecoveredGroup};
 use holdfast_queue::ids::{QueueId, ReplicaId};
 use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
 use raft::eraftpb::ConfState;
 
 use crate::api::{EntryId, HOST_PAYLOAD, MembershipChange};
-use crate::host::birth::first_known_term;
-use crate::membership::conf::{StoredConf, decode_change};
+use crate::host::replica_lifecycle::first_known_term;
+use crate::membership::encoding::{StoredConf, decode_change};
 use crate::recovery::copy_error::CopyError;
 
 /// The voters of a membership. A joint membership has two lists, and every decision needs a majority of each.
@@ -32,8 +32,8 @@ pub enum Tail {
 
 /// A copy of a group that can be read completely, except perhaps for message contents.
 #[derive(Debug)]
-pub struct GroupCopy<M> {
-    pub key: GroupKey,
+pub struct RaftGroupCopy<M> {
+    pub key: RaftGroupKey,
     pub generation: u32,
     /// The index of the last entry; 0 for a replica that has joined and received nothing yet.
     pub last_index: u64,
@@ -56,7 +56,7 @@ pub struct GroupCopy<M> {
     missing_up_to: u64,
 }
 
-impl<M: Machine> GroupCopy<M> {
+impl<M: Machine> RaftGroupCopy<M> {
     /// Reads a disk's copy of a group.
     ///
     /// # Errors
@@ -65,7 +65,7 @@ impl<M: Machine> GroupCopy<M> {
         Self::read_up_to(recovered, reader, u64::MAX, Tail::Sure)
     }
 
-    /// Reads the state of the group in a backup: as [`GroupCopy::read`], without the entries above `up_to`. The commit
+    /// Reads the state of the group in a backup: as [`RaftGroupCopy::read`], without the entries above `up_to`. The commit
     /// index on the disk does not matter, since the caller knows that `up_to` was committed.
     ///
     /// # Errors
@@ -123,7 +123,7 @@ impl<M: Machine> GroupCopy<M> {
                 return Err(CopyError::Gap { index: entry.index });
             }
             if tail == Tail::Doubtful && entry.index == commit + 1 {
-                copy.machine.doubt_the_rest();
+                copy.machine.begin_uncertain_entries();
             }
             (copy.last_index, copy.last_term) = (entry.index, entry.term);
             let payload = reader.read(entry.location)?;
@@ -213,14 +213,34 @@ impl<M: Machine> GroupCopy<M> {
     ///
     /// The new term is one above all terms that this copy knows. No vote is recorded, because promises of an earlier
     /// incarnation do not bind the new one.
-    pub fn reborn(&self, key: GroupKey, replica: ReplicaId, machine: Bytes, live: Vec<u64>) -> Vec<Op> {
-        reborn(key, replica, self.term + 1, EntryId { index: self.last_index, term: self.last_term }, machine, live)
+    pub fn new_incarnation_ops(
+        &self,
+        key: RaftGroupKey,
+        replica: ReplicaId,
+        machine: Bytes,
+        live: Vec<u64>,
+    ) -> Vec<Op> {
+        new_incarnation_ops(
+            key,
+            replica,
+            self.term + 1,
+            EntryId { index: self.last_index, term: self.last_term },
+            machine,
+            live,
+        )
     }
 }
 
-/// As [`GroupCopy::reborn`], for a group that begins in `term`, after `last` (index and term). `key` may have a log
+/// As [`RaftGroupCopy::new_incarnation_ops`], for a group that begins in `term`, after `last` (index and term). `key` may have a log
 /// already. Its entries up to `last` then serve as the payloads, and later ones are dropped.
-pub fn reborn(key: GroupKey, replica: ReplicaId, term: u64, last: EntryId, machine: Bytes, live: Vec<u64>) -> Vec<Op> {
+pub fn new_incarnation_ops(
+    key: RaftGroupKey,
+    replica: ReplicaId,
+    term: u64,
+    last: EntryId,
+    machine: Bytes,
+    live: Vec<u64>,
+) -> Vec<Op> {
     let conf = ConfState { voters: vec![replica.raft_id()], ..ConfState::default() };
     // `changed_at` must not be 0. Otherwise the recovered group could be taken for one that is just being created.
     let conf = StoredConf { conf, changed_at: last.index, generation: replica.generation, ..StoredConf::default() };
@@ -239,7 +259,7 @@ pub struct Loss {
     pub messages: BTreeMap<QueueId, u64>,
 }
 
-impl GroupCopy<AnyMachine> {
+impl RaftGroupCopy<AnyMachine> {
     /// Reads a disk's copy of a group, or as much of a damaged copy as can be used. For a group whose other copies are
     /// lost or even more damaged.
     ///
@@ -297,11 +317,11 @@ impl GroupCopy<AnyMachine> {
             let lost = entry.index - copy.last_index - u64::from(payload.is_some());
             if lost > 0 {
                 let AnyMachine::Queue(machine) = &mut copy.machine else { break };
-                machine.go_on_after_loss();
+                machine.continue_after_loss();
                 loss.entries += lost;
             }
             if entry.index == copy.commit + 1 {
-                copy.machine.doubt_the_rest();
+                copy.machine.begin_uncertain_entries();
             }
             (copy.last_index, copy.last_term) = (entry.index, entry.term);
             if let Some(payload) = payload {
@@ -331,7 +351,7 @@ impl GroupCopy<AnyMachine> {
 /// Returns the operations that create a replica. Its log continues after `last` (index and term), and it has not voted
 /// in `term` yet. The payloads in `live` must already be durable, or be in the same batch.
 pub(crate) fn first_records(
-    key: GroupKey,
+    key: RaftGroupKey,
     term: u64,
     EntryId { index, term: last_term }: EntryId,
     conf: &StoredConf,
@@ -390,7 +410,7 @@ mod tests {
     use holdfast_queue::ids::MemberId;
 
     fn replica(member: u64) -> ReplicaId {
-        ReplicaId::founder(MemberId(member))
+        ReplicaId::initial_voter(MemberId(member))
     }
 
     #[test]

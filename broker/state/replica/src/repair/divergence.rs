@@ -9,24 +9,24 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_journal::{EntryReader, GroupKey};
-use holdfast_queue::ids::{GroupId, MemberId, ReplicaId};
+use holdfast_journal::{EntryReader, RaftGroupKey};
+use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
 use holdfast_queue::time::Instant;
 use holdfast_queue::{Machine, MachineVersion, planted_bug};
 use raft::Storage;
 use raft::eraftpb::{Entry, Message, MessageType};
 use tracing::warn;
 
-use crate::bytes_reader::Reader;
+use crate::byte_codec::Reader;
 use crate::envelope::{Body, Envelope, Sample, SnapshotOffer, entry_payload};
 use crate::group::Group;
 use crate::host::Host;
-use crate::host::birth::BIRTH_INDEX;
 use crate::host::context::{Context, Header};
-use crate::host::replica::Replica;
-use crate::log::history::History;
-use crate::membership::conf::StoredConf;
-use crate::repair::outdated::Unfit;
+use crate::host::replica_lifecycle::INITIAL_INDEX;
+use crate::host::replica_state::Replica;
+use crate::log::term_history::TermHistory;
+use crate::membership::encoding::StoredConf;
+use crate::repair::version_mismatch::QuarantineCause;
 
 /// Larger payloads are not read for a sample, which may be sent many times.
 const SAMPLED_BYTES: u32 = 1 << 20;
@@ -36,7 +36,7 @@ const TRIED_PAYLOADS: usize = 16;
 /// A replica that is kept because it has committed entries that its group lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DivergedReplica {
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     pub generation: u32,
     /// See [`Machine::name`].
     pub name: String,
@@ -44,38 +44,38 @@ pub struct DivergedReplica {
 
 /// The replicas that still take part in a group whose replica here has diverged. They send heartbeats, or ask for votes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SoundReplicas {
+pub struct HealthyReplicas {
     pub heard: BTreeMap<MemberId, Instant>,
     pub leader_heard: Option<Instant>,
 }
 
 /// See [`Group::add_history`].
-fn history_in(message: &Message) -> Option<History> {
+fn history_in(message: &Message) -> Option<TermHistory> {
     let may_have = matches!(message.get_msg_type(), MessageType::MsgAppend | MessageType::MsgRequestPreVote);
     (may_have && !message.context.is_empty())
-        .then(|| History::decode(&mut Reader::new(message.context.clone())).ok())?
+        .then(|| TermHistory::decode(&mut Reader::new(message.context.clone())).ok())?
 }
 
 impl<M: Machine, R: EntryReader> Host<M, R> {
-    pub fn diverged(&self, group: GroupId) -> Option<&DivergedReplica> {
+    pub fn diverged(&self, group: RaftGroupId) -> Option<&DivergedReplica> {
         let Replica::Quarantined { unfit, .. } = self.replicas.get(&group)? else { return None };
         unfit.diverged.as_deref()
     }
 
     /// Quarantines a replica that the caller knows to be diverged. [`Host::destroy_group`] then leaves it alone.
     pub fn keep_diverged(&mut self, replica: DivergedReplica, why: String) {
-        self.quarantine(GroupId(replica.key.group), Unfit::diverged(replica, why));
+        self.quarantine(RaftGroupId(replica.key.group), QuarantineCause::diverged(replica, why));
     }
 
     /// From now on, a diverged replica is treated like a damaged one.
-    pub fn give_up_diverged(&mut self, group: GroupId) {
+    pub fn give_up_diverged(&mut self, group: RaftGroupId) {
         if let Some(Replica::Quarantined { unfit, .. }) = self.replicas.get_mut(&group) {
             unfit.diverged = None;
         }
     }
 
     /// What this member's diverged replica has heard of the others.
-    pub fn sound_replicas(&self, group: GroupId) -> Option<&SoundReplicas> {
+    pub fn healthy_replicas(&self, group: RaftGroupId) -> Option<&HealthyReplicas> {
         let Replica::Quarantined { unfit, .. } = self.replicas.get(&group)? else { return None };
         unfit.sound.as_deref()
     }
@@ -152,12 +152,12 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.in_earlier_terms.get_or_insert_default();
         for peer in self.peers() {
             // Every build responds to this request, and keeps its term.
-            cx.send(self.header(peer, cx), Body::Fetch { indexes: vec![BIRTH_INDEX] });
+            cx.send(self.header(peer, cx), Body::Fetch { indexes: vec![INITIAL_INDEX] });
         }
     }
 
     /// Called with the term of a response to `ask_for_terms`.
-    pub fn term_told(&mut self, peer: ReplicaId, term: u64) {
+    pub fn term_reported(&mut self, peer: ReplicaId, term: u64) {
         let own = self.started_commit_term;
         let Some(earlier) = self.in_earlier_terms.as_mut().filter(|_| term < own) else { return };
         earlier.insert(peer.raft_id());
@@ -171,7 +171,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     fn diverge(&mut self, why: String) {
         let name = self.machine.name().unwrap_or_else(|| format!("group {}", self.id));
         let replica = DivergedReplica { key: self.key, generation: self.me.generation, name };
-        self.outdated = Some(Unfit::diverged(replica, why));
+        self.outdated = Some(QuarantineCause::diverged(replica, why));
     }
 
     fn known_term(&self, index: u64) -> Option<u64> {
@@ -222,7 +222,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.differs_by_term(index, term).or_else(by_checksum)
     }
 
-    fn differs_from_history(&self, theirs: &History) -> Option<String> {
+    fn differs_from_history(&self, theirs: &TermHistory) -> Option<String> {
         planted_bug!(HistoriesNotCompared => return None);
         let in_log = theirs.starts().iter().find_map(|start| {
             // The history here lacks the last entries of the disk, if they are not known to be committed.
@@ -246,7 +246,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn add_to_history(&mut self, entry: &Entry, cx: &mut Context<M::Effect>) {
         let (payload, before) = (entry_payload(entry), entry.index - 1);
         let is_summed = self.history.advance(entry.index, entry.term, payload);
-        if payload.is_empty() && (before == BIRTH_INDEX || self.known_term(before) != Some(entry.term)) {
+        if payload.is_empty() && (before == INITIAL_INDEX || self.known_term(before) != Some(entry.term)) {
             self.history.begin_term(entry.term);
         }
         // This leader's first appends could not describe entries that were not known to be committed.
@@ -256,7 +256,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     /// The history, once all members can read it.
-    pub fn shared_history(&self) -> Option<&History> {
+    pub fn shared_history(&self) -> Option<&TermHistory> {
         (self.machine.version() >= MachineVersion::TERM_HISTORIES && !self.history.is_empty()).then_some(&self.history)
     }
 

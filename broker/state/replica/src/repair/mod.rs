@@ -2,16 +2,16 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `start_repair` | gets lost records back from peers at a start |
-//! | `running_repair` | does the same while the replica runs |
-//! | `rebuilding` | restarts a replica from its disk after its code panicked |
+//! | `startup_repair` | gets lost records back from peers at a start |
+//! | `online_repair` | does the same while the replica runs |
+//! | `panic_restart` | restarts a replica from its disk after its code panicked |
 //! | `divergence` | replicas whose committed entries differ from their leader's |
-//! | `stuck` | replicas that do not catch up |
-//! | `outdated` | replicas that only a newer build can read |
+//! | `stuck_replicas` | replicas that do not catch up |
+//! | `version_mismatch` | replicas that only a newer build can read |
 
 pub(crate) mod divergence;
-pub(crate) mod outdated;
-pub(crate) mod rebuilding;
-pub(crate) mod running_repair;
-pub(crate) mod start_repair;
-pub(crate) mod stuck;
+pub(crate) mod online_repair;
+pub(crate) mod panic_restart;
+pub(crate) mod startup_repair;
+pub(crate) mod stuck_replicas;
+pub(crate) mod version_mismatch;

@@ -3,13 +3,13 @@
 //! | file | holds |
 //! |---|---|
 //! | `send` | the leader's side |
-//! | `reads` | reads payloads on another thread |
-//! | `pace` | limits the rate of sending |
+//! | `read_ahead` | reads payloads on another thread |
+//! | `rate_limit` | limits the rate of sending |
 //! | `receive` | the follower's side |
-//! | `room` | limits the disk space that copies may take |
+//! | `disk_reservation` | limits the disk space that copies may take |
 
-pub(crate) mod pace;
-pub(crate) mod reads;
+pub(crate) mod disk_reservation;
+pub(crate) mod rate_limit;
+pub(crate) mod read_ahead;
 pub(crate) mod receive;
-pub(crate) mod room;
 pub(crate) mod send;

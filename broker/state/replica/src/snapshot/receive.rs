@@ -16,17 +16,17 @@ use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
 use tracing::{info, warn};
 
 use crate::api::HostOutput;
-use crate::bytes_reader::{Malformed, Reader};
-use crate::envelope::{Body, SnapshotAnswer, SnapshotChunk, SnapshotOffer, SnapshotState};
+use crate::byte_codec::{Malformed, Reader};
+use crate::envelope::{Body, SnapshotChunk, SnapshotOffer, SnapshotResponse, SnapshotState};
 use crate::group::Group;
-use crate::group::writes::After;
+use crate::group::write_batches::AfterWrite;
 use crate::host::context::Context;
-use crate::host::guard::Panic;
-use crate::log::bodies::{Bodies, PlacedBody, Seeker};
-use crate::log::encoding::{AnyDecoded, Encoding};
-use crate::membership::conf::StoredConf;
-use crate::repair::outdated::Unfit;
-use crate::snapshot::room::{Crowded, Promise};
+use crate::host::panic_guard::Panic;
+use crate::log::background_encoding::{AnyDecoded, Encoding};
+use crate::log::body_locations::{Bodies, PlacedBody, Seeker};
+use crate::membership::encoding::StoredConf;
+use crate::repair::version_mismatch::QuarantineCause;
+use crate::snapshot::disk_reservation::{DiskReservation, SpaceBackoff};
 use crate::snapshot::send::first_payload;
 
 /// About the size of a record in an encoded state.
@@ -81,12 +81,12 @@ pub(crate) struct Incoming<M> {
     bytes: u64,
     /// If an earlier snapshot of this group found no room, disk space is reserved for this one, so that no copy of
     /// another group takes it. The reservation is as large as the part of the earlier snapshot that had arrived.
-    _promise: Option<Promise>,
+    _reservation: Option<DiskReservation>,
     /// Everything up to this position is durable.
     written: u64,
     /// The disk has too little room for the rest. The snapshot is given up once all payloads that are being written are
     /// durable.
-    crowded: bool,
+    out_of_space: bool,
     last_heard: Instant,
     /// The position of the last missing chunk that the sender was asked to repeat.
     asked_again: Option<u64>,
@@ -126,7 +126,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             // If another snapshot is unfinished, its sender has given it up. It is dropped here, because its
             // reservation of disk space could keep the new snapshot waiting.
             self.incoming = None;
-            if self.crowded.is_some_and(|crowded| crowded.is_pause(&cx.room, cx.now)) {
+            if self.space_backoff.is_some_and(|crowded| crowded.must_wait(&cx.disk_budget, cx.now)) {
                 // No answer is sent, so the sender repeats its offer until it gives up. After a refusal, it would
                 // immediately encode the whole state again.
                 return;
@@ -158,9 +158,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 machine: None,
                 bodies: Bodies::default(),
                 bytes: received.map_or(0, |received| received.bytes),
-                _promise: self.crowded.map(|crowded| cx.room.promise(crowded.bytes)),
+                _reservation: self.space_backoff.map(|crowded| cx.disk_budget.reserve(crowded.bytes)),
                 written: 0,
-                crowded: false,
+                out_of_space: false,
                 last_heard: cx.now,
                 asked_again: None,
                 unreadable: None,
@@ -184,12 +184,12 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     fn answer_snapshot(&mut self, to: ReplicaId, id: u64, state: SnapshotState, cx: &mut Context<M::Effect>) {
         let header = self.header(to, cx);
-        cx.send(header, Body::SnapshotAnswer(SnapshotAnswer { id, state }));
+        cx.send(header, Body::SnapshotResponse(SnapshotResponse { id, state }));
     }
 
     pub fn snapshot_chunk(&mut self, from: ReplicaId, chunk: SnapshotChunk, cx: &mut Context<M::Effect>) {
         let Some(incoming) = &mut self.incoming else { return };
-        let is_expected = incoming.from == from && incoming.offer.id == chunk.id && !incoming.crowded;
+        let is_expected = incoming.from == from && incoming.offer.id == chunk.id && !incoming.out_of_space;
         if !is_expected || chunk.position < incoming.position {
             return;
         }
@@ -218,7 +218,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return self.chunk_taken(&chunk, goes_on.then(Vec::new).ok_or(Malformed), cx);
         }
         let bytes = incoming.machine_bytes.split().freeze();
-        if bytes.len() / RECORD_BYTES < cx.config.encode_aside_records {
+        if bytes.len() / RECORD_BYTES < cx.config.background_encode_records {
             let taken = incoming.take_machine(&chunk, decode(bytes, machine_crc));
             return self.chunk_taken(&chunk, taken, cx);
         }
@@ -255,11 +255,11 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         match taken {
             Ok(payloads) => {
                 let brought = payloads.iter().map(|(_, payload)| payload.len() as u64).sum::<u64>();
-                if !cx.room.bears(incoming.bytes, brought) {
-                    incoming.crowded = true;
-                    return self.give_up_if_crowded(cx);
+                if !cx.disk_budget.allows_more(incoming.bytes, brought) {
+                    incoming.out_of_space = true;
+                    return self.abort_if_out_of_space(cx);
                 }
-                cx.room.take(brought);
+                cx.disk_budget.take(brought);
                 incoming.position = chunk.next;
                 incoming.bytes += brought;
                 self.store_payloads(from, chunk, payloads, cx);
@@ -268,7 +268,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 warn!(group = %self.id, %from, "a raft snapshot does not verify");
                 let unreadable = self.incoming.take().and_then(|incoming| incoming.unreadable);
                 if let Some(error) = unreadable.filter(DecodeError::is_of_newer_build) {
-                    self.outdated = Some(Unfit::unreadable("the state that its leader sends", &error));
+                    self.outdated = Some(QuarantineCause::unreadable("the state that its leader sends", &error));
                 }
                 self.answer_snapshot(from, chunk.id, SnapshotState::Refused, cx);
             }
@@ -293,7 +293,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         };
         self.last_write = Some(batch);
-        let _ = cx.writes.after(batch, After::Bodies { key, from, snapshot, next, last });
+        let _ = cx.writes.after(batch, AfterWrite::Bodies { key, from, snapshot, next, last });
     }
 
     /// Called when a payload of the snapshot is durable.
@@ -321,8 +321,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if self.missing_up_to == 0 {
             self.received = incoming.received().or(self.received);
         }
-        if incoming.crowded {
-            self.give_up_if_crowded(cx);
+        if incoming.out_of_space {
+            self.abort_if_out_of_space(cx);
         } else if last {
             self.step_snapshot(cx);
         } else {
@@ -333,13 +333,13 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Gives up a snapshot for which the disk has too little room, and drops its payloads. Another snapshot may be
     /// accepted after a pause.
-    fn give_up_if_crowded(&mut self, cx: &mut Context<M::Effect>) {
-        let is_over = |incoming: &mut Box<Incoming<M>>| incoming.crowded && incoming.written == incoming.position;
+    fn abort_if_out_of_space(&mut self, cx: &mut Context<M::Effect>) {
+        let is_over = |incoming: &mut Box<Incoming<M>>| incoming.out_of_space && incoming.written == incoming.position;
         let Some(incoming) = self.incoming.take_if(is_over) else { return };
         let (from, bytes) = (incoming.from, incoming.bytes);
         warn!(group = %self.id, %from, bytes, "the disk has too little room for a raft snapshot; make the volume larger");
-        self.crowded = Some(Crowded::again(self.crowded, bytes, cx.now, cx.config.snapshot_give_up));
-        cx.room.give_back(bytes);
+        self.space_backoff = Some(SpaceBackoff::again(self.space_backoff, bytes, cx.now, cx.config.snapshot_give_up));
+        cx.disk_budget.give_back(bytes);
         self.received = None;
         // All bodies above the prefix belong to this snapshot, unless another one is about to be installed. Above the
         // prefix, only bodies of committed entries may be dropped ([`Op::Dead`]). A snapshot has no others.
@@ -438,9 +438,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.dead_but_needed.clear();
         (self.birth, self.pins) = Default::default();
         self.distrust_bodies = false;
-        (self.crowded, self.received) = (None, None);
+        (self.space_backoff, self.received) = (None, None);
         self.installing = true;
-        self.note_membership();
+        self.update_membership();
         info!(group = %self.id, index, term, "installed a raft snapshot");
         cx.outbox.push_back(HostOutput::SnapshotInstalled { group: self.id, index });
         batch

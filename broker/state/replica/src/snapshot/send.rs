@@ -15,19 +15,19 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;
-use holdfast_queue::ids::{GroupId, ReplicaId};
+use holdfast_queue::ids::{RaftGroupId, ReplicaId};
 use holdfast_queue::time::Instant;
 use raft::eraftpb::{Message, Snapshot, SnapshotMetadata};
 use raft::{Progress, SnapshotStatus, Storage};
 use tracing::{info, warn};
 
-use crate::bytes_reader::{put_bytes, put_varint};
+use crate::byte_codec::{put_bytes, put_varint};
 use crate::envelope::{Body, SnapshotChunk, SnapshotOffer, SnapshotState};
 use crate::group::Group;
 use crate::host::context::{Context, mix};
-use crate::log::encoding::{Preparing, Purpose, State, StateLabel};
-use crate::membership::conf::StoredConf;
-use crate::snapshot::reads::{NoChunk, Read, ReadAhead};
+use crate::log::background_encoding::{Preparing, Purpose, State, StateLabel};
+use crate::membership::encoding::StoredConf;
+use crate::snapshot::read_ahead::{NoChunk, Read, ReadAhead};
 
 /// A machine's state at some index, ready to be sent to any follower.
 pub(crate) struct Prepared {
@@ -48,7 +48,7 @@ pub(crate) struct Outgoing {
     /// The position of the next chunk.
     position: u64,
     /// The end positions of the chunks that are not acknowledged yet.
-    on_the_way: VecDeque<u64>,
+    in_flight: VecDeque<u64>,
     /// The follower does not need the payloads up to this index.
     have: u64,
     /// The follower has everything before this position. The payloads before it may be given up.
@@ -199,7 +199,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let outgoing = Outgoing {
             content,
             position: 0,
-            on_the_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             have: 0,
             taken: 0,
             asked: true,
@@ -242,8 +242,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 if std::mem::take(&mut outgoing.asked) {
                     outgoing.go_to(position);
                 }
-                while outgoing.on_the_way.front().is_some_and(|end| *end <= position) {
-                    outgoing.on_the_way.pop_front();
+                while outgoing.in_flight.front().is_some_and(|end| *end <= position) {
+                    outgoing.in_flight.pop_front();
                 }
                 self.send_chunks(from, cx);
             }
@@ -251,7 +251,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     /// Continues a transfer that waited for the rate limit.
-    pub fn go_on_sending(&mut self, to: ReplicaId, cx: &mut Context<M::Effect>) {
+    pub fn continue_sending(&mut self, to: ReplicaId, cx: &mut Context<M::Effect>) {
         let Some(outgoing) = self.outgoing.get_mut(&to) else { return };
         if std::mem::take(&mut outgoing.held_back) {
             // While the transfer waited, nothing was sent that the follower could answer. So its silence does not
@@ -264,22 +264,22 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Continues the transfer that has waited for these payloads.
     pub fn snapshot_payloads_read(&mut self, read: Read, cx: &mut Context<M::Effect>) {
         cx.pace.give_back(read.bytes);
-        let waiting = self.outgoing.iter_mut().find(|(_, outgoing)| outgoing.ahead.under_way == Some(read.id));
+        let waiting = self.outgoing.iter_mut().find(|(_, outgoing)| outgoing.ahead.in_flight == Some(read.id));
         let Some((&to, outgoing)) = waiting else { return };
-        outgoing.ahead = ReadAhead { under_way: None, payloads: read.payloads };
+        outgoing.ahead = ReadAhead { in_flight: None, payloads: read.payloads };
         self.send_chunks(to, cx);
     }
 
     /// Sends chunks until the window is full or the rate limit is reached.
     fn send_chunks(&mut self, to: ReplicaId, cx: &mut Context<M::Effect>) {
         while let Some(outgoing) = self.outgoing.get_mut(&to) {
-            let full = outgoing.on_the_way.len() >= cx.config.snapshot_window;
+            let full = outgoing.in_flight.len() >= cx.config.snapshot_window;
             let content = Arc::clone(&outgoing.content);
-            if full || outgoing.asked || outgoing.ahead.under_way.is_some() || outgoing.position >= content.end() {
+            if full || outgoing.asked || outgoing.ahead.in_flight.is_some() || outgoing.position >= content.end() {
                 return;
             }
             // The metadata are exempt from the rate limit, since a member without them can serve nobody.
-            if !cx.pace.has_room() && self.id != GroupId::META {
+            if !cx.pace.has_budget() && self.id != RaftGroupId::META {
                 if !std::mem::replace(&mut outgoing.held_back, true) {
                     cx.pace.wait(self.id, to);
                 }
@@ -290,7 +290,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 Err(NoChunk::OnDisk(number)) => {
                     let under_way = Some(self.read_ahead(&content.live[number..], cx));
                     if let Some(outgoing) = self.outgoing.get_mut(&to) {
-                        outgoing.ahead = ReadAhead { under_way, ..ReadAhead::default() };
+                        outgoing.ahead = ReadAhead { in_flight: under_way, ..ReadAhead::default() };
                     }
                     return;
                 }
@@ -302,7 +302,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             };
             if let Some(outgoing) = self.outgoing.get_mut(&to) {
                 outgoing.position = chunk.next;
-                outgoing.on_the_way.push_back(chunk.next);
+                outgoing.in_flight.push_back(chunk.next);
                 outgoing.last_sent = cx.now;
             }
             let header = self.header(to, cx);
@@ -355,7 +355,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             // has to fetch them.
             self.pinning = self.pinning.min(1);
         }
-        self.note_dead(cx);
+        self.report_dead(cx);
     }
 
     /// Withdraws the prepared snapshot, so that no other transfer begins with it.
@@ -409,7 +409,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             self.withdraw_snapshot();
         }
         if !self.dead_but_needed.is_empty() {
-            self.note_dead(cx);
+            self.report_dead(cx);
         }
     }
 }
@@ -419,7 +419,7 @@ impl Outgoing {
     fn go_to(&mut self, position: u64) {
         let is_payload = position >= self.content.offer.machine_bytes;
         self.position = if is_payload { position.max(self.taken) } else { position };
-        self.on_the_way.clear();
+        self.in_flight.clear();
     }
 
     /// Returns the lowest index of a payload that is still to be sent.

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_journal::{EntryReader, Upkeep};
+use holdfast_journal::{EntryReader, MaintenanceReport};
 use holdfast_queue::Machine;
-use holdfast_replica::{Allowance, Content, HostConfig, Kept, PinId, Record};
+use holdfast_replica::{Content, ExportBudget, HostConfig, PinId, Record, RetainedForArchive};
 
 use crate::harness::{Cluster, GROUP, key};
 use crate::ledger::{Ledger, put, take};
@@ -38,16 +38,16 @@ fn archived(cluster: &mut Cluster, id: u64, index: u64, metadata: u64) {
 
 fn force_compaction(cluster: &mut Cluster, id: u64) {
     for _ in 0..3 {
-        let pinning = Upkeep { pinning: vec![key()], ..Upkeep::default() };
-        cluster.with(id, |host, now| host.handle_upkeep(&pinning, now));
+        let pinning = MaintenanceReport { pinning: vec![key()], ..MaintenanceReport::default() };
+        cluster.with(id, |host, now| host.handle_maintenance(&pinning, now));
         cluster.run_ms(10);
     }
     cluster.run_ms(1_000);
 }
 
-fn kept(cluster: &mut Cluster, id: u64) -> Kept {
-    let mut kept = Kept::default();
-    cluster.with(id, |host, now| host.count_kept(&mut kept, now));
+fn kept(cluster: &mut Cluster, id: u64) -> RetainedForArchive {
+    let mut kept = RetainedForArchive::default();
+    cluster.with(id, |host, now| host.count_retained(&mut kept, now));
     kept
 }
 
@@ -58,8 +58,8 @@ fn read(cluster: &mut Cluster, id: u64, record: &Record) -> Bytes {
     }
 }
 
-fn some(records: usize) -> Allowance {
-    Allowance { records, bytes: 1 << 20 }
+fn some(records: usize) -> ExportBudget {
+    ExportBudget { records, bytes: 1 << 20 }
 }
 
 /// Checks that a member gives the committed entries `after + 1..=to`.
@@ -83,7 +83,7 @@ fn the_archived_index_outranks_forced_compactions_on_every_replica() {
         force_compaction(&mut cluster, id);
         assert_eq!((cluster.status(id).checkpoint, cluster.status(id).compacted), (last, 1));
         assert_eq!(kept(&mut cluster, id).entries, last - 1);
-        assert_eq!(cluster.host(id).birth(key()).unwrap().machine, Ledger::default().snapshot());
+        assert_eq!(cluster.host(id).initial_machine(key()).unwrap().machine, Ledger::default().snapshot());
         assert_gives(&mut cluster, id, 1, last);
 
         let sent = cluster.sent;
@@ -91,7 +91,7 @@ fn the_archived_index_outranks_forced_compactions_on_every_replica() {
             archived(&mut cluster, id, floor, 0);
             assert_eq!((cluster.status(id).compacted, kept(&mut cluster, id).entries), (floor, last - floor));
         }
-        assert!(cluster.host(id).birth(key()).is_none());
+        assert!(cluster.host(id).initial_machine(key()).is_none());
         assert!(cluster.status(id).quiesced && cluster.sent == sent, "the news wakes no group");
     }
 }
@@ -118,7 +118,7 @@ fn a_log_that_is_given_up_or_released_is_compacted_until_the_archive_goes_on() {
         fill(&mut cluster, 0..120);
         cluster.with(1, |host, now| match is_released {
             true => host.release_archived(now),
-            false => assert_eq!(host.give_up_kept(0, now), 1),
+            false => assert_eq!(host.drop_retained(0, now), 1),
         });
         assert_eq!(cluster.status(1).compacted, cluster.status(1).checkpoint);
         fill(&mut cluster, 120..240);
@@ -214,7 +214,7 @@ fn the_replica_of_a_deleted_group_waits_for_the_archive_also_across_a_start() {
         match end {
             "the deletion is archived" => archived(&mut cluster, 2, 5, 40),
             "all entries are archived" => archived(&mut cluster, 2, last, 39),
-            "given up" => assert_eq!(cluster.with(2, |host, now| host.give_up_kept(0, now)), 1),
+            "given up" => assert_eq!(cluster.with(2, |host, now| host.drop_retained(0, now)), 1),
             _ => cluster.with(2, |host, now| host.release_archived(now)),
         }
         cluster.run_ms(10);

@@ -64,7 +64,7 @@ fn config(rng: &mut Rng) -> HostConfig {
         max_append_bytes: 100 + rng.below(4_000),
         max_inflight_appends: 1 + rng.below(20) as usize,
         quiesce_ticks: 5 + rng.below(20),
-        encode_aside_records: rng.below(100) as usize,
+        background_encode_records: rng.below(100) as usize,
         give_up_at_once: 1 + rng.below(20) as usize,
         ..HostConfig::default()
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::harness::{Cluster, GROUP, key};
 use crate::ledger::put;
-use holdfast_journal::{CheckpointStored, Upkeep};
+use holdfast_journal::{CheckpointStored, MaintenanceReport};
 use holdfast_queue::ids::{MemberId, ReplicaId};
 use holdfast_replica::{HostConfig, Role};
 
@@ -211,7 +211,7 @@ fn an_unreadable_log_quarantines_only_its_own_group() {
     cluster.run_ms(11_000);
     assert_eq!(cluster.members[&2].quarantined.len(), 1);
     assert_eq!(cluster.role(2), holdfast_replica::Role::Quarantined);
-    let other = cluster.host(2).status(holdfast_queue::ids::GroupId(99)).unwrap();
+    let other = cluster.host(2).status(holdfast_queue::ids::RaftGroupId(99)).unwrap();
     assert_ne!(other.role, holdfast_replica::Role::Quarantined);
     // The other members still have all entries that are unreadable here.
     cluster.heal();
@@ -248,8 +248,8 @@ fn the_log_is_compacted_only_when_the_new_checkpoint_is_stored() {
     let known = |cluster: &mut Cluster| (cluster.status(1).checkpoint, cluster.status(1).compacted);
     assert_eq!(known(&mut cluster), born, "nothing is stored yet");
     let report = |cluster: &mut Cluster, checkpoint: CheckpointStored| {
-        let upkeep = Upkeep { checkpoints: vec![checkpoint], ..Upkeep::default() };
-        cluster.with(1, |host, now| host.handle_upkeep(&upkeep, now));
+        let maintenance = MaintenanceReport { checkpoints: vec![checkpoint], ..MaintenanceReport::default() };
+        cluster.with(1, |host, now| host.handle_maintenance(&maintenance, now));
         cluster.run_ms(500);
     };
     let stored = cluster.member(1).disk.store_checkpoints();
@@ -273,7 +273,9 @@ fn the_next_checkpoint_is_taken_after_one_that_did_not_fit() {
     cluster.run_ms(500);
     let stored = cluster.member(1).disk.store_checkpoints();
     let checkpoints = vec![CheckpointStored { stored: false, ..stored[0] }];
-    cluster.with(1, |host, now| host.handle_upkeep(&Upkeep { checkpoints, ..Upkeep::default() }, now));
+    cluster.with(1, |host, now| {
+        host.handle_maintenance(&MaintenanceReport { checkpoints, ..MaintenanceReport::default() }, now)
+    });
     assert_eq!(cluster.status(1).checkpoint, 1);
     cluster.member(1).disk.holds_checkpoints = false;
     cluster.put(1, 30..60);
@@ -286,18 +288,20 @@ fn an_idle_group_writes_a_lost_checkpoint_again_once() {
     let mut cluster = Cluster::settled(10);
     cluster.put(1, 0..30);
     cluster.run_ms(100);
-    let pinning = Upkeep { pinning: vec![key()], ..Upkeep::default() };
-    cluster.with(1, |host, now| host.handle_upkeep(&pinning, now));
+    let pinning = MaintenanceReport { pinning: vec![key()], ..MaintenanceReport::default() };
+    cluster.with(1, |host, now| host.handle_maintenance(&pinning, now));
     cluster.run_ms(3_000);
     let status = cluster.status(1);
     assert!(status.quiesced && status.checkpoint == status.applied, "{status:?}");
     cluster.member(1).disk.holds_checkpoints = true;
-    let lost = Upkeep { lost_checkpoints: vec![key()], ..Upkeep::default() };
-    cluster.with(1, |host, now| host.handle_upkeep(&lost, now));
+    let lost = MaintenanceReport { lost_checkpoints: vec![key()], ..MaintenanceReport::default() };
+    cluster.with(1, |host, now| host.handle_maintenance(&lost, now));
     cluster.run_ms(100);
     let checkpoints = cluster.member(1).disk.store_checkpoints();
     assert_eq!(checkpoints.len(), 1);
-    cluster.with(1, |host, now| host.handle_upkeep(&Upkeep { checkpoints, ..Upkeep::default() }, now));
+    cluster.with(1, |host, now| {
+        host.handle_maintenance(&MaintenanceReport { checkpoints, ..MaintenanceReport::default() }, now)
+    });
     cluster.run_ms(15_000);
     assert_eq!(cluster.member(1).disk.store_checkpoints(), [], "once is enough");
 }
@@ -308,21 +312,25 @@ fn an_idle_group_retries_a_checkpoint_that_did_not_fit() {
     cluster.put(1, 0..30);
     cluster.run_ms(100);
     cluster.member(1).disk.holds_checkpoints = true;
-    let pinning = Upkeep { pinning: vec![key()], ..Upkeep::default() };
-    cluster.with(1, |host, now| host.handle_upkeep(&pinning, now));
+    let pinning = MaintenanceReport { pinning: vec![key()], ..MaintenanceReport::default() };
+    cluster.with(1, |host, now| host.handle_maintenance(&pinning, now));
     cluster.run_ms(100);
     for _ in 0..2 {
         let stored = cluster.member(1).disk.store_checkpoints();
         let [stored] = stored[..] else { panic!("one checkpoint: {stored:?}") };
         let checkpoints = vec![CheckpointStored { stored: false, ..stored }];
-        cluster.with(1, |host, now| host.handle_upkeep(&Upkeep { checkpoints, ..Upkeep::default() }, now));
+        cluster.with(1, |host, now| {
+            host.handle_maintenance(&MaintenanceReport { checkpoints, ..MaintenanceReport::default() }, now)
+        });
         cluster.run_ms(9_000);
         assert!(cluster.status(1).quiesced, "nobody wakes it");
         assert_eq!(cluster.member(1).disk.store_checkpoints(), [], "a full disk is left alone for a while");
         cluster.run_ms(2_000);
     }
     let checkpoints = cluster.member(1).disk.store_checkpoints();
-    cluster.with(1, |host, now| host.handle_upkeep(&Upkeep { checkpoints, ..Upkeep::default() }, now));
+    cluster.with(1, |host, now| {
+        host.handle_maintenance(&MaintenanceReport { checkpoints, ..MaintenanceReport::default() }, now)
+    });
     let status = cluster.status(1);
     assert_eq!((status.checkpoint, status.compacted), (status.last, status.last));
 }
@@ -332,17 +340,19 @@ fn an_idle_group_retries_a_checkpoint_that_did_not_fit() {
 #[test]
 fn an_idle_group_takes_a_checkpoint_that_became_due_during_the_last_one() {
     let mut cluster = Cluster::settled(10);
-    let pinning = Upkeep { pinning: vec![key()], ..Upkeep::default() };
+    let pinning = MaintenanceReport { pinning: vec![key()], ..MaintenanceReport::default() };
     cluster.member(1).disk.holds_checkpoints = true;
     for numbers in [0..30, 30..60] {
         cluster.put(1, numbers);
         cluster.run_ms(100);
-        cluster.with(1, |host, now| host.handle_upkeep(&pinning, now));
+        cluster.with(1, |host, now| host.handle_maintenance(&pinning, now));
     }
     for _ in 0..2 {
         cluster.run_ms(3_000);
         let checkpoints = cluster.member(1).disk.store_checkpoints();
-        cluster.with(1, |host, now| host.handle_upkeep(&Upkeep { checkpoints, ..Upkeep::default() }, now));
+        cluster.with(1, |host, now| {
+            host.handle_maintenance(&MaintenanceReport { checkpoints, ..MaintenanceReport::default() }, now)
+        });
     }
     let status = cluster.status(1);
     assert!(status.quiesced, "nobody wakes it");
@@ -355,18 +365,21 @@ fn an_idle_group_compacts_its_log_once_a_backup_needs_it_no_more() {
         let mut cluster = Cluster::settled(10);
         cluster.put(1, 0..30);
         cluster.run_ms(3_000);
-        let pinning = Upkeep { pinning: vec![key()], ..Upkeep::default() };
+        let pinning = MaintenanceReport { pinning: vec![key()], ..MaintenanceReport::default() };
         if is_stored_meanwhile {
             cluster.member(1).disk.holds_checkpoints = true;
-            cluster.with(1, |host, now| host.handle_upkeep(&pinning, now));
+            cluster.with(1, |host, now| host.handle_maintenance(&pinning, now));
             cluster.run_ms(1_000);
         }
         cluster.with(1, |host, now| host.keep_history(now + Duration::from_secs(5), now));
         let news = match is_stored_meanwhile {
-            true => Upkeep { checkpoints: cluster.member(1).disk.store_checkpoints(), ..Upkeep::default() },
+            true => MaintenanceReport {
+                checkpoints: cluster.member(1).disk.store_checkpoints(),
+                ..MaintenanceReport::default()
+            },
             false => pinning,
         };
-        cluster.with(1, |host, now| host.handle_upkeep(&news, now));
+        cluster.with(1, |host, now| host.handle_maintenance(&news, now));
         cluster.run_ms(1_000);
         assert!(cluster.status(1).compacted < cluster.status(1).last);
         if is_ended_early {
@@ -404,7 +417,7 @@ fn a_restart_takes_no_new_checkpoint_of_a_large_state_for_few_entries() {
 /// nothing left to wait for, and sent its vote before the vote was on disk. After a crash it could have voted again.
 #[test]
 fn a_vote_written_with_a_checkpoint_is_sent_only_when_it_is_on_disk() {
-    let config = HostConfig { encode_aside_records: 0, ..HostConfig::default() };
+    let config = HostConfig { background_encode_records: 0, ..HostConfig::default() };
     let mut cluster = Cluster::with_config(3, 27, config);
     cluster.create(&[1, 2, 3], Some(1));
     cluster.run_ms(50);
@@ -419,8 +432,8 @@ fn a_vote_written_with_a_checkpoint_is_sent_only_when_it_is_on_disk() {
     assert_eq!(cluster.role(3), Role::Candidate);
     cluster.member(2).stalled = true;
     cluster.member(2).encodes_later = true;
-    let pinning = Upkeep { pinning: vec![key()], ..Upkeep::default() };
-    cluster.resume_with(2, |host, now| host.handle_upkeep(&pinning, now));
+    let pinning = MaintenanceReport { pinning: vec![key()], ..MaintenanceReport::default() };
+    cluster.resume_with(2, |host, now| host.handle_maintenance(&pinning, now));
     cluster.run_ms(20);
     assert_eq!(cluster.role(3), Role::Candidate, "the vote is not durable");
     cluster.member(2).stalled = false;

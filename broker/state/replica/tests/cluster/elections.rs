@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_queue::ids::{Incarnation, MemberId};
-use holdfast_replica::{GroupBirth, HostConfig, ProposeError, Role, TransferError, group_key};
+use holdfast_replica::{HostConfig, ProposeError, RaftGroupSpec, Role, TransferError, group_key};
 
 use crate::harness::{Cluster, GROUP, key};
 use crate::ledger::{Ledger, put};
@@ -237,10 +237,10 @@ fn leadership_is_not_transferred_to_a_lagging_or_silent_member() {
 fn a_draining_member_hands_over_all_its_leaderships() {
     let mut cluster = Cluster::new(3, 16);
     for group in 10..30 {
-        let key = group_key(holdfast_queue::ids::GroupId(group), Incarnation::default());
+        let key = group_key(holdfast_queue::ids::RaftGroupId(group), Incarnation::default());
         let voters = [1, 2, 3].map(MemberId).to_vec();
         let birth =
-            GroupBirth { key, voters, learners: Vec::new(), leader: Some(MemberId(1)), machine: Ledger::default() };
+            RaftGroupSpec { key, voters, learners: Vec::new(), leader: Some(MemberId(1)), machine: Ledger::default() };
         for id in 1..=3 {
             let birth = birth.clone();
             cluster.with(id, |host, now| host.create_group(birth, now)).unwrap();
@@ -306,7 +306,7 @@ fn only_a_later_incarnation_of_a_group_is_reported() {
     let mut cluster = Cluster::settled(18);
     let mut later = key();
     later.incarnation.counter = 2;
-    let birth = GroupBirth { key: later, ..cluster.birth(&[1, 2, 3], Some(2)) };
+    let birth = RaftGroupSpec { key: later, ..cluster.birth(&[1, 2, 3], Some(2)) };
     cluster.with(2, |host, _| host.destroy_group(key()));
     cluster.with(2, |host, now| host.create_group(birth, now)).unwrap();
     cluster.run_ms(200);

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use holdfast_queue::ids::MemberId;
-use holdfast_replica::{GroupBirth, HostConfig};
+use holdfast_replica::{HostConfig, RaftGroupSpec};
 
 use crate::harness::{Cluster, GROUP, Truth, key};
 use crate::ledger::Ledger;
@@ -19,7 +19,7 @@ fn the_leader_of_an_earlier_incarnation_is_ignored() {
     cluster.truth = Truth::default();
     let mut later = key();
     later.incarnation.counter += 1;
-    let birth = GroupBirth { key: later, voters: vec![MemberId(2), MemberId(3)], ..cluster.birth(&[], None) };
+    let birth = RaftGroupSpec { key: later, voters: vec![MemberId(2), MemberId(3)], ..cluster.birth(&[], None) };
     for id in [2, 3] {
         cluster.with(id, |host, _| host.destroy_group(key()));
         cluster.with(id, |host, now| host.create_group(birth.clone(), now)).unwrap();

@@ -5,21 +5,21 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_journal::GroupKey;
-use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId, ReplicaId};
+use holdfast_journal::RaftGroupKey;
+use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId, ReplicaId};
 use holdfast_queue::time::Instant;
 use holdfast_replica::{
-    Claims, Encoding, Envelope, GroupBirth, GroupStatus, Host, HostConfig, HostOutput, ProposalId, ProposeError, Role,
-    group_key,
+    DiskReservations, Encoding, Envelope, Host, HostConfig, HostOutput, ProposalId, ProposeError, RaftGroupSpec,
+    RaftGroupStatus, Role, group_key,
 };
 
-use crate::disk::{Disk, Reader};
+use crate::fake_journal::{Disk, Reader};
 use crate::ledger::{Ledger, put};
 use crate::rng::Rng;
 
-pub const GROUP: GroupId = GroupId(5);
+pub const GROUP: RaftGroupId = RaftGroupId(5);
 
-pub fn key() -> GroupKey {
+pub fn key() -> RaftGroupKey {
     group_key(GROUP, Incarnation { counter: 1, nonce: 77 })
 }
 
@@ -62,10 +62,10 @@ pub struct Member {
 #[derive(Default)]
 pub struct Truth {
     /// The term and payload of every entry that any member has applied, by index.
-    pub committed: BTreeMap<(GroupId, u64), (u64, Bytes)>,
-    leaders: BTreeMap<(GroupId, u64), MemberId>,
+    pub committed: BTreeMap<(RaftGroupId, u64), (u64, Bytes)>,
+    leaders: BTreeMap<(RaftGroupId, u64), MemberId>,
     /// The numbers of messages whose effects a leader has sent.
-    pub confirmed: BTreeMap<GroupId, BTreeSet<u64>>,
+    pub confirmed: BTreeMap<RaftGroupId, BTreeSet<u64>>,
 }
 
 pub struct Cluster {
@@ -171,8 +171,8 @@ impl Cluster {
         self.restart(id);
     }
 
-    pub fn birth(&self, voters: &[u64], leader: Option<u64>) -> GroupBirth<Ledger> {
-        GroupBirth {
+    pub fn birth(&self, voters: &[u64], leader: Option<u64>) -> RaftGroupSpec<Ledger> {
+        RaftGroupSpec {
             key: key(),
             voters: voters.iter().copied().map(MemberId).collect(),
             learners: Vec::new(),
@@ -214,7 +214,7 @@ impl Cluster {
         self.member(id).host.as_mut().unwrap()
     }
 
-    pub fn status(&mut self, id: u64) -> GroupStatus {
+    pub fn status(&mut self, id: u64) -> RaftGroupStatus {
         self.host(id).status(GROUP).unwrap()
     }
 
@@ -283,9 +283,9 @@ impl Cluster {
     }
 
     pub fn restart(&mut self, id: u64) {
-        // Each member gets its own `Claims`, because it has its own disk. Only the replica hosts of one member share
+        // Each member gets its own `DiskReservations`, because it has its own disk. Only the replica hosts of one member share
         // them.
-        let config = HostConfig { claims: Claims::default(), ..self.config.clone() };
+        let config = HostConfig { disk_reservations: DiskReservations::default(), ..self.config.clone() };
         let (now, seed) = (self.now, self.seed);
         let member = self.member(id);
         member.disk.check_mirror();
@@ -432,7 +432,7 @@ impl Cluster {
         }
     }
 
-    fn check_new_leader(&mut self, id: u64, group: GroupId, term: u64) {
+    fn check_new_leader(&mut self, id: u64, group: RaftGroupId, term: u64) {
         let other = self.truth.leaders.insert((group, term), MemberId(id));
         assert!(other.is_none_or(|other| other.0 == id), "term {term} has the leaders {other:?} and {id}");
         let has: BTreeSet<_> = self.host(id).machine(group).unwrap().numbers().into_iter().collect();
@@ -487,11 +487,11 @@ impl Cluster {
         let due = self.disk_due();
         let now = self.now;
         let member = self.member(id);
-        let Some((written, upkeep)) = member.disk.complete_one() else { return };
+        let Some((written, maintenance)) = member.disk.complete_one() else { return };
         member.disk_due = (!member.disk.is_idle()).then_some(due);
         if let Some(host) = &mut member.host {
             host.handle_written(&written, now);
-            host.handle_upkeep(&upkeep, now);
+            host.handle_maintenance(&maintenance, now);
             self.pump(id);
         }
     }
@@ -586,7 +586,7 @@ impl Cluster {
 }
 
 impl Truth {
-    fn applied(&mut self, group: GroupId, index: u64, term: u64, leading: bool, payload: Bytes) {
+    fn applied(&mut self, group: RaftGroupId, index: u64, term: u64, leading: bool, payload: Bytes) {
         let number = (payload[0] == 1).then(|| u64::from_be_bytes(payload[1..9].try_into().unwrap()));
         let known = self.committed.entry((group, index)).or_insert_with(|| (term, payload.clone()));
         assert_eq!(known, &(term, payload), "what is committed at {index} changed");

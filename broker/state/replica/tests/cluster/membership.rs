@@ -11,8 +11,8 @@ fn change(cluster: &mut Cluster, id: u64, change: MembershipChange) -> Result<Pr
     cluster.with(id, |host, _| host.change_membership(GROUP, &change))
 }
 
-fn founder(id: u64) -> ReplicaId {
-    ReplicaId::founder(MemberId(id))
+fn bootstrap_member(id: u64) -> ReplicaId {
+    ReplicaId::initial_voter(MemberId(id))
 }
 
 /// The replica of a member that joined later.
@@ -46,7 +46,7 @@ fn a_group_of_one_grows_to_three_voters() {
     cluster.put(1, 20..30);
     cluster.run_ms(300);
     cluster.assert_converged();
-    assert_eq!(cluster.status(3).voters, [founder(1), joined(2), joined(3)]);
+    assert_eq!(cluster.status(3).voters, [bootstrap_member(1), joined(2), joined(3)]);
     cluster.crash(1);
     cluster.suspect(1);
     cluster.run_until(1_500, |cluster| cluster.leading().is_some());
@@ -81,7 +81,7 @@ fn an_empty_learner_reports_no_membership() {
     change(&mut cluster, 1, AddLearner(joined(2))).unwrap();
     cluster.run_ms(1_000);
     let known = cluster.host(2).memberships(GROUP);
-    assert_eq!(known.last().map(|membership| membership.halves.clone()), Some(vec![vec![founder(1)]]));
+    assert_eq!(known.last().map(|membership| membership.halves.clone()), Some(vec![vec![bootstrap_member(1)]]));
 }
 
 #[test]
@@ -90,17 +90,17 @@ fn invalid_membership_changes_are_refused() {
     let swap =
         |promote: Vec<ReplicaId>, demote: Vec<ReplicaId>, remove: Vec<ReplicaId>| Swap { promote, demote, remove };
     for bad in [
-        AddLearner(founder(2)),
+        AddLearner(bootstrap_member(2)),
         AddLearner(joined(2)),
-        Promote(founder(2)),
-        Promote(founder(7)),
-        Remove(founder(7)),
+        Promote(bootstrap_member(2)),
+        Promote(bootstrap_member(7)),
+        Remove(bootstrap_member(7)),
         Remove(joined(2)),
-        Remove(founder(1)),
+        Remove(bootstrap_member(1)),
         LeaveJoint,
-        swap(vec![founder(7)], vec![], vec![founder(2)]),
-        swap(vec![], vec![founder(1)], vec![]),
-        swap(vec![], vec![], vec![founder(1), founder(2)]),
+        swap(vec![bootstrap_member(7)], vec![], vec![bootstrap_member(2)]),
+        swap(vec![], vec![bootstrap_member(1)], vec![]),
+        swap(vec![], vec![], vec![bootstrap_member(1), bootstrap_member(2)]),
     ] {
         let refused = change(&mut cluster, 1, bad.clone());
         assert!(matches!(refused, Err(ProposeError::BadChange(_))), "{bad:?}");
@@ -125,21 +125,21 @@ fn no_voter_is_removed_while_a_returned_replica_is_silent() {
     let mut cluster = Cluster::settled(4);
     cluster.isolate(2);
     cluster.with(1, |host, now| host.member_returned(MemberId(2), BootId(9_999), now));
-    let refused = change(&mut cluster, 1, Remove(founder(3)));
+    let refused = change(&mut cluster, 1, Remove(bootstrap_member(3)));
     assert!(matches!(refused, Err(ProposeError::BadChange(_))), "{refused:?}");
     cluster.heal();
     cluster.run_ms(1_000);
-    change(&mut cluster, 1, Remove(founder(3))).expect("both that are left have everything");
+    change(&mut cluster, 1, Remove(bootstrap_member(3))).expect("both that are left have everything");
 }
 
 #[test]
 fn a_removed_replica_starts_no_election() {
     let mut cluster = Cluster::settled(5);
-    change(&mut cluster, 1, Remove(founder(3))).unwrap();
+    change(&mut cluster, 1, Remove(bootstrap_member(3))).unwrap();
     cluster.run_ms(10_000);
     assert_eq!(cluster.leading(), Some(1));
     assert_eq!(cluster.status(1).term, 1);
-    assert_eq!(cluster.status(1).voters, [1, 2].map(founder));
+    assert_eq!(cluster.status(1).voters, [1, 2].map(bootstrap_member));
     cluster.suspect(1);
     cluster.run_ms(2_000);
     assert_ne!(cluster.leading(), Some(3));
@@ -149,7 +149,7 @@ fn a_removed_replica_starts_no_election() {
 fn a_replica_removed_while_isolated_causes_no_election() {
     let mut cluster = Cluster::settled(6);
     cluster.isolate(3);
-    change(&mut cluster, 1, Remove(founder(3))).unwrap();
+    change(&mut cluster, 1, Remove(bootstrap_member(3))).unwrap();
     cluster.run_ms(1_000);
     cluster.heal();
     cluster.run_ms(20_000);
@@ -166,12 +166,12 @@ fn a_replacement_member_gets_all_messages() {
     cluster.run_ms(50);
     cluster.crash(3);
     cluster.suspect(3);
-    change(&mut cluster, 1, Remove(founder(3))).unwrap();
+    change(&mut cluster, 1, Remove(bootstrap_member(3))).unwrap();
     cluster.run_ms(50);
     grow(&mut cluster, 4);
     cluster.run_ms(500);
     cluster.assert_converged();
-    assert_eq!(cluster.status(4).voters, [founder(1), founder(2), joined(4)]);
+    assert_eq!(cluster.status(4).voters, [bootstrap_member(1), bootstrap_member(2), joined(4)]);
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn a_destroyed_group_can_be_created_again_empty() {
     assert!(cluster.host(1).status(GROUP).is_none());
     let mut next = key();
     next.incarnation.counter += 1;
-    let birth = holdfast_replica::GroupBirth { key: next, ..cluster.birth(&[1], Some(1)) };
+    let birth = holdfast_replica::RaftGroupSpec { key: next, ..cluster.birth(&[1], Some(1)) };
     cluster.with(1, |host, now| host.create_group(birth, now)).unwrap();
     cluster.run_ms(500);
     assert_eq!(cluster.host(1).status(GROUP).unwrap().last, 2);
@@ -217,7 +217,7 @@ fn begin_swap(cluster: &mut Cluster) {
     cluster.put(1, 0..20);
     join(cluster, 4);
     change(cluster, 1, AddLearner(joined(4))).unwrap();
-    let swap = Swap { promote: vec![joined(4)], demote: vec![], remove: vec![founder(3)] };
+    let swap = Swap { promote: vec![joined(4)], demote: vec![], remove: vec![bootstrap_member(3)] };
     cluster.run_until(2_000, |cluster| change(cluster, 1, swap.clone()).is_ok());
     cluster.run_until(500, |cluster| [1, 2].iter().all(|id| cluster.status(*id).joint));
 }
@@ -233,7 +233,7 @@ fn a_joint_change_swaps_one_voter_for_another() {
     change(&mut cluster, 1, LeaveJoint).unwrap();
     cluster.run_ms(500);
     let status = cluster.status(1);
-    assert_eq!(status.voters, [founder(1), founder(2), joined(4)]);
+    assert_eq!(status.voters, [bootstrap_member(1), bootstrap_member(2), joined(4)]);
     assert!(!status.joint && status.changed_at > 0);
     cluster.put(1, 20..30);
     cluster.run_ms(200);
@@ -269,7 +269,7 @@ fn a_joint_membership_needs_a_majority_of_both_voter_sets() {
     assert!(cluster.status(leader).joint);
     cluster.run_until(2_000, |cluster| change(cluster, leader, LeaveJoint).is_ok());
     cluster.run_ms(500);
-    assert_eq!(cluster.status(leader).voters, [founder(1), founder(2), joined(4)]);
+    assert_eq!(cluster.status(leader).voters, [bootstrap_member(1), bootstrap_member(2), joined(4)]);
     assert_eq!(cluster.ledger(leader).numbers().len(), 20);
 }
 
@@ -278,9 +278,9 @@ fn a_voter_is_not_removed_if_no_live_majority_would_remain() {
     let mut cluster = Cluster::settled(13);
     cluster.crash(2);
     cluster.suspect(2);
-    let refused = change(&mut cluster, 1, Remove(founder(3)));
+    let refused = change(&mut cluster, 1, Remove(bootstrap_member(3)));
     assert!(matches!(refused, Err(ProposeError::BadChange(why)) if why.contains("only 1 are up")));
-    assert!(change(&mut cluster, 1, Remove(founder(2))).is_ok());
+    assert!(change(&mut cluster, 1, Remove(bootstrap_member(2))).is_ok());
 }
 
 #[test]
@@ -289,7 +289,7 @@ fn messages_of_a_removed_replica_do_not_count_for_its_successor() {
     cluster.put(1, 0..10);
     cluster.run_ms(50);
     cluster.isolate(3);
-    change(&mut cluster, 1, Remove(founder(3))).unwrap();
+    change(&mut cluster, 1, Remove(bootstrap_member(3))).unwrap();
     cluster.run_ms(100);
     change(&mut cluster, 1, AddLearner(joined(3))).unwrap();
     cluster.run_ms(100);
@@ -361,7 +361,7 @@ fn the_last_voter_leads_alone_after_a_restart() {
     cluster.run_ms(100);
     cluster.put(1, 0..10);
     cluster.run_ms(100);
-    change(&mut cluster, 1, Remove(founder(2))).unwrap();
+    change(&mut cluster, 1, Remove(bootstrap_member(2))).unwrap();
     while cluster.status(1).voters.len() == 2 || !cluster.status(1).change_durable {
         cluster.run_us(100);
     }
@@ -375,7 +375,7 @@ fn the_last_voter_leads_alone_after_a_restart() {
 #[test]
 fn a_new_leader_learns_that_an_earlier_change_is_durable() {
     let mut cluster = Cluster::settled(17);
-    change(&mut cluster, 1, Remove(founder(3))).unwrap();
+    change(&mut cluster, 1, Remove(bootstrap_member(3))).unwrap();
     cluster.run_until(500, |cluster| cluster.status(1).voters.len() == 2);
     cluster.run_ms(100);
     cluster.with(1, |host, _| host.transfer_leader(GROUP, MemberId(2))).unwrap();
@@ -418,7 +418,7 @@ fn a_new_replica_does_not_acknowledge_writes_of_a_removed_one() {
     cluster.member(3).stalled = true;
     cluster.put(1, 10..20);
     cluster.run_ms(20);
-    change(&mut cluster, 1, Remove(founder(3))).unwrap();
+    change(&mut cluster, 1, Remove(bootstrap_member(3))).unwrap();
     cluster.run_ms(50);
     change(&mut cluster, 1, AddLearner(joined(3))).unwrap();
     cluster.run_ms(20);
@@ -476,7 +476,7 @@ fn a_change_is_durable_on_a_replica_repaired_during_it() {
     cluster.put(1, 0..10);
     cluster.run_ms(50);
     cluster.member(2).stalled = true;
-    change(&mut cluster, 1, Remove(founder(3))).unwrap();
+    change(&mut cluster, 1, Remove(bootstrap_member(3))).unwrap();
     cluster.run_ms(50);
     let changed = cluster.status(1).changed_at;
     if cluster.status(2).changed_at < changed {

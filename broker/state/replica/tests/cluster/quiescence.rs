@@ -1,7 +1,7 @@
 //! Idle groups, and what wakes them.
 
-use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId};
-use holdfast_replica::{GroupBirth, group_key};
+use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId};
+use holdfast_replica::{RaftGroupSpec, group_key};
 
 use crate::harness::Cluster;
 use crate::ledger::{Ledger, put};
@@ -145,10 +145,10 @@ fn a_group_becomes_idle_although_messages_were_lost() {
 fn a_thousand_idle_groups_send_nothing() {
     let mut cluster = Cluster::new(3, 8);
     for group in 100..1_100 {
-        let key = group_key(GroupId(group), Incarnation::default());
+        let key = group_key(RaftGroupId(group), Incarnation::default());
         let leader = Some(MemberId(group % 3 + 1));
         let voters = [1, 2, 3].map(MemberId).to_vec();
-        let birth = GroupBirth { key, voters, learners: Vec::new(), leader, machine: Ledger::default() };
+        let birth = RaftGroupSpec { key, voters, learners: Vec::new(), leader, machine: Ledger::default() };
         for id in 1..=3 {
             let birth = birth.clone();
             cluster.with(id, |host, now| host.create_group(birth, now)).unwrap();

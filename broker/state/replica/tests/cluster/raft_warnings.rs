@@ -3,8 +3,8 @@
 use std::io::{Read, Seek};
 use std::sync::Arc;
 
-use holdfast_queue::ids::{GroupId, Incarnation};
-use holdfast_replica::{GroupBirth, group_key};
+use holdfast_queue::ids::{Incarnation, RaftGroupId};
+use holdfast_replica::{RaftGroupSpec, group_key};
 use tracing::Level;
 
 use crate::harness::{Cluster, GROUP};
@@ -44,24 +44,25 @@ fn the_same_warning_of_many_groups_is_counted() {
         let mut cluster = Cluster::new(3, 2);
         for groups in [10..50, 50..51] {
             for group in groups.clone() {
-                let key = group_key(GroupId(group), Incarnation { counter: 1, nonce: 77 });
-                let birth = GroupBirth { key, ..cluster.birth(&[1, 2, 3], Some(1)) };
+                let key = group_key(RaftGroupId(group), Incarnation { counter: 1, nonce: 77 });
+                let birth = RaftGroupSpec { key, ..cluster.birth(&[1, 2, 3], Some(1)) };
                 for member in 1..=3 {
                     cluster.with(member, |host, now| host.create_group(birth.clone(), now)).unwrap();
                 }
             }
-            cluster.run_until(1_000, |cluster| groups.clone().all(|group| cluster.host(1).is_leading(GroupId(group))));
+            cluster
+                .run_until(1_000, |cluster| groups.clone().all(|group| cluster.host(1).is_leading(RaftGroupId(group))));
             cluster.isolate(1);
             for group in groups {
-                cluster.with(1, |host, _| host.propose(GroupId(group), put(1))).unwrap();
+                cluster.with(1, |host, _| host.propose(RaftGroupId(group), put(1))).unwrap();
             }
             cluster.run_ms(31_000);
             cluster.heal();
         }
     });
-    let written = |group| format!("{STEPPED_DOWN} group={}", GroupId(group));
+    let written = |group| format!("{STEPPED_DOWN} group={}", RaftGroupId(group));
     let mut expected: Vec<String> = (10..15).map(written).collect();
-    expected.push(format!("{STEPPED_DOWN} (the first of 35 such lines that were left out) group={}", GroupId(15)));
+    expected.push(format!("{STEPPED_DOWN} (the first of 35 such lines that were left out) group={}", RaftGroupId(15)));
     expected.push(written(50));
     assert_eq!(lines, expected);
 }

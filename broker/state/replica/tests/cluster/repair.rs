@@ -1,6 +1,6 @@
 //! Replicas with damaged disks.
 
-use holdfast_journal::{Damage, Upkeep};
+use holdfast_journal::{Damage, MaintenanceReport};
 use holdfast_queue::ids::MemberId;
 use holdfast_replica::MembershipChange::{AddLearner, Promote, Remove};
 use holdfast_replica::{HostConfig, PayloadError, Role};
@@ -159,8 +159,9 @@ pub fn running(members: u64, seed: u64, count: u64, checkpoint_entries: u64) -> 
 pub fn rot(cluster: &mut Cluster, id: u64, indexes: &[u64]) {
     indexes.iter().for_each(|index| cluster.member(id).disk.damage(*index));
     let damage = |index: &u64| Damage { key: key(), index: *index, why: "a rotten sector".to_owned() };
-    let upkeep = Upkeep { damaged: indexes.iter().map(damage).collect(), ..Upkeep::default() };
-    cluster.with(id, |host, now| host.handle_upkeep(&upkeep, now));
+    let maintenance =
+        MaintenanceReport { damaged: indexes.iter().map(damage).collect(), ..MaintenanceReport::default() };
+    cluster.with(id, |host, now| host.handle_maintenance(&maintenance, now));
 }
 
 /// Compares the entries that member `id` has at these indexes with those of member `other`.

@@ -1,9 +1,9 @@
 //! Checkpoints, compaction and Raft snapshots.
 
-use holdfast_journal::{EntryReader, Upkeep};
+use holdfast_journal::{EntryReader, MaintenanceReport};
 use holdfast_queue::Machine;
 use holdfast_queue::ids::MemberId;
-use holdfast_replica::{GroupCopy, HostConfig};
+use holdfast_replica::{HostConfig, RaftGroupCopy};
 
 use crate::harness::{Cluster, GROUP, Way, key};
 use crate::ledger::{Ledger, put, put_sized, take};
@@ -364,22 +364,22 @@ fn work(cluster: &mut Cluster, leader: u64, number: u64) {
 #[test]
 fn the_log_stays_short_during_a_long_snapshot_transfer() {
     let (mut cluster, mut numbers) = fetching_over_a_thin_link(11);
-    let (mut most_log, mut most_bodies) = (0, 0);
+    let (mut max_log, mut max_bodies) = (0, 0);
     while cluster.members[&3].snapshots_installed == 0 || cluster.status(3).applied + 20 < cluster.status(1).applied {
         let number = numbers.next().unwrap();
         assert!(number < 2_000, "the follower does not catch up:\n{}", cluster.describe());
         work(&mut cluster, 1, number);
-        most_log = most_log.max(cluster.status(1).last - cluster.status(1).compacted);
-        most_bodies = most_bodies.max(cluster.members[&1].disk.bodies().len());
+        max_log = max_log.max(cluster.status(1).last - cluster.status(1).compacted);
+        max_bodies = max_bodies.max(cluster.members[&1].disk.bodies().len());
     }
     let (installed, number) = (cluster.members[&3].snapshots_installed, numbers.next().unwrap());
     assert!(number > 600, "the transfer was long: {number}");
     assert!((2..=4).contains(&installed), "{installed} snapshots");
     // The log is limited to 20 kB, and checkpoints are 50 entries apart. Each call of `work` adds two entries, which
     // take 200 bytes together.
-    assert!(most_log < 330, "{most_log} entries in the log");
+    assert!(max_log < 330, "{max_log} entries in the log");
     // The disk keeps the live messages, and the consumed messages that the snapshot still has to send.
-    assert!(most_bodies < 500, "{most_bodies} bodies");
+    assert!(max_bodies < 500, "{max_bodies} bodies");
     assert_caught_up(&mut cluster);
     cluster.run_ms(1_000);
     let live = cluster.ledger(1).live.len();
@@ -391,11 +391,11 @@ fn the_log_stays_short_during_a_long_snapshot_transfer() {
 fn a_log_that_pins_old_segments_waits_some_time_for_a_snapshot() {
     for (notices, snapshots) in [(8, 1), (11, 2)] {
         let (mut cluster, numbers) = fetching_over_a_thin_link(14);
-        let pinning = Upkeep { pinning: vec![key()], ..Upkeep::default() };
+        let pinning = MaintenanceReport { pinning: vec![key()], ..MaintenanceReport::default() };
         for (step, number) in numbers.enumerate().take(60) {
             work(&mut cluster, 1, number);
             if step % 5 == 4 && step / 5 < notices {
-                cluster.with(1, |host, now| host.handle_upkeep(&pinning, now));
+                cluster.with(1, |host, now| host.handle_maintenance(&pinning, now));
             }
         }
         assert_eq!(cluster.members[&3].snapshots_installed, 0);
@@ -523,7 +523,7 @@ fn a_replica_stopped_during_a_snapshot_can_still_be_recovered() {
     cluster.run_until(2_000, |cluster| cluster.members[&3].disk.bodies().len() > 50);
     cluster.crash(3);
     let disk = &cluster.members[&3].disk;
-    let copy = GroupCopy::<Ledger>::read(disk.recovered().remove(0), &disk.reader).unwrap();
+    let copy = RaftGroupCopy::<Ledger>::read(disk.recovered().remove(0), &disk.reader).unwrap();
     let contents = copy.live_payloads().unwrap();
     assert_eq!(copy.machine.numbers(), (0..20).chain(1_000..1_020).collect::<Vec<_>>());
     for ((index, location), (at, number)) in contents.into_iter().zip(copy.machine.messages) {

@@ -48,7 +48,7 @@ fn an_object_that_is_changed_cut_swapped_or_missing_is_named() {
             }
             check_refused(&source, name, Some(object(&source, other).to_vec()));
             // Without its newest page, an archive is a whole one that ends earlier.
-            if *name != names::page(3) {
+            if *name != object_names::page(3) {
                 check_refused(&source, name, None);
             }
         }
@@ -74,7 +74,7 @@ fn a_right_checksum_does_not_hide_a_change() {
 #[test]
 fn a_page_of_another_archive_with_the_same_key_is_named() {
     let (source, other) = (written(keys(), 1), written(keys(), 2));
-    for name in (1..=3).map(names::page) {
+    for name in (1..=3).map(object_names::page) {
         let error = {
             let before = source.store.with_objects(|all| all.insert(name.clone(), object(&other, &name))).unwrap();
             let error = restore(&source.archive, &Target::Latest, false).unwrap_err();
@@ -90,13 +90,13 @@ fn a_standby_notices_a_missing_page() {
     let mut source = written(keys(), 1);
     let mut head = source.head.clone();
     source.run(2);
-    source.store.delete(&[names::page(4)]).unwrap();
-    assert_eq!(source.archive.follow(&mut head), Err(Error::Missing { name: names::page(4) }));
+    source.store.delete(&[object_names::page(4)]).unwrap();
+    assert_eq!(source.archive.follow(&mut head), Err(Error::Missing { name: object_names::page(4) }));
 }
 
 #[test]
 fn a_newer_format_is_told_from_damage() {
-    let (source, name) = (written(keys(), 1), names::page(3));
+    let (source, name) = (written(keys(), 1), object_names::page(3));
     source.store.with_objects(|all| all.insert(name.clone(), with_checksum(&name, b"HOLDFAST\x03").into()));
     assert_eq!(source.archive.head(), Err(Error::NewerFormat { name, format: 3 }));
 }
@@ -109,9 +109,9 @@ fn damaged_pages_block_no_earlier_point_and_are_not_passed_over_in_silence() {
     for (first, last) in [(2, 2), (18, 18), (34, 34), (10, 50), (61, 61), (64, 64), (66, 66), (5, 66)] {
         source.store.with_objects(|all| {
             all.clone_from(&whole);
-            all.extend((first..=last).map(|page| (names::page(page), Bytes::from_static(b"junk"))));
+            all.extend((first..=last).map(|page| (object_names::page(page), Bytes::from_static(b"junk"))));
             if first < last {
-                all.remove(&names::page(first + 1));
+                all.remove(&object_names::page(first + 1));
             }
         });
         // Each page has two points, a second apart.

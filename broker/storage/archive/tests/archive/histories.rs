@@ -2,7 +2,7 @@
 
 use holdfast_archive::*;
 use holdfast_queue::codec::Codec;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use proptest::prelude::*;
 
 use crate::model::{Sink, Source, keys, restore};
@@ -52,12 +52,12 @@ fn run(steps: &[(u8, u8)]) {
     let mut late = Vec::new();
     for (new, &(step, choice)) in (2..).zip(steps) {
         let group = *source.groups.keys().nth(usize::from(choice) % source.groups.len()).unwrap();
-        let is_queue = group != GroupId::META;
+        let is_queue = group != RaftGroupId::META;
         // Most histories begin in format 1, and continue in format 2.
         source.author.machine_version = if new > u64::from(steps[0].1 % 32) { 10 } else { 9 };
         match step {
             0..=3 => source.second(u64::from(choice % 4)),
-            4 => drop(source.groups.insert(GroupId(new), LogPosition { index: 1, ..LogPosition::default() })),
+            4 => drop(source.groups.insert(RaftGroupId(new), LogPosition { index: 1, ..LogPosition::default() })),
             5 if is_queue => drop(source.groups.remove(&group)),
             6 => {
                 let place = source.groups.get_mut(&group).unwrap();
@@ -76,24 +76,26 @@ fn run(steps: &[(u8, u8)]) {
                     // The log is compacted.
                     let LogPosition { incarnation, index: to } = source.groups[&group];
                     let after = source.head.archived(group, incarnation).filter(|_| choice < 200).unwrap_or(0);
-                    orders = vec![(Kind::State, Lack { group, incarnation, after, to })];
+                    orders = vec![(Kind::State, MissingRange { group, incarnation, after, to })];
                 }
                 orders.retain(|(_, lack)| choice % 3 > 0 || lack.group != group);
                 let shipment = source.ship(&orders);
                 if choice % 4 == 0 { late.push(shipment) } else { source.shipments.insert(0, shipment) }
             }
             13 => source.shipments.append(&mut late),
-            14..=16 => source.page(Draft { overdue_ms: source.now_ms * u64::from(choice % 2), ..Draft::default() }),
-            17 => source.page(Draft { begins_base: true, ..Draft::default() }),
+            14..=16 => {
+                source.page(PageDraft { overdue_ms: source.now_ms * u64::from(choice % 2), ..PageDraft::default() })
+            }
+            17 => source.page(PageDraft { begins_base: true, ..PageDraft::default() }),
             18 => {
                 let keep = source.head.newest.map(|mark| (format!("backup-{}", choice % 3), mark));
                 let release = vec![format!("backup-{}", choice % 5)];
-                source.flush(Draft { keep: keep.into_iter().collect(), release, ..Draft::default() });
+                source.flush(PageDraft { keep: keep.into_iter().collect(), release, ..PageDraft::default() });
             }
             19 => {
                 standby.follow(&source, 10_000);
                 let keep_from_ms = Some(source.now_ms.saturating_sub(u64::from(choice % 8) * 1000));
-                source.page(Draft { keep_from_ms, ..Draft::default() });
+                source.page(PageDraft { keep_from_ms, ..PageDraft::default() });
                 standby.follow(&source, 10_000);
                 source.prune();
             }
@@ -103,7 +105,7 @@ fn run(steps: &[(u8, u8)]) {
     // Once all is shipped, points are exact and the base is complete.
     for _ in 0..2 {
         source.second(1);
-        source.flush(Draft { overdue_ms: u64::MAX, ..Draft::default() });
+        source.flush(PageDraft { overdue_ms: u64::MAX, ..PageDraft::default() });
     }
     assert!(source.head.exact == source.head.newest && !source.head.is_making_base());
     standby.follow(&source, 10_000);
@@ -128,11 +130,11 @@ proptest! {
 fn a_base_loses_no_point_although_its_states_come_before_the_entries() {
     let mut source = Source::new(keys());
     source.run(1);
-    source.page(Draft { begins_base: true, ..Draft::default() });
+    source.page(PageDraft { begins_base: true, ..PageDraft::default() });
     source.second(3);
     source.second(3);
     source.shipments = vec![source.ship(&source.states())];
-    source.page(Draft::default());
+    source.page(PageDraft::default());
     source.run(1);
     assert_eq!(source.head.bases.len(), 2);
     (1..=6).for_each(|point| drop(restore(&source.archive, &Target::Point(point), false).unwrap()));
@@ -142,14 +144,14 @@ fn a_base_loses_no_point_although_its_states_come_before_the_entries() {
 fn a_reader_of_one_group_needs_no_part_of_the_others() {
     let mut source = Source::new(keys());
     source.second(9);
-    let (meta, queue): (Vec<_>, Vec<_>) = source.entries().into_iter().partition(|it| it.1.group == GroupId::META);
+    let (meta, queue): (Vec<_>, Vec<_>) = source.entries().into_iter().partition(|it| it.1.group == RaftGroupId::META);
     source.shipments = vec![source.ship(&meta), source.ship(&queue)];
     source.store.delete(&[source.shipments[1].part_name(0)]).unwrap();
-    source.page(Draft::default());
+    source.page(PageDraft::default());
     let plan = source.archive.plan(&source.head, &Target::Latest, false).unwrap();
-    let (mut reader, mut sink) = (Reader::only([GroupId::META]), Sink::default());
+    let (mut reader, mut sink) = (Reader::only([RaftGroupId::META]), Sink::default());
     reader.advance(&source.archive, &plan, |item| sink.take(item)).unwrap();
-    sink.check(&[(GroupId::META, plan.places[&GroupId::META])].into());
+    sink.check(&[(RaftGroupId::META, plan.places[&RaftGroupId::META])].into());
 }
 
 #[test]
@@ -160,7 +162,7 @@ fn a_new_epoch_begins_anew_and_keeps_the_points_before_it() {
     standby.follow(&source, 10_000);
     source.author.epoch = 2;
     source.groups.values_mut().for_each(|place| place.index = 2);
-    source.page(Draft::default());
+    source.page(PageDraft::default());
     assert_eq!(restore(&source.archive, &Target::Latest, false).unwrap().author.epoch, 1);
     source.run(1);
     let plan = restore(&source.archive, &Target::Latest, false).unwrap();
@@ -174,21 +176,21 @@ fn an_entry_spans_frames_and_parts() {
     let mut source = Source::new(keys());
     let large: Vec<u8> = Digest::of(&[]).0[..31].repeat(PART_BYTES / 31 + 1);
     let mut packer = Packer::new(&keys(), 1, source.salt());
-    packer.begin(GroupId::META, Default::default(), Kind::State, 0);
+    packer.begin(RaftGroupId::META, Default::default(), Kind::State, 0);
     packer.machine(1, 1, b"").unwrap();
-    packer.begin(GroupId::META, Default::default(), Kind::Entries, 1);
+    packer.begin(RaftGroupId::META, Default::default(), Kind::Entries, 1);
     assert!(packer.entry(3, 1, b"").is_err() && packer.payload(2, b"").is_err());
     packer.entry(2, 1, &large).unwrap();
     source.archive.put(&packer.take_part().unwrap()).unwrap();
-    packer.begin(GroupId(1), Default::default(), Kind::State, 0);
+    packer.begin(RaftGroupId(1), Default::default(), Kind::State, 0);
     packer.payload(2, b"a state that is given up").unwrap();
     let (parts, shipment) = packer.finish().unwrap();
     assert_eq!((parts.len(), shipment.ranges.len()), (1, 2));
     source.archive.put(&parts[0]).unwrap();
     source.shipments.push(shipment);
-    source.groups.remove(&GroupId(1));
+    source.groups.remove(&RaftGroupId(1));
     source.second(1);
-    source.page(Draft::default());
+    source.page(PageDraft::default());
     let plan = source.archive.plan(&source.head, &Target::Latest, false).unwrap();
     let mut last = None;
     let keep = |item: Item| {

@@ -1,11 +1,11 @@
 //! The archive as its users see it, on a store in memory.
 
 mod damage;
+mod encryption_keys;
 mod histories;
-mod keys;
 mod model;
+mod restore_targets;
 mod sample;
-mod shared;
-mod succession;
-mod targets;
-mod unchanged;
+mod shared_parts;
+mod takeover;
+mod unchanged_parts;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_archive::*;
-use holdfast_queue::ids::{GroupId, Incarnation};
+use holdfast_queue::ids::{Incarnation, RaftGroupId};
 
 pub const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 
@@ -17,11 +17,11 @@ fn term(index: u64) -> u64 {
 }
 
 /// Every seventh is empty, and some are larger than a part.
-fn payload(group: GroupId, incarnation: Incarnation, index: u64) -> Vec<u8> {
+fn payload(group: RaftGroupId, incarnation: Incarnation, index: u64) -> Vec<u8> {
     format!("{group}.{}.{index};", incarnation.counter).repeat((index % 7).pow(2) as usize).into_bytes()
 }
 
-fn snapshot(group: GroupId, incarnation: Incarnation, index: u64) -> Vec<u8> {
+fn snapshot(group: RaftGroupId, incarnation: Incarnation, index: u64) -> Vec<u8> {
     format!("machine {group}.{} at {index}", incarnation.counter).into_bytes()
 }
 
@@ -34,7 +34,7 @@ pub struct Source {
     pub archive: Archive,
     pub head: Head,
     pub author: Author,
-    pub groups: BTreeMap<GroupId, LogPosition>,
+    pub groups: BTreeMap<RaftGroupId, LogPosition>,
     pub now_ms: u64,
     pub cuts: Vec<Cut>,
     pub shipments: Vec<Shipment>,
@@ -52,7 +52,7 @@ impl Source {
             store,
             head: Head::default(),
             author: Author { cluster_id: "orders".into(), epoch: 1, token: 7, machine_version: 9 },
-            groups: [0, 1].map(|group| (GroupId(group), LogPosition { index: 1, ..LogPosition::default() })).into(),
+            groups: [0, 1].map(|group| (RaftGroupId(group), LogPosition { index: 1, ..LogPosition::default() })).into(),
             now_ms: 0,
             cuts: Vec::new(),
             shipments: Vec::new(),
@@ -73,10 +73,10 @@ impl Source {
         self.cuts.push(Cut { time_ms: self.now_ms, places: self.groups.clone(), behind: BTreeSet::new() });
     }
 
-    pub fn ship(&mut self, orders: &[(Kind, Lack)]) -> Shipment {
+    pub fn ship(&mut self, orders: &[(Kind, MissingRange)]) -> Shipment {
         let salt = self.salt();
         let mut packer = Packer::new(self.archive.keys(), self.head.next_page(), salt).with_part_bytes(200);
-        for &(kind, Lack { group, incarnation, after, to }) in orders {
+        for &(kind, MissingRange { group, incarnation, after, to }) in orders {
             packer.begin(group, incarnation, kind, after);
             if self.author.machine_version >= 10 {
                 let page = self.head.shared_page(group, incarnation);
@@ -99,31 +99,31 @@ impl Source {
     }
 
     /// The births and entries that the waiting cuts lack.
-    pub fn entries(&self) -> Vec<(Kind, Lack)> {
-        let lacks = self.cuts.iter().flat_map(|cut| self.head.lacks(cut));
+    pub fn entries(&self) -> Vec<(Kind, MissingRange)> {
+        let lacks = self.cuts.iter().flat_map(|cut| self.head.missing_ranges(cut));
         let lacks: BTreeMap<_, _> = lacks.map(|lack| ((lack.group, lack.incarnation), lack)).collect();
         let orders = lacks.into_values().flat_map(|lack| {
-            let birth = (lack.after == 0).then_some((Kind::State, Lack { to: 1, ..lack }));
-            birth.into_iter().chain([(Kind::Entries, Lack { after: lack.after.max(1), ..lack })])
+            let birth = (lack.after == 0).then_some((Kind::State, MissingRange { to: 1, ..lack }));
+            birth.into_iter().chain([(Kind::Entries, MissingRange { after: lack.after.max(1), ..lack })])
         });
         orders.collect()
     }
 
     /// The states that the base lacks, each as new as possible.
-    pub fn states(&self) -> Vec<(Kind, Lack)> {
-        let newest = |lack: Lack| {
+    pub fn states(&self) -> Vec<(Kind, MissingRange)> {
+        let newest = |lack: MissingRange| {
             let place = self.groups.get(&lack.group).filter(|place| place.incarnation == lack.incarnation)?;
-            Some((Kind::BaseState, Lack { to: place.index, ..lack }))
+            Some((Kind::BaseState, MissingRange { to: place.index, ..lack }))
         };
-        self.head.base_lacks().filter_map(newest).collect()
+        self.head.missing_base_states().filter_map(newest).collect()
     }
 
-    pub fn draft(&self, draft: Draft<'_>) -> Result<Next, Error> {
-        self.head.next(Draft { author: self.author.clone(), shipments: &self.shipments, cuts: &self.cuts, ..draft })
+    pub fn draft(&self, draft: PageDraft<'_>) -> Result<NextPage, Error> {
+        self.head.next(PageDraft { author: self.author.clone(), shipments: &self.shipments, cuts: &self.cuts, ..draft })
     }
 
     /// Writes a page with what is shipped.
-    pub fn page(&mut self, draft: Draft<'_>) {
+    pub fn page(&mut self, draft: PageDraft<'_>) {
         let next = self.draft(draft).unwrap();
         let salt = self.salt();
         assert_eq!(self.archive.commit(&next.page, salt), Ok(Commit::Stored));
@@ -133,7 +133,7 @@ impl Source {
     }
 
     /// Ships all that is lacking, and writes a page.
-    pub fn flush(&mut self, draft: Draft<'_>) {
+    pub fn flush(&mut self, draft: PageDraft<'_>) {
         let shipment = self.ship(&[self.entries(), self.states()].concat());
         self.shipments.push(shipment);
         self.page(draft);
@@ -144,12 +144,12 @@ impl Source {
         for _ in 0..pages {
             self.second(2);
             self.second(1);
-            self.flush(Draft::default());
+            self.flush(PageDraft::default());
         }
     }
 
     pub fn base(&mut self) {
-        self.page(Draft { begins_base: true, ..Draft::default() });
+        self.page(PageDraft { begins_base: true, ..PageDraft::default() });
         self.run(1);
         assert!(!self.head.is_making_base());
     }
@@ -174,7 +174,7 @@ impl Source {
 /// Checks each item against what the source had.
 #[derive(Default)]
 pub struct Sink {
-    groups: BTreeMap<(GroupId, Incarnation), (u64, BTreeSet<u64>)>,
+    groups: BTreeMap<(RaftGroupId, Incarnation), (u64, BTreeSet<u64>)>,
 }
 
 impl Sink {
@@ -200,7 +200,7 @@ impl Sink {
         Ok(())
     }
 
-    pub fn check(&self, places: &BTreeMap<GroupId, LogPosition>) {
+    pub fn check(&self, places: &BTreeMap<RaftGroupId, LogPosition>) {
         for (group, place) in places {
             assert_eq!(self.groups[&(*group, place.incarnation)].0, place.index, "group {group}");
         }

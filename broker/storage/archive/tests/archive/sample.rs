@@ -6,7 +6,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use holdfast_archive::*;
-use holdfast_queue::ids::{GroupId, Incarnation};
+use holdfast_queue::ids::{Incarnation, RaftGroupId};
 
 use crate::model::{KEY, Source, restore};
 
@@ -23,29 +23,33 @@ fn history() -> Source {
     source.run(1);
     source.archive = Archive::new(Arc::new(source.store.clone()), keys("k1"));
     let incarnation = Incarnation { counter: 3, nonce: 0x0102_0304_0506_0708 };
-    source.groups.insert(GroupId(300), LogPosition { incarnation, index: 1 });
+    source.groups.insert(RaftGroupId(300), LogPosition { incarnation, index: 1 });
     source.now_ms += 9_000;
     source.second(1);
     source.second(1);
     let mut orders = source.entries();
     orders[1].0 = Kind::State;
     source.shipments = vec![source.ship(&orders)];
-    source.page(Draft { keep: vec![("first".into(), source.head.exact.unwrap())], ..Draft::default() });
-    source.page(Draft { begins_base: true, ..Draft::default() });
-    source.groups.remove(&GroupId(1));
+    source.page(PageDraft { keep: vec![("first".into(), source.head.exact.unwrap())], ..PageDraft::default() });
+    source.page(PageDraft { begins_base: true, ..PageDraft::default() });
+    source.groups.remove(&RaftGroupId(1));
     source.second(1);
     source.shipments = vec![source.ship(&source.states()[..1])];
-    source.page(Draft::default());
+    source.page(PageDraft::default());
     source.base();
-    source.page(Draft { turn: Turn::HandOver, ..Draft::default() });
-    source.page(Draft { turn: Turn::TakeBack, ..Draft::default() });
+    source.page(PageDraft { transition: OwnershipTransition::HandOver, ..PageDraft::default() });
+    source.page(PageDraft { transition: OwnershipTransition::TakeBack, ..PageDraft::default() });
     source.base();
-    source.page(Draft { keep_from_ms: Some(u64::MAX), release: vec!["other".into()], ..Draft::default() });
+    source.page(PageDraft { keep_from_ms: Some(u64::MAX), release: vec!["other".into()], ..PageDraft::default() });
     let point = source.head.newest.unwrap();
-    let claim = Claim { successor: "b-id".into(), name: "b".into(), promotion: Promotion::Failover, point };
-    source.page(Draft { turn: Turn::Claim { claim }, ..Draft::default() });
+    let claim = FencingRecord { successor: "b-id".into(), name: "b".into(), promotion: Promotion::Failover, point };
+    source.page(PageDraft { transition: OwnershipTransition::Claim { claim }, ..PageDraft::default() });
     source.second(1);
-    source.flush(Draft { turn: Turn::Tail { is_last: true }, begins_base: true, ..Draft::default() });
+    source.flush(PageDraft {
+        transition: OwnershipTransition::Tail { is_last: true },
+        begins_base: true,
+        ..PageDraft::default()
+    });
     source
 }
 
@@ -59,12 +63,12 @@ fn the_sample_of_format_1_is_continued_in_format_2() {
     let mut source = history();
     source.store.with_objects(|all| *all = objects(SAMPLE));
     // Its last two pages are a claim and the tail.
-    source.store.delete(&[source.head.page - 1, source.head.page].map(names::page)).unwrap();
+    source.store.delete(&[source.head.page - 1, source.head.page].map(object_names::page)).unwrap();
     (source.head, source.author.machine_version) = (source.archive.head().unwrap(), 10);
     (0..3).for_each(|_| source.base());
-    source.page(Draft { keep_from_ms: Some(u64::MAX), ..Draft::default() });
+    source.page(PageDraft { keep_from_ms: Some(u64::MAX), ..PageDraft::default() });
     source.prune();
-    assert!(source.names().iter().any(|name| name.starts_with(names::SHARED)));
+    assert!(source.names().iter().any(|name| name.starts_with(object_names::SHARED)));
     assert_eq!(source.archive.verify(&source.head).unwrap().problems, []);
     assert_eq!(restore(&source.archive, &Target::Latest, false).unwrap().places, source.groups);
     restore(&source.archive, &Target::Backup("first".into()), false).unwrap();
@@ -76,7 +80,7 @@ fn the_sample_of_format_1_is_read() {
     store.with_objects(|all| *all = objects(SAMPLE));
     let (archive, expected) = (Archive::new(Arc::new(store), keys("k1")), history());
     let head = archive.head().unwrap();
-    assert_eq!((head.catalogue(), &head.standing), (expected.head.catalogue(), &expected.head.standing));
+    assert_eq!((head.catalogue(), &head.ownership), (expected.head.catalogue(), &expected.head.ownership));
     assert_eq!(archive.verify(&head).unwrap().problems, []);
     assert_eq!(restore(&archive, &Target::Backup("first".into()), false).unwrap().places, expected.listed[1].places);
     assert_eq!(restore(&archive, &Target::Point(10), false).unwrap().places, expected.groups);
@@ -95,10 +99,10 @@ fn the_sample_of_format_1_is_read() {
 fn shared_history() -> Source {
     let mut source = Source::new(keys("k1"));
     source.author.machine_version = 10;
-    source.groups.remove(&GroupId(1));
+    source.groups.remove(&RaftGroupId(1));
     source.run(1);
     (0..3).for_each(|_| source.base());
-    source.page(Draft { keep_from_ms: Some(u64::MAX), ..Draft::default() });
+    source.page(PageDraft { keep_from_ms: Some(u64::MAX), ..PageDraft::default() });
     source.prune();
     source
 }

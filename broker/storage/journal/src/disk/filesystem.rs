@@ -1,6 +1,6 @@
 //! The file operations that the journal needs.
 
-use crate::disk::hold::HoldingFileSystem;
+use crate::disk::backup_hold::HoldingFileSystem;
 use rustix::fs::{self, FallocateFlags, FlockOperation, SeekFrom};
 use rustix::io::Errno;
 use std::fs::{File, OpenOptions};
@@ -165,7 +165,7 @@ fn allocate(file: &File, size_bytes: u64) -> io::Result<bool> {
 
 /// Whether the file occupies blocks for all of its bytes. Some file systems, such as ZFS, claim to reserve space but do
 /// not.
-fn takes_room(file: &File, size_bytes: u64) -> io::Result<bool> {
+fn takes_space(file: &File, size_bytes: u64) -> io::Result<bool> {
     Ok(file.metadata()?.blocks().saturating_mul(512) >= size_bytes)
 }
 
@@ -205,7 +205,7 @@ impl FileSystem for RealFileSystem {
     }
 
     fn reserve(&self, name: &str, size_bytes: u64) -> io::Result<()> {
-        let take_room = |file: &File| match allocate(file, size_bytes)? && takes_room(file, size_bytes)? {
+        let take_room = |file: &File| match allocate(file, size_bytes)? && takes_space(file, size_bytes)? {
             true => Ok(()),
             // The file is emptied first, and gets its full length only with the last byte. An unfinished file therefore
             // does not count as reserved.
@@ -218,7 +218,7 @@ impl FileSystem for RealFileSystem {
         let is_whole = |file: &File| {
             let mut first = [0; 8];
             StoredFile::read_at(file, 0, &mut first)?;
-            Ok(StoredFile::len(file)? == size_bytes && (first != [0; 8] || takes_room(file, size_bytes)?))
+            Ok(StoredFile::len(file)? == size_bytes && (first != [0; 8] || takes_space(file, size_bytes)?))
         };
         File::open(self.root.join(name)).and_then(|file| is_whole(&file)).unwrap_or(false)
     }

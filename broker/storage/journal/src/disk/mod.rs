@@ -3,11 +3,11 @@
 //! | file | holds |
 //! |---|---|
 //! | `filesystem` | the file operations, and the real file system |
-//! | `space` | free space and the reserve |
-//! | `hold` | keeps files for a backup |
-//! | `identity` | the member's identity |
+//! | `free_space` | free space and the reserve |
+//! | `backup_hold` | keeps files for a backup |
+//! | `member_identity` | the member's identity |
 
+pub(crate) mod backup_hold;
 pub(crate) mod filesystem;
-pub(crate) mod hold;
-pub(crate) mod identity;
-pub(crate) mod space;
+pub(crate) mod free_space;
+pub(crate) mod member_identity;

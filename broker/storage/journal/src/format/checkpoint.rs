@@ -1,16 +1,16 @@
 //! Checkpoints: the state of a group's machine at one index.
 //!
 //! A large checkpoint is a file, written under a temporary name, synced and renamed. A small checkpoint, such as that
-//! of a short queue, is part of the `Mark` record itself. Thousands of groups can therefore be created with one sync.
+//! of a short queue, is part of the `CheckpointMark` record itself. Thousands of groups can therefore be created with one sync.
 //!
-//! A checkpoint file is valid only once a `Mark` record that names it is durable. The next start removes all other
-//! checkpoint files, unless a damaged disk may have lost the records that name them ([`crate::upkeep::unnamed`]).
+//! A checkpoint file is valid only once a `CheckpointMark` record that names it is durable. The next start removes all other
+//! checkpoint files, unless a damaged disk may have lost the records that name them ([`crate::maintenance::orphan_checkpoints`]).
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::checksum::crc_around;
 use crate::format::encoding::Cursor;
-use crate::format::record::{CheckpointPlace, Mark};
-use crate::types::{Checkpoint, GroupKey, JournalError};
+use crate::format::record::{CheckpointMark, CheckpointPlace};
+use crate::types::{Checkpoint, JournalError, RaftGroupKey};
 use bytes::Bytes;
 use std::io;
 
@@ -19,21 +19,26 @@ const HEADER_BYTES: usize = 68;
 /// Offset of the checksum, which covers all other bytes of the file.
 pub(crate) const CHECKPOINT_CRC_AT: usize = 8;
 
-pub(crate) fn checkpoint_name(key: GroupKey, mark: &Mark) -> Option<String> {
+pub(crate) fn checkpoint_name(key: RaftGroupKey, mark: &CheckpointMark) -> Option<String> {
     let CheckpointPlace::File { sequence } = mark.place else { return None };
-    let GroupKey { group, incarnation } = key;
+    let RaftGroupKey { group, incarnation } = key;
     let (counter, nonce) = (incarnation.counter, incarnation.nonce);
     Some(format!("checkpoint-{group:016x}-{counter:08x}-{nonce:016x}-{:016x}-{sequence:016x}.state", mark.index))
 }
 
 /// Describes where the checkpoint goes: into the log if it has at most `small_bytes`, otherwise into a file with this
 /// sequence number.
-pub(crate) fn mark_for(key: GroupKey, checkpoint: &Checkpoint, sequence: u64, small_bytes: usize) -> Mark {
+pub(crate) fn mark_for(
+    key: RaftGroupKey,
+    checkpoint: &Checkpoint,
+    sequence: u64,
+    small_bytes: usize,
+) -> CheckpointMark {
     let place = match checkpoint.conf.len() + checkpoint.machine.len() <= small_bytes {
         true => CheckpointPlace::Here(encode(key, checkpoint).into()),
         false => CheckpointPlace::File { sequence },
     };
-    Mark { index: checkpoint.index, place }
+    CheckpointMark { index: checkpoint.index, place }
 }
 
 pub(crate) fn is_checkpoint_name(name: &str) -> bool {
@@ -44,7 +49,7 @@ pub(crate) fn is_checkpoint_name(name: &str) -> bool {
 pub(crate) fn store<F: FileSystem>(
     fs: &F,
     name: &str,
-    key: GroupKey,
+    key: RaftGroupKey,
     checkpoint: &Checkpoint,
 ) -> Result<(), JournalError> {
     replace_file(fs, name, &encode(key, checkpoint))
@@ -65,7 +70,7 @@ pub(crate) fn replace_file<F: FileSystem>(fs: &F, name: &str, bytes: &[u8]) -> R
 }
 
 /// Returns `None` if the checkpoint's file is missing, damaged or another group's.
-pub(crate) fn load<F: FileSystem>(fs: &F, key: GroupKey, mark: &Mark) -> Option<Checkpoint> {
+pub(crate) fn load<F: FileSystem>(fs: &F, key: RaftGroupKey, mark: &CheckpointMark) -> Option<Checkpoint> {
     let bytes = match (&mark.place, checkpoint_name(key, mark)) {
         (CheckpointPlace::Here(bytes), _) => bytes.clone(),
         (_, name) => read_file(fs, &name?).ok()?,
@@ -75,7 +80,7 @@ pub(crate) fn load<F: FileSystem>(fs: &F, key: GroupKey, mark: &Mark) -> Option<
 }
 
 /// Reads a checkpoint file that no record names. Returns `None` if it is damaged or belongs to another group.
-pub(crate) fn load_file<F: FileSystem>(fs: &F, name: &str, key: GroupKey) -> Option<Checkpoint> {
+pub(crate) fn load_file<F: FileSystem>(fs: &F, name: &str, key: RaftGroupKey) -> Option<Checkpoint> {
     decode(key, read_file(fs, name).ok()?)
 }
 
@@ -87,7 +92,7 @@ pub(crate) fn read_file<F: FileSystem>(fs: &F, name: &str) -> io::Result<Bytes> 
     Ok(bytes.into())
 }
 
-fn encode(key: GroupKey, checkpoint: &Checkpoint) -> Vec<u8> {
+fn encode(key: RaftGroupKey, checkpoint: &Checkpoint) -> Vec<u8> {
     let mut out = Vec::with_capacity(HEADER_BYTES + checkpoint.conf.len() + checkpoint.machine.len());
     out.extend_from_slice(&MAGIC);
     out.extend_from_slice(&[0; 4]);
@@ -105,7 +110,7 @@ fn encode(key: GroupKey, checkpoint: &Checkpoint) -> Vec<u8> {
     out
 }
 
-fn decode(key: GroupKey, bytes: Bytes) -> Option<Checkpoint> {
+fn decode(key: RaftGroupKey, bytes: Bytes) -> Option<Checkpoint> {
     let mut cursor = Cursor(&bytes);
     let magic = cursor.bytes(8)?;
     let crc = cursor.u32()?;

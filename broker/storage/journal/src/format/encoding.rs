@@ -1,6 +1,6 @@
 //! Numbers and index sets as bytes. Fixed-width numbers are little-endian; variable ones are LEB128.
 
-use crate::indexes::runs::Runs;
+use crate::indexes::range_set::RangeSet;
 
 pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
@@ -11,7 +11,7 @@ pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
 }
 
 /// Writes each run of indexes as its distance from the previous run and its length.
-pub(crate) fn put_indexes(out: &mut Vec<u8>, indexes: &Runs) {
+pub(crate) fn put_indexes(out: &mut Vec<u8>, indexes: &RangeSet) {
     let mut next = 0;
     for (start, end) in indexes.ranges() {
         put_varint(out, start - next);
@@ -59,8 +59,8 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads all remaining bytes, as [`put_indexes`] wrote them.
-    pub(crate) fn indexes(&mut self) -> Option<Runs> {
-        let mut set = Runs::default();
+    pub(crate) fn indexes(&mut self) -> Option<RangeSet> {
+        let mut set = RangeSet::default();
         let mut next = 0u64;
         while !self.0.is_empty() {
             let start = next.checked_add(self.varint()?)?;

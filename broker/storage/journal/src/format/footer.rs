@@ -20,7 +20,7 @@ use crate::format::checksum::{Summed, crc_around};
 use crate::format::encoding::{Cursor, put_varint};
 use crate::format::record::{Kind, RECORD_HEADER_BYTES, Record};
 use crate::format::segment::SealedSegment;
-use crate::types::{GroupKey, Incarnation, Location};
+use crate::types::{Incarnation, Location, RaftGroupKey};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ const HEADER_BYTES: usize = 64;
 #[derive(Debug, Default)]
 pub(crate) struct FooterBuilder {
     bytes: Vec<u8>,
-    groups: BTreeMap<GroupKey, Previous>,
+    groups: BTreeMap<RaftGroupKey, Previous>,
     next_offset: u32,
     records: u64,
     content_bytes: u32,
@@ -188,7 +188,7 @@ pub(crate) struct FooterRecords {
     bytes: Bytes,
     /// Offset of the next record.
     position: usize,
-    groups: Vec<(GroupKey, Previous)>,
+    groups: Vec<(RaftGroupKey, Previous)>,
     next_offset: u32,
     left: u64,
 }
@@ -211,7 +211,7 @@ impl FooterRecords {
         if number == self.groups.len() as u64 {
             let group = cursor.varint()?;
             let counter = u32::try_from(cursor.varint()?).ok()?;
-            let key = GroupKey { group, incarnation: Incarnation { counter, nonce: cursor.u64()? } };
+            let key = RaftGroupKey { group, incarnation: Incarnation { counter, nonce: cursor.u64()? } };
             self.groups.push((key, Previous { number, index: 0, term: 0 }));
         }
         let (key, previous) = self.groups.get_mut(usize::try_from(number).ok()?)?;
@@ -252,15 +252,15 @@ mod tests {
     use super::*;
     use crate::disk::filesystem::{FileSystem, RealFileSystem};
     use crate::format::record::indexes_record;
-    use crate::indexes::runs::Runs;
+    use crate::indexes::range_set::RangeSet;
 
     fn records() -> Vec<(Record, Location)> {
         let mut all = Vec::new();
         let mut offset = 4096;
         for step in 0..500u64 {
-            let key = GroupKey { group: step % 7, incarnation: Incarnation { counter: 1, nonce: step % 7 * 91 } };
+            let key = RaftGroupKey { group: step % 7, incarnation: Incarnation { counter: 1, nonce: step % 7 * 91 } };
             let record = match step % 5 {
-                4 => indexes_record(Kind::Dead, key, 0, &Runs::of(&[step, step + 9])),
+                4 => indexes_record(Kind::Dead, key, 0, &RangeSet::of(&[step, step + 9])),
                 3 => Record { kind: Kind::Body, key, index: step / 2, term: 0, payload: Bytes::new() },
                 _ => Record { kind: Kind::Entry, key, index: step, term: step / 50, payload: Bytes::new() },
             };

@@ -16,8 +16,8 @@
 use crate::format::checksum::{Summed, crc_around};
 use crate::format::encoding::{Cursor, put_indexes, put_varint};
 use crate::format::segment::Stamp;
-use crate::indexes::runs::Runs;
-use crate::types::{Corruption, GroupKey, HardState, Incarnation};
+use crate::indexes::range_set::RangeSet;
+use crate::types::{Corruption, HardState, Incarnation, RaftGroupKey};
 use bytes::Bytes;
 
 pub(crate) const RECORD_HEADER_BYTES: usize = 56;
@@ -60,7 +60,7 @@ impl Kind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
     pub kind: Kind,
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     pub index: u64,
     pub term: u64,
     pub payload: Bytes,
@@ -93,7 +93,7 @@ impl Record {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RecordHeader {
     pub kind: Kind,
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     pub index: u64,
     pub term: u64,
     pub len: u32,
@@ -122,7 +122,7 @@ impl RecordHeader {
         let nonce = cursor.u64()?;
         Some(Self {
             kind,
-            key: GroupKey { group, incarnation: Incarnation { counter, nonce } },
+            key: RaftGroupKey { group, incarnation: Incarnation { counter, nonce } },
             index: cursor.u64()?,
             term: cursor.u64()?,
             len,
@@ -142,7 +142,7 @@ impl RecordHeader {
 /// Counts the records of one group in a batch, so that damage can be assigned to groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ListedGroup {
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     pub records: u32,
     /// The lowest entry index in the batch, and the last index of the log after the batch. `None` if the batch has no
     /// entries of the group.
@@ -157,7 +157,7 @@ impl ListedGroup {
     const HARD_STATE: u32 = 2;
     const CONTROL: u32 = 4;
 
-    pub(crate) fn new(key: GroupKey) -> Self {
+    pub(crate) fn new(key: RaftGroupKey) -> Self {
         Self { key, records: 0, entries: None, hard_state: None, control: false }
     }
 
@@ -233,7 +233,7 @@ impl ListedGroup {
         let entries = (cursor.u64()?, cursor.u64()?);
         let hard_state = HardState { term: cursor.u64()?, vote: cursor.u64()?, commit: cursor.u64()? };
         Some(Self {
-            key: GroupKey { group, incarnation: Incarnation { counter, nonce } },
+            key: RaftGroupKey { group, incarnation: Incarnation { counter, nonce } },
             records,
             entries: (flags & Self::ENTRIES != 0).then_some(entries),
             hard_state: (flags & Self::HARD_STATE != 0).then_some(hard_state),
@@ -313,7 +313,7 @@ impl BatchHeader {
 pub(crate) struct HardStatePayload(pub HardState);
 
 impl HardStatePayload {
-    pub(crate) fn record(key: GroupKey, state: HardState) -> Record {
+    pub(crate) fn record(key: RaftGroupKey, state: HardState) -> Record {
         let mut payload = Vec::with_capacity(16);
         payload.extend_from_slice(&state.vote.to_le_bytes());
         payload.extend_from_slice(&state.commit.to_le_bytes());
@@ -329,7 +329,7 @@ impl HardStatePayload {
 /// The payload of [`Kind::Mark`]. It says where the checkpoint of the record's index is stored. The payload is the
 /// sequence number of the checkpoint file, or 0 and the checkpoint itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct CheckpointMark {
     pub index: u64,
     pub place: CheckpointPlace,
 }
@@ -342,8 +342,8 @@ pub(crate) enum CheckpointPlace {
     Here(Bytes),
 }
 
-impl Mark {
-    pub(crate) fn record(&self, key: GroupKey, term: u64) -> Record {
+impl CheckpointMark {
+    pub(crate) fn record(&self, key: RaftGroupKey, term: u64) -> Record {
         let payload = match &self.place {
             CheckpointPlace::File { sequence } => Bytes::copy_from_slice(&sequence.to_le_bytes()),
             CheckpointPlace::Here(bytes) => [&[0; 8], &bytes[..]].concat().into(),
@@ -362,18 +362,18 @@ impl Mark {
     }
 }
 
-pub(crate) fn indexes_record(kind: Kind, key: GroupKey, index: u64, indexes: &Runs) -> Record {
+pub(crate) fn indexes_record(kind: Kind, key: RaftGroupKey, index: u64, indexes: &RangeSet) -> Record {
     let mut payload = Vec::new();
     put_indexes(&mut payload, indexes);
     Record { kind, key, index, term: 0, payload: payload.into() }
 }
 
 /// Decodes a record of [`indexes_record`].
-pub(crate) fn indexes_of(record: &Record) -> Option<Runs> {
+pub(crate) fn indexes_of(record: &Record) -> Option<RangeSet> {
     Cursor(&record.payload).indexes()
 }
 
-pub(crate) fn bare_record(kind: Kind, key: GroupKey, index: u64, term: u64) -> Record {
+pub(crate) fn bare_record(kind: Kind, key: RaftGroupKey, index: u64, term: u64) -> Record {
     Record { kind, key, index, term, payload: Bytes::new() }
 }
 
@@ -382,14 +382,14 @@ pub(crate) fn bare_record(kind: Kind, key: GroupKey, index: u64, term: u64) -> R
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Summary {
     pub hard_state: Option<HardState>,
-    pub mark: Option<Mark>,
+    pub mark: Option<CheckpointMark>,
     pub compacted: u64,
     pub last: u64,
-    pub live_bodies: Runs,
+    pub live_bodies: RangeSet,
 }
 
 impl Summary {
-    pub(crate) fn record(&self, key: GroupKey) -> Record {
+    pub(crate) fn record(&self, key: RaftGroupKey) -> Record {
         let mut payload = vec![u8::from(self.hard_state.is_some()) | u8::from(self.mark.is_some()) << 1];
         if let Some(state) = self.hard_state {
             for number in [state.term, state.vote, state.commit] {
@@ -428,7 +428,7 @@ impl Summary {
                 }
                 sequence => CheckpointPlace::File { sequence },
             };
-            mark = Some(Mark { index, place });
+            mark = Some(CheckpointMark { index, place });
         }
         let live_bodies = cursor.indexes()?;
         Some(Self { hard_state, mark, compacted: record.index, last: record.term, live_bodies })
@@ -436,7 +436,7 @@ impl Summary {
 }
 
 /// Returns the record that stores the corruption of a group. `Corruption::default()` means that the group is repaired.
-pub(crate) fn corrupt_record(key: GroupKey, corruption: &Corruption) -> Record {
+pub(crate) fn corrupt_record(key: RaftGroupKey, corruption: &Corruption) -> Record {
     let flags =
         u8::from(corruption.hard_state) | u8::from(corruption.checkpoint) << 1 | u8::from(corruption.unknown) << 2;
     let mut payload = vec![flags];

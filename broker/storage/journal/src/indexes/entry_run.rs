@@ -1,12 +1,12 @@
 //! Consecutive entries, handled together for speed: a start may have to go through ten million entries.
 
 use crate::format::record::{Kind, Record};
-use crate::types::{GroupKey, Location};
+use crate::types::{Location, RaftGroupKey};
 
 /// Entries of one group and one term with consecutive indexes, in one segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EntryRun {
-    pub key: GroupKey,
+    pub key: RaftGroupKey,
     pub term: u64,
     pub first: u64,
     pub locations: Vec<Location>,
@@ -46,9 +46,9 @@ mod tests {
     use super::*;
     use crate::conformance::test_key;
     use crate::format::record::{bare_record, indexes_record};
-    use crate::indexes::runs::Runs;
+    use crate::indexes::range_set::RangeSet;
+    use crate::maintenance::accounting::Accounting;
     use crate::recovery::replay::Replay;
-    use crate::upkeep::accounting::Accounting;
     use bytes::Bytes;
 
     struct Chance(u64);
@@ -88,7 +88,7 @@ mod tests {
                 }
                 8 => {
                     let from = chance.below(*prefix + 1);
-                    vec![indexes_record(Kind::Dead, key, 0, &Runs::range(from, (from + 40).min(*prefix + 1)))]
+                    vec![indexes_record(Kind::Dead, key, 0, &RangeSet::range(from, (from + 40).min(*prefix + 1)))]
                 }
                 _ if chance.below(3) == 0 => {
                     *last += 1 + chance.below(5);

@@ -2,7 +2,7 @@
 
 use crate::format::record::RECORD_HEADER_BYTES;
 use crate::indexes::large_map::LargeMap;
-use crate::indexes::runs::Runs;
+use crate::indexes::range_set::RangeSet;
 
 /// The approximate size of a record, in one byte: the binary exponent and three more bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -196,8 +196,8 @@ impl LiveSet {
         tail
     }
 
-    pub(crate) fn indexes(&self) -> Runs {
-        let mut indexes = Runs::default();
+    pub(crate) fn indexes(&self) -> RangeSet {
+        let mut indexes = RangeSet::default();
         for (number, block) in self.blocks.iter() {
             let (mut bits, mut start) = (block.bits, number * 64);
             while bits != 0 {
@@ -213,7 +213,7 @@ impl LiveSet {
     }
 
     /// The indexes at or below `up_to` that are not `listed`, ascending.
-    pub(crate) fn unlisted(&self, up_to: u64, listed: &Runs) -> Vec<u64> {
+    pub(crate) fn unlisted(&self, up_to: u64, listed: &RangeSet) -> Vec<u64> {
         let partly = listed.uncovered(&self.blocks, 64, up_to);
         let indexes = partly.flat_map(|(number, block)| block.iter(number).map(|(index, _)| index));
         indexes.filter(|index| *index <= up_to && !listed.contains(*index)).collect()
@@ -288,7 +288,7 @@ mod tests {
             copy.insert_piece(&piece);
         }
         assert!(copy.iter().eq(ours.iter()));
-        let listed: Runs = (0..1_000).filter(|index| index % 300 < 200).collect();
+        let listed: RangeSet = (0..1_000).filter(|index| index % 300 < 200).collect();
         for up_to in [0, 63, 64, 250, 999, 5_000] {
             let unlisted = plain.keys().copied().filter(|index| *index <= up_to && !listed.contains(*index));
             assert!(ours.unlisted(up_to, &listed).into_iter().eq(unlisted));

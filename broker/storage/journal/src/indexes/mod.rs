@@ -3,17 +3,17 @@
 //! | file | holds |
 //! |---|---|
 //! | `index_set` | a compact set |
-//! | `runs` | a set that is fast for runs of neighbours |
-//! | `blocks` | a map that is fast for runs of neighbours |
+//! | `range_set` | a set that is fast for runs of neighbours |
+//! | `block_map` | a map that is fast for runs of neighbours |
 //! | `entry_run` | consecutive entries, handled together |
 //! | `live_set` | the live records of a group, with their sizes |
 //! | `kept_bodies` | the bodies that remain after a compaction |
 //! | `large_map` | a map whose steps are counted in tests |
 
-pub(crate) mod blocks;
+pub(crate) mod block_map;
 pub(crate) mod entry_run;
 pub(crate) mod index_set;
 pub(crate) mod kept_bodies;
 pub(crate) mod large_map;
 pub(crate) mod live_set;
-pub(crate) mod runs;
+pub(crate) mod range_set;

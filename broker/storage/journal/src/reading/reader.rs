@@ -41,11 +41,11 @@ pub enum ReadError {
 
 /// Payloads are read together if at most this many bytes are between them. Copying a page is cheaper than another
 /// system call.
-const MOST_BYTES_BETWEEN: u64 = 4 << 10;
+const MAX_BYTES_BETWEEN: u64 = 4 << 10;
 /// A single system call reads at most this many bytes, unless one payload is longer.
-const MOST_BYTES_AT_ONCE: u64 = 256 << 10;
+const MAX_BYTES_AT_ONCE: u64 = 256 << 10;
 /// A larger payload is read on its own, since a system call is cheaper than copying it out of a shared buffer.
-const MOST_COPIED_BYTES: u32 = 32 << 10;
+const MAX_COPIED_BYTES: u32 = 32 << 10;
 /// Reads of this size are announced to the kernel; see [`JournalReader::announce`].
 const ANNOUNCED_BYTES: RangeInclusive<u64> = 128 << 10..=4 << 20;
 /// The size of each read of [`ReadableSegment::prefetch`].
@@ -166,8 +166,8 @@ impl<'a> Span<'a> {
         let (mut end, mut count) = (end_of(first), 1);
         for next in &locations[1..] {
             let (begins, ends) = (u64::from(next.offset), end_of(next));
-            let is_close = begins >= end && begins - end <= MOST_BYTES_BETWEEN && ends - start <= MOST_BYTES_AT_ONCE;
-            if next.segment != first.segment || !is_close || first.len.max(next.len) > MOST_COPIED_BYTES {
+            let is_close = begins >= end && begins - end <= MAX_BYTES_BETWEEN && ends - start <= MAX_BYTES_AT_ONCE;
+            if next.segment != first.segment || !is_close || first.len.max(next.len) > MAX_COPIED_BYTES {
                 break;
             }
             end = ends;

@@ -7,7 +7,7 @@ use crate::types::{Finding, JournalError, RecoveredGroup};
 use bytes::Bytes;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scrutiny {
+pub enum InspectionDepth {
     /// Read what a start reads: only the footer of a sealed segment, and all of a segment without a valid footer.
     AsAtStart,
     /// Read every segment and footer completely.
@@ -53,14 +53,14 @@ pub struct SegmentReport {
 
 /// Reads the directory of a journal. The caller must hold the lock of the data directory, so that nobody writes there.
 /// Returns an error only if a start would fail too.
-pub fn inspect<F: FileSystem>(fs: &F, scrutiny: Scrutiny) -> Result<Inspection, JournalError> {
-    Recovery::look(fs, scrutiny).map(|(found, _)| found)
+pub fn inspect<F: FileSystem>(fs: &F, scrutiny: InspectionDepth) -> Result<Inspection, JournalError> {
+    Recovery::dry_run(fs, scrutiny).map(|(found, _)| found)
 }
 
 /// As [`inspect`], but also returns a reader for the payloads.
 pub fn inspect_with_reader<F: FileSystem>(
     fs: &F,
-    scrutiny: Scrutiny,
+    scrutiny: InspectionDepth,
 ) -> Result<(Inspection, JournalReader<F>), JournalError> {
-    Recovery::look(fs, scrutiny)
+    Recovery::dry_run(fs, scrutiny)
 }

@@ -10,46 +10,46 @@
 //! 4. Files that are not needed any more are removed. Empty files are removed before step 3, which may need their
 //!    space.
 //!
-//! If a file could not be read, the start fails before step 3 ([`unread`]).
+//! If a file could not be read, the start fails before step 3 ([`unreadable_files`]).
 //!
 //! | file | holds |
 //! |---|---|
-//! | `newest` | the newest segment, which may end in a torn write |
-//! | `older` | what older segments can tell about damage |
-//! | `unread` | files that the disk could not read |
+//! | `newest_segment` | the newest segment, which may end in a torn write |
+//! | `older_segments` | what older segments can tell about damage |
+//! | `unreadable_files` | files that the disk could not read |
 //! | `replay` | finds what each group has on disk |
-//! | `looking` | the steps of a start that change nothing |
+//! | `dry_run` | the steps of a start that change nothing |
 //! | `inspection` | reports on the files of a stopped member |
 
+mod dry_run;
 pub(crate) mod inspection;
-mod looking;
-mod newest;
-mod older;
+mod newest_segment;
+mod older_segments;
 pub(crate) mod replay;
-mod unread;
+mod unreadable_files;
 
-pub(crate) use self::unread::{UnreadFiles, set_aside};
+pub(crate) use self::unreadable_files::{UnreadableFiles, set_aside};
 
-use self::newest::{Newest, removed_segments};
+use self::newest_segment::{NewestSegment, removed_segments};
 use crate::disk::filesystem::{FileSystem, StoredFile};
-use crate::disk::identity::{self, StoredIdentity};
-use crate::disk::space::SpaceWatch;
+use crate::disk::free_space::SpaceMonitor;
+use crate::disk::member_identity::{self, StoredIdentity};
 use crate::format::checkpoint::{self, checkpoint_name, is_checkpoint_name};
 use crate::format::footer::{Footer, is_elsewhere};
-use crate::format::record::{Mark, Record, corrupt_record};
+use crate::format::record::{CheckpointMark, Record, corrupt_record};
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name, segment_number};
 use crate::indexes::entry_run::EntryRun;
 use crate::indexes::large_map::LargeMap;
-use crate::reading::condensed::{CondensedScan, ScanRest};
+use crate::maintenance::accounting::{Accounting, JOURNAL_KEY};
+use crate::maintenance::orphan_checkpoints;
+use crate::maintenance::task;
+use crate::reading::condensed_scan::{CondensedScan, ScanRest};
 use crate::reading::reader::{JournalReader, ReadableSegment, Segments};
-use crate::reading::scan::{ScanLimit, ScanPlan, Scanned, ScannedBatch};
+use crate::reading::segment_scan::{ScanLimit, ScanPlan, Scanned, ScannedBatch};
 use crate::reading::whole_segment::{self, WholeSegment};
-use crate::recovery::inspection::Scrutiny;
+use crate::recovery::inspection::InspectionDepth;
 use crate::recovery::replay::Replay;
-use crate::types::{Finding, GroupKey, JournalConfig, JournalError, Location, Recovered, RecoveredGroup};
-use crate::upkeep::accounting::{Accounting, JOURNAL_KEY};
-use crate::upkeep::chore;
-use crate::upkeep::unnamed;
+use crate::types::{Finding, JournalConfig, JournalError, Location, RaftGroupKey, Recovered, RecoveredGroup};
 use crate::writing::writer::{Journal, Resume, Unsealed, batch_bytes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -64,8 +64,8 @@ const UNFINISHED: &str = ".tmp";
 pub(crate) fn open<F: FileSystem>(fs: F, config: JournalConfig) -> Result<(Journal<F>, Recovered), JournalError> {
     let names = fs.list().map_err(|error| JournalError::io("list", "the data directory", error))?;
     let mut findings = Vec::new();
-    let mut unread = UnreadFiles::new(&names);
-    let identity = identity::load(&fs, &names, &mut findings, &mut unread)?;
+    let mut unread = UnreadableFiles::new(&names);
+    let identity = member_identity::load(&fs, &names, &mut findings, &mut unread)?;
     let mut recovery = Recovery::new(&fs, config, &names, identity, findings);
     recovery.unread_files = unread;
     recovery.run(&names)
@@ -74,7 +74,7 @@ pub(crate) fn open<F: FileSystem>(fs: F, config: JournalConfig) -> Result<(Journ
 pub(crate) struct Recovery<F: FileSystem> {
     fs: F,
     config: JournalConfig,
-    space: SpaceWatch,
+    space: SpaceMonitor,
     identity: Option<StoredIdentity>,
     findings: Vec<Finding>,
     replay: Replay,
@@ -95,7 +95,7 @@ pub(crate) struct Recovery<F: FileSystem> {
     begun: Option<(String, u64)>,
     /// Unreadable segments after the newest intact one. They may have had batches.
     unread: Vec<String>,
-    unread_files: UnreadFiles,
+    unread_files: UnreadableFiles,
     /// Files to rename once the new segment is durable.
     set_aside: Vec<String>,
     /// The records of the last batch if it may not be durable. They will be written again to the new segment, and count
@@ -106,7 +106,7 @@ pub(crate) struct Recovery<F: FileSystem> {
     /// Durable data are unreadable.
     is_damaged: bool,
     /// Set for an inspection, which changes and syncs nothing.
-    inspects: Option<Scrutiny>,
+    inspects: Option<InspectionDepth>,
 }
 
 impl<F: FileSystem> Recovery<F> {
@@ -119,7 +119,7 @@ impl<F: FileSystem> Recovery<F> {
     ) -> Self {
         Self {
             fs: fs.clone(),
-            space: SpaceWatch::new(fs, &config),
+            space: SpaceMonitor::new(fs, &config),
             config,
             identity,
             findings,
@@ -133,7 +133,7 @@ impl<F: FileSystem> Recovery<F> {
             unused: names.iter().filter(|name| name.ends_with(UNFINISHED)).cloned().collect(),
             begun: None,
             unread: Vec::new(),
-            unread_files: UnreadFiles::default(),
+            unread_files: UnreadableFiles::default(),
             set_aside: Vec::new(),
             tail: Vec::new(),
             cuts: Vec::new(),
@@ -153,10 +153,10 @@ impl<F: FileSystem> Recovery<F> {
             last_sequence = self.replay_all(newest, present)?;
         }
         let replay = std::mem::take(&mut self.replay);
-        let forgetful = replay.is_forgetful();
+        let forgetful = replay.has_unattributed_loss();
         let marks = replay.marks();
         let mut groups = replay.finish(&self.fs);
-        self.note_unread_checkpoints(&groups, &marks)?;
+        self.record_unreadable_checkpoints(&groups, &marks)?;
         self.unread_files.refuse(&self.fs, &mut self.space)?;
         if is_blank {
             self.expect_new_disk()?;
@@ -170,7 +170,7 @@ impl<F: FileSystem> Recovery<F> {
         let mut records = self.first_records(&groups);
         let marked: BTreeSet<String> = marks.iter().filter_map(|(key, mark)| checkpoint_name(*key, mark)).collect();
         checkpoints.retain(|name| !marked.contains(name));
-        let unnamed = unnamed::take_needed(&mut checkpoints, &groups);
+        let unnamed = orphan_checkpoints::take_needed(&mut checkpoints, &groups);
         self.leftovers.extend(checkpoints);
         let reader = JournalReader::new(std::mem::take(&mut self.segments));
         let is_unread = |number: &u32| self.unread_files.has(&segment_name(*number));
@@ -194,7 +194,7 @@ impl<F: FileSystem> Recovery<F> {
         self.relocate_tail(&mut groups, &locations);
         self.clean_up()?;
         if let Some(identity) = &self.identity {
-            identity::repair(&self.fs, identity)?;
+            member_identity::repair(&self.fs, identity)?;
         }
         let identity = self.identity.map(|identity| identity.bytes);
         Ok((journal, Recovered { identity, sequence: last_sequence, groups, forgetful, findings: self.findings }))
@@ -228,10 +228,10 @@ impl<F: FileSystem> Recovery<F> {
 
     /// Adds unreadable checkpoint files to `unread_files`, so that the start fails for now. Otherwise these checkpoints
     /// would count as damaged, although the error may be temporary.
-    fn note_unread_checkpoints(
+    fn record_unreadable_checkpoints(
         &mut self,
         groups: &[RecoveredGroup],
-        marks: &BTreeMap<GroupKey, Mark>,
+        marks: &BTreeMap<RaftGroupKey, CheckpointMark>,
     ) -> Result<(), JournalError> {
         for group in groups.iter().filter(|group| group.checkpoint.is_none()) {
             // A checkpoint below the start of the log is useless anyway.
@@ -246,7 +246,7 @@ impl<F: FileSystem> Recovery<F> {
                 Ok(_) => checkpoint::load(&self.fs, group.key, mark).is_some(),
             };
             if is_unread {
-                self.unread_files.note(&name);
+                self.unread_files.record(&name);
             }
         }
         Ok(())
@@ -262,11 +262,11 @@ impl<F: FileSystem> Recovery<F> {
         };
         identity.changes += 1;
         identity.forgetful = true;
-        self.space.with_room(&self.fs, || identity::store(&self.fs, identity))
+        self.space.with_space(&self.fs, || member_identity::store(&self.fs, identity))
     }
 
     /// Returns the sequence number of the last batch.
-    fn replay_all(&mut self, newest: Newest, present: BTreeSet<u32>) -> Result<u64, JournalError> {
+    fn replay_all(&mut self, newest: NewestSegment, present: BTreeSet<u32>) -> Result<u64, JournalError> {
         let removed = removed_segments(&newest.scanned.found, &present);
         let listed = match &newest.older {
             Some(older) => older.clone(),
@@ -281,7 +281,7 @@ impl<F: FileSystem> Recovery<F> {
             if self.unread_files.is_given_up(&name) {
                 // An earlier start gave this file up, but ended before it had renamed it. The file still counts as
                 // unreadable.
-                self.unread_files.note(&name);
+                self.unread_files.record(&name);
                 self.set_aside.push(name);
             } else {
                 self.leftovers.push(name);
@@ -336,7 +336,7 @@ impl<F: FileSystem> Recovery<F> {
         };
         // Unreadable blocks after the last batch are no loss. They only contained the footer.
         let spared = whole.leave_out_from(u64::from(sealed.end));
-        self.note_unreadable(&name, &whole, spared);
+        self.record_unreadable(&name, &whole, spared);
         let WholeSegment { file, bytes, unreadable } = whole;
         let header = SegmentHeader::decode(&bytes, &name)?.filter(|header| header.epoch == sealed.epoch);
         if header.is_none() {
@@ -399,7 +399,7 @@ impl<F: FileSystem> Recovery<F> {
             return Ok(false);
         };
         self.footers.insert(number, footer.stored_bytes);
-        let looks_closely = self.inspects == Some(Scrutiny::EveryByte);
+        let looks_closely = self.inspects == Some(InspectionDepth::EveryByte);
         if looks_closely && self.matches_footer(&footer, &file, &name) {
             return Ok(false);
         }
@@ -506,7 +506,7 @@ impl<F: FileSystem> Recovery<F> {
     fn relocate_tail(&self, groups: &mut [RecoveredGroup], locations: &[Location]) {
         let old = self.tail.iter().map(|(_, location)| *location);
         let moved: BTreeMap<Location, Location> = old.zip(locations.iter().copied()).collect();
-        let keys: BTreeSet<GroupKey> = self.tail.iter().map(|(record, _)| record.key).collect();
+        let keys: BTreeSet<RaftGroupKey> = self.tail.iter().map(|(record, _)| record.key).collect();
         let segment = self.tail.first().map(|(_, location)| location.segment);
         for group in groups.iter_mut().filter(|group| keys.contains(&group.key)) {
             let entries = group.entries.iter_mut().map(|entry| &mut entry.location);
@@ -522,7 +522,7 @@ impl<F: FileSystem> Recovery<F> {
     }
 
     fn remove_all(&mut self, unneeded: Vec<String>) {
-        self.findings.extend(unneeded.iter().filter_map(|name| chore::remove(&self.fs, name)));
+        self.findings.extend(unneeded.iter().filter_map(|name| task::remove(&self.fs, name)));
     }
 
     fn clean_up(&mut self) -> Result<(), JournalError> {
@@ -562,20 +562,20 @@ impl<F: FileSystem> Recovery<F> {
         if whole.is_none() {
             let name = segment_name(number);
             self.damage(&name, "the disk cannot open it");
-            self.unread_files.note(&name);
+            self.unread_files.record(&name);
         }
         Ok(whole)
     }
 
     /// Reports the unreadable blocks of a segment. `spared` counts unreadable blocks outside the log, which are no
     /// damage.
-    fn note_unreadable(&mut self, name: &str, whole: &WholeSegment<F::File>, spared: usize) {
+    fn record_unreadable(&mut self, name: &str, whole: &WholeSegment<F::File>, spared: usize) {
         if spared > 0 {
             self.find(name, &format!("the disk cannot read {spared} blocks of it, which were not in use"));
         }
         if !whole.unreadable.is_empty() {
             self.damage(name, &format!("the disk cannot read {} blocks of it", whole.unreadable.len()));
-            self.unread_files.note(name);
+            self.unread_files.record(name);
         }
     }
 }

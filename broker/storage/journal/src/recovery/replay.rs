@@ -2,33 +2,35 @@
 
 use crate::disk::filesystem::FileSystem;
 use crate::format::checkpoint;
-use crate::format::record::{HardStatePayload, Kind, ListedGroup, Mark, Record, Summary, corruption_of, indexes_of};
-use crate::indexes::blocks::Blocks;
+use crate::format::record::{
+    CheckpointMark, HardStatePayload, Kind, ListedGroup, Record, Summary, corruption_of, indexes_of,
+};
+use crate::indexes::block_map::BlockMap;
 use crate::indexes::entry_run::EntryRun;
-use crate::indexes::runs::Runs;
-use crate::types::{Corruption, GroupKey, HardState, Location, RecoveredEntry, RecoveredGroup};
-use crate::upkeep::accounting::JOURNAL_KEY;
+use crate::indexes::range_set::RangeSet;
+use crate::maintenance::accounting::JOURNAL_KEY;
+use crate::types::{Corruption, HardState, Location, RaftGroupKey, RecoveredEntry, RecoveredGroup};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
-    groups: BTreeMap<GroupKey, ReplayGroup>,
+    groups: BTreeMap<RaftGroupKey, ReplayGroup>,
     /// Why records were lost that may have belonged to any group; `None` if there was no such loss. The last reason
     /// replaces earlier ones.
     lost: Option<String>,
     /// Groups that were destroyed after records were lost. If such a key is used again, the new group is complete.
-    begun_since: BTreeSet<GroupKey>,
+    begun_since: BTreeSet<RaftGroupKey>,
 }
 
 #[derive(Debug, Default)]
 struct ReplayGroup {
     hard_state: Option<HardState>,
-    mark: Option<Mark>,
+    mark: Option<CheckpointMark>,
     compacted: u64,
     /// A slot without a location belongs to a damaged entry.
-    log: Blocks<LogSlot>,
-    bodies: Blocks<Option<Location>>,
+    log: BlockMap<LogSlot>,
+    bodies: BlockMap<Option<Location>>,
     corruption: Option<Corruption>,
     /// First and last index of the uncommitted entries that lost records may have replaced.
     doubtful: Option<(u64, u64)>,
@@ -57,7 +59,7 @@ impl ReplayGroup {
 
     /// Called when lost records may have belonged to this group. The lost records may have replaced uncommitted
     /// entries, so the uncommitted entries become doubtful.
-    fn doubt(&mut self) {
+    fn mark_uncertain(&mut self) {
         let commit = self.hard_state.map_or(0, |state| state.commit);
         let known = commit.max(self.mark.as_ref().map_or(0, |mark| mark.index)).max(self.compacted);
         let first = self.doubtful.map_or(known + 1, |(first, _)| first.min(known + 1));
@@ -66,7 +68,7 @@ impl ReplayGroup {
 
     /// Marks doubtful entries up to this index as lost. Called for a later record that relies on the log up to this
     /// index.
-    fn give_up_doubtful(&mut self, up_to: u64) {
+    fn drop_uncertain(&mut self, up_to: u64) {
         let Some((first, last)) = self.doubtful.filter(|(first, _)| *first <= up_to) else { return };
         for index in first..=last.min(up_to) {
             if let Some(slot) = self.log.get_mut(index) {
@@ -86,8 +88,8 @@ impl ReplayGroup {
         }
     }
 
-    fn compact(&mut self, up_to: u64, live: &Runs) {
-        self.give_up_doubtful(up_to);
+    fn compact(&mut self, up_to: u64, live: &RangeSet) {
+        self.drop_uncertain(up_to);
         self.bodies.keep_up_to(up_to, live);
         for (first, last, slots) in self.log.take_up_to(up_to).pieces() {
             if live.covers(first, last + 1) && self.bodies.last().is_none_or(|body| body < first) {
@@ -112,7 +114,7 @@ impl ReplayGroup {
     }
 
     /// All bodies at or below `up_to` must be in `live`.
-    fn may_lack_bodies(&self, up_to: u64, live: &Runs) -> bool {
+    fn may_lack_bodies(&self, up_to: u64, live: &RangeSet) -> bool {
         self.bodies.len() != live.len() || self.bodies.last().is_some_and(|last| last > up_to)
     }
 
@@ -125,7 +127,7 @@ impl ReplayGroup {
     }
 
     fn reset(&mut self, index: u64) {
-        self.give_up_doubtful(index);
+        self.drop_uncertain(index);
         self.doubtful = None;
         for (entry, slot) in std::mem::take(&mut self.log).take_up_to(index).iter() {
             if !self.bodies.contains(entry) {
@@ -170,7 +172,7 @@ impl ReplayGroup {
     /// Replaces the group's whole state, except for payloads. Damage to earlier records therefore no longer matters.
     /// Corruption found by an earlier start is recorded again after the summary.
     fn summary(&mut self, summary: &Summary) {
-        self.give_up_doubtful(u64::MAX);
+        self.drop_uncertain(u64::MAX);
         self.hard_state = summary.hard_state;
         self.mark.clone_from(&summary.mark);
         self.log.truncate(summary.last.saturating_add(1));
@@ -204,7 +206,7 @@ impl ReplayGroup {
         missing.0
     }
 
-    fn finish<F: FileSystem>(mut self, fs: &F, key: GroupKey) -> RecoveredGroup {
+    fn finish<F: FileSystem>(mut self, fs: &F, key: RaftGroupKey) -> RecoveredGroup {
         let missing = self.missing();
         if !missing.is_empty() {
             let corruption = self.suspect("entries or bodies in damaged blocks");
@@ -265,7 +267,7 @@ impl Ranges {
 }
 
 impl Replay {
-    fn group(&mut self, key: GroupKey) -> &mut ReplayGroup {
+    fn group(&mut self, key: RaftGroupKey) -> &mut ReplayGroup {
         let lost = self.lost.as_ref().filter(|_| !self.begun_since.contains(&key));
         self.groups.entry(key).or_insert_with(|| {
             let mut group = ReplayGroup::default();
@@ -298,7 +300,7 @@ impl Replay {
                 group.bodies.insert(record.index, Some(location));
             }
             Kind::HardState => group.hard_state = HardStatePayload::decode(record).map(|payload| payload.0),
-            Kind::Mark => group.mark = Mark::decode(record),
+            Kind::Mark => group.mark = CheckpointMark::decode(record),
             Kind::Compact => group.compact(record.index, &indexes_of(record).unwrap_or_default()),
             Kind::Dead => {
                 for index in indexes_of(record).unwrap_or_default().iter() {
@@ -340,7 +342,7 @@ impl Replay {
         if listed.control || u64::from(listed.records) > named {
             // One of the damaged records may be a body. The log may have another, uncommitted entry at the same index,
             // which must not be taken for the body.
-            group.doubt();
+            group.mark_uncertain();
         }
         if let Some((first, last)) = listed.entries {
             for index in first..=last {
@@ -380,7 +382,7 @@ impl Replay {
     /// Called when whole batches are lost, so that their groups are unknown.
     pub(crate) fn lost(&mut self, why: &str) {
         for group in self.groups.values_mut() {
-            group.doubt();
+            group.mark_uncertain();
             group.suspect(why).unknown = true;
         }
         self.lost = Some(why.to_owned());
@@ -388,11 +390,11 @@ impl Replay {
     }
 
     /// Whether records were lost that may have belonged to any group.
-    pub(crate) fn is_forgetful(&self) -> bool {
+    pub(crate) fn has_unattributed_loss(&self) -> bool {
         self.lost.is_some()
     }
 
-    pub(crate) fn marks(&self) -> BTreeMap<GroupKey, Mark> {
+    pub(crate) fn marks(&self) -> BTreeMap<RaftGroupKey, CheckpointMark> {
         self.groups.iter().filter_map(|(key, group)| Some((*key, group.mark.clone()?))).collect()
     }
 

@@ -55,9 +55,8 @@ impl BatchBuffer {
         self.len = align_up(unpadded, u64::from(block_bytes));
         self.usual_bytes = (self.usual_bytes * (USUAL_OF_BATCHES - 1) + self.len) / USUAL_OF_BATCHES;
         self.is_direct = self.len <= SMALL_BATCH_BYTES && self.usual_bytes <= SMALL_BATCH_BYTES;
-        let least_long = if self.is_direct { usize::MAX } else { LONG_PAYLOAD_BYTES };
-        let long_bytes: usize =
-            records.iter().map(|record| record.payload.len()).filter(|len| *len >= least_long).sum();
+        let min_long = if self.is_direct { usize::MAX } else { LONG_PAYLOAD_BYTES };
+        let long_bytes: usize = records.iter().map(|record| record.payload.len()).filter(|len| *len >= min_long).sum();
         self.long.clear();
         self.bytes.clear();
         self.bytes.reserve(DIRECT_ALIGNMENT + self.len as usize - long_bytes);
@@ -68,7 +67,7 @@ impl BatchBuffer {
         let mut locations = Vec::with_capacity(records.len());
         for record in records {
             let summed = record.encode_header(header.epoch, offset, &mut self.bytes);
-            if record.payload.len() < least_long {
+            if record.payload.len() < min_long {
                 self.bytes.extend_from_slice(&record.payload);
             } else {
                 self.long.push(LongPayload { at: self.bytes.len(), payload: record.payload.clone(), summed });

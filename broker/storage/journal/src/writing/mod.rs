@@ -4,14 +4,14 @@
 //! |---|---|
 //! | `writer` | the journal itself, which writes batches |
 //! | `batch_buffer` | the bytes of the batch that is being written |
-//! | `open_segment` | the segment that is written to, and how the next one begins |
-//! | `attach` | adds a segment that was built beside the log |
-//! | `own_records` | records that the journal writes for itself |
-//! | `idle_proof` | the empty batch that proves the last one durable |
+//! | `active_segment` | the segment that is written to, and how the next one begins |
+//! | `attach_segment` | adds a segment that was built beside the log |
+//! | `internal_records` | records that the journal writes for itself |
+//! | `durability_marker` | the empty batch that proves the last one durable |
 
-mod attach;
+pub(crate) mod active_segment;
+mod attach_segment;
 pub(crate) mod batch_buffer;
-pub(crate) mod idle_proof;
-pub(crate) mod open_segment;
-pub(crate) mod own_records;
+pub(crate) mod durability_marker;
+pub(crate) mod internal_records;
 pub(crate) mod writer;

@@ -1,31 +1,31 @@
 //! Writes batches, each with one write and one sync.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
-use crate::disk::identity::{self, StoredIdentity};
-use crate::disk::space::SpaceWatch;
+use crate::disk::free_space::SpaceMonitor;
+use crate::disk::member_identity::{self, StoredIdentity};
 use crate::format::checkpoint::{self, checkpoint_name};
 use crate::format::checksum::Summed;
 use crate::format::footer::FooterBuilder;
 use crate::format::record::{
-    BatchHeader, HardStatePayload, Kind, LISTED_GROUP_BYTES, ListedGroup, Mark, Record, bare_record, corrupt_record,
-    indexes_record,
+    BatchHeader, CheckpointMark, HardStatePayload, Kind, LISTED_GROUP_BYTES, ListedGroup, Record, bare_record,
+    corrupt_record, indexes_record,
 };
 use crate::format::segment::{SealedSegment, SegmentHeader, align_up, segment_name};
 use crate::indexes::kept_bodies::KeptBodies;
 use crate::indexes::large_map::LargeMap;
-use crate::indexes::runs::Runs;
+use crate::indexes::range_set::RangeSet;
+use crate::maintenance::accounting::Accounting;
+use crate::maintenance::orphan_checkpoints::OrphanCheckpoints;
+use crate::maintenance::scheduler::Scheduler;
+use crate::maintenance::task;
 use crate::reading::reader::{JournalReader, ReadableSegment};
 use crate::recovery;
 use crate::types::{
-    Batch, Checkpoint, Corruption, GroupKey, HardState, JournalConfig, JournalError, Location, Op, Recovered, Usage,
-    Written, WrittenRecord,
+    Batch, Checkpoint, Corruption, HardState, JournalConfig, JournalError, Location, Op, RaftGroupKey, Recovered,
+    Usage, Written, WrittenRecord,
 };
-use crate::upkeep::accounting::Accounting;
-use crate::upkeep::chore;
-use crate::upkeep::keeper::Keeper;
-use crate::upkeep::unnamed::Unnamed;
+use crate::writing::active_segment::{ActiveSegment, NewFile, begin_segment, create_file};
 use crate::writing::batch_buffer::BatchBuffer;
-use crate::writing::open_segment::{Active, NewFile, begin_segment, create_file};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -41,7 +41,7 @@ pub struct Journal<F: FileSystem> {
     config: JournalConfig,
     reader: JournalReader<F>,
     accounting: Accounting,
-    active: Active<F>,
+    active: ActiveSegment<F>,
     older: LargeMap<u32, SealedSegment>,
     next_sequence: u64,
     identity_changes: u64,
@@ -49,7 +49,7 @@ pub struct Journal<F: FileSystem> {
     /// The list in the last batch header, kept for its allocation.
     listed: Vec<ListedGroup>,
     poisoned: bool,
-    pub(crate) keeper: Keeper<F>,
+    pub(crate) scheduler: Scheduler<F>,
 }
 
 /// A full segment whose footer is not written yet.
@@ -63,7 +63,7 @@ pub(crate) struct Unsealed<F: FileSystem> {
 pub(crate) struct Resume<F: FileSystem> {
     pub fs: F,
     pub config: JournalConfig,
-    pub space: SpaceWatch,
+    pub space: SpaceMonitor,
     pub reader: JournalReader<F>,
     pub accounting: Accounting,
     pub older: LargeMap<u32, SealedSegment>,
@@ -73,7 +73,7 @@ pub(crate) struct Resume<F: FileSystem> {
     pub first_bytes: u64,
     pub identity_changes: u64,
     /// Checkpoint files that damaged groups may need.
-    pub unnamed: Unnamed,
+    pub unnamed: OrphanCheckpoints,
     pub unread: BTreeSet<u32>,
 }
 
@@ -82,7 +82,7 @@ pub(crate) struct Resume<F: FileSystem> {
 struct Plan {
     records: Vec<Record>,
     /// Checkpoints that are stored as files, with the files' names.
-    checkpoints: Vec<(String, GroupKey, Checkpoint)>,
+    checkpoints: Vec<(String, RaftGroupKey, Checkpoint)>,
     identity: Option<Bytes>,
     /// Checkpoint files that are outdated after the write.
     superseded: Vec<String>,
@@ -99,11 +99,11 @@ impl<F: FileSystem> Journal<F> {
         let Resume { fs, mut config, mut space, reader, accounting, older, next_segment, next_sequence, .. } = resume;
         config.segment_bytes = config.segment_bytes.min(MAX_BATCH_BYTES);
         space.begin(&fs)?;
-        let mut keeper = Keeper::new(space, next_segment, resume.unsealed);
-        keeper.aside.keep(resume.unnamed, resume.unread);
+        let mut scheduler = Scheduler::new(space, next_segment, resume.unsealed);
+        scheduler.background.keep(resume.unnamed, resume.unread);
         let needed_bytes = resume.first_bytes + SegmentHeader::bytes_for(older.len(), config.block_bytes);
-        let file = create_file(&fs, &config, &mut keeper, needed_bytes)?;
-        let active = begin_segment(&fs, &mut keeper, &config, &reader, file, next_sequence, &older)?;
+        let file = create_file(&fs, &config, &mut scheduler, needed_bytes)?;
+        let active = begin_segment(&fs, &mut scheduler, &config, &reader, file, next_sequence, &older)?;
         Ok(Self {
             fs,
             config,
@@ -116,7 +116,7 @@ impl<F: FileSystem> Journal<F> {
             buffer: BatchBuffer::default(),
             listed: Vec::new(),
             poisoned: false,
-            keeper,
+            scheduler,
         })
     }
 
@@ -139,7 +139,7 @@ impl<F: FileSystem> Journal<F> {
             return Err(JournalError::Poisoned);
         }
         let plan = self.plan(batches)?;
-        self.note_aside(batches);
+        self.record_checkpoint_ops(batches);
         for op in batches.iter().flat_map(|batch| &batch.ops) {
             match op {
                 Op::MovesTaken { id } => self.moves_taken(*id),
@@ -171,13 +171,17 @@ impl<F: FileSystem> Journal<F> {
     pub fn usage(&self) -> Usage {
         let used_bytes = self.used_bytes();
         let live_bytes = self.accounting.segments().totals().live_bytes.min(used_bytes);
-        Usage { live_bytes, reclaimable_bytes: used_bytes - live_bytes, relocated_bytes: self.keeper.moves.moved_bytes }
+        Usage {
+            live_bytes,
+            reclaimable_bytes: used_bytes - live_bytes,
+            relocated_bytes: self.scheduler.moves.moved_bytes,
+        }
     }
 
     fn plan(&self, batches: &[Batch]) -> Result<Plan, JournalError> {
         let records = Vec::with_capacity(batches.iter().map(|batch| batch.ops.len()).sum());
         let mut plan = Plan { records, ..Plan::default() };
-        let mut marks: BTreeMap<GroupKey, Mark> = BTreeMap::new();
+        let mut marks: BTreeMap<RaftGroupKey, CheckpointMark> = BTreeMap::new();
         let mut bodies = KeptBodies::new(batches, &self.accounting);
         for op in batches.iter().flat_map(|batch| &batch.ops) {
             if let Some(key) = op.key()
@@ -187,7 +191,7 @@ impl<F: FileSystem> Journal<F> {
                 plan.superseded.extend(old.and_then(|mark| checkpoint_name(key, &mark)));
             }
             if let Op::Destroy { key } = op {
-                plan.superseded.extend(self.keeper.aside.unnamed(key).iter().cloned());
+                plan.superseded.extend(self.scheduler.background.orphans(key).iter().cloned());
             }
             match op {
                 Op::Checkpoint { key, index, term, conf, machine } => {
@@ -207,7 +211,7 @@ impl<F: FileSystem> Journal<F> {
                 }
                 _ => plan.records.extend(record_of(op)),
             }
-            bodies.note(op);
+            bodies.record(op);
         }
         let bytes = records_bytes(&plan.records);
         if bytes > MAX_BATCH_BYTES {
@@ -219,7 +223,7 @@ impl<F: FileSystem> Journal<F> {
     fn carry_out(&mut self, mut plan: Plan) -> Result<Vec<Location>, JournalError> {
         for (name, key, checkpoint) in &plan.checkpoints {
             let store = || checkpoint::store(&self.fs, name, *key, checkpoint);
-            self.keeper.space.with_room(&self.fs, store)?;
+            self.scheduler.space.with_space(&self.fs, store)?;
         }
         if !plan.checkpoints.is_empty() {
             self.sync_dir()?;
@@ -230,16 +234,16 @@ impl<F: FileSystem> Journal<F> {
             // If a start has found that records were lost (`Recovered::forgetful`), the caller writes the identity only
             // after it has recorded the loss. So the next start need not report the loss again.
             let stored = StoredIdentity { changes: self.identity_changes, forgetful: false, bytes };
-            self.keeper.space.with_room(&self.fs, || identity::store(&self.fs, &stored))?;
+            self.scheduler.space.with_space(&self.fs, || member_identity::store(&self.fs, &stored))?;
         }
-        plan.superseded.into_iter().for_each(|name| self.keeper.aside.let_go(name));
+        plan.superseded.into_iter().for_each(|name| self.scheduler.background.schedule_removal(name));
         Ok(locations)
     }
 
     /// Writes and syncs the records as one batch. `own` adds the journal's own records.
     pub(crate) fn append(&mut self, records: &mut Vec<Record>, own: bool) -> Result<Vec<Location>, JournalError> {
         if records.is_empty() {
-            return if own { self.append_own_records().map(|()| Vec::new()) } else { Ok(Vec::new()) };
+            return if own { self.append_internal_records().map(|()| Vec::new()) } else { Ok(Vec::new()) };
         }
         let bytes = batch_bytes(records);
         if self.is_full_for(bytes) {
@@ -251,7 +255,7 @@ impl<F: FileSystem> Journal<F> {
     /// Whether a batch of this size needs a new segment. A batch that is larger than an empty segment gets a larger
     /// segment.
     fn is_full_for(&self, bytes: u64) -> bool {
-        !self.is_fresh() && bytes > self.active_room()
+        !self.is_fresh() && bytes > self.active_free_bytes()
     }
 
     fn is_fresh(&self) -> bool {
@@ -268,7 +272,7 @@ impl<F: FileSystem> Journal<F> {
             self.accounting.apply(record, active, record.payload.len() as u32);
         }
         let asked_for = records.len();
-        let going = if own { self.add_own_records(records) } else { Vec::new() };
+        let going = if own { self.add_internal_records(records) } else { Vec::new() };
         let locations = self.encode(records);
         self.write_buffer()?;
         for (record, location) in records.iter().zip(&locations) {
@@ -278,15 +282,15 @@ impl<F: FileSystem> Journal<F> {
         self.marks_written();
         // Only the caller's records allow further bodies to be moved. If moved bodies did so too, relocation would
         // never end.
-        self.keeper.relocation.earn(asked_bytes, self.pace());
-        self.keeper.pressure.note_written(asked_bytes);
-        self.keeper.aside.written_bytes += asked_bytes;
-        self.keeper.locality.written_bytes += asked_bytes;
+        self.scheduler.relocation.earn(asked_bytes, self.pace());
+        self.scheduler.pressure.record_written(asked_bytes);
+        self.scheduler.background.written_bytes += asked_bytes;
+        self.scheduler.locality.written_bytes += asked_bytes;
         for number in going {
             let segment = self.reader.remove(number);
             self.older.remove(&number);
             self.accounting.removed(number);
-            self.keeper.removed(number);
+            self.scheduler.removed(number);
             self.segment_died(number, segment);
         }
         Ok(locations)
@@ -294,15 +298,15 @@ impl<F: FileSystem> Journal<F> {
 
     /// Writes an empty batch, whose header proves that the previous batches are durable. If the open segment is full,
     /// the header of the next segment proves it instead. Returns false if the next segment is not ready yet.
-    pub(crate) fn append_nothing(&mut self) -> Result<bool, JournalError> {
+    pub(crate) fn append_empty_batch(&mut self) -> Result<bool, JournalError> {
         let bytes = align_up(BatchHeader::stored_bytes(0) as u64, u64::from(self.config.block_bytes));
         if self.is_fresh() {
             return Ok(true);
         }
-        if bytes <= self.active_room() {
+        if bytes <= self.active_free_bytes() {
             self.encode(&[]);
             self.write_buffer()?;
-        } else if self.keeper.has_spare() {
+        } else if self.scheduler.has_spare() {
             self.roll(bytes)?;
         } else {
             return Ok(false);
@@ -310,9 +314,9 @@ impl<F: FileSystem> Journal<F> {
         Ok(true)
     }
 
-    /// Writes an empty batch before the journal is closed. Unlike [`Self::append_nothing`], it always uses the open
+    /// Writes an empty batch before the journal is closed. Unlike [`Self::append_empty_batch`], it always uses the open
     /// segment. A full segment becomes one block longer.
-    pub(crate) fn end_with_nothing(&mut self) -> Result<(), JournalError> {
+    pub(crate) fn end_with_empty_batch(&mut self) -> Result<(), JournalError> {
         if !self.is_fresh() {
             self.encode(&[]);
             self.write_buffer()?;
@@ -322,11 +326,13 @@ impl<F: FileSystem> Journal<F> {
 
     /// Writes the buffer to the end of the open segment, and syncs.
     fn write_buffer(&mut self) -> Result<(), JournalError> {
-        let Self { fs, keeper, active: Active { number, segment, direct, position, footer, .. }, buffer, .. } = self;
+        let Self {
+            fs, scheduler, active: ActiveSegment { number, segment, direct, position, footer, .. }, buffer, ..
+        } = self;
         let failed = |operation, error| JournalError::io(operation, &segment_name(*number), error);
         // No part of this batch was synced, so the write can be repeated after space was freed.
         let write = || buffer.write(&segment.file, direct.as_ref(), *position).map_err(|error| failed("write", error));
-        keeper.space.with_room(fs, write)?;
+        scheduler.space.with_space(fs, write)?;
         segment.file.sync_data().map_err(|error| failed("sync", error))?;
         *position += buffer.written(footer);
         self.next_sequence += 1;
@@ -354,13 +360,13 @@ impl<F: FileSystem> Journal<F> {
     /// Begins a new segment for a batch of this size. The old segment is completely synced, and a chore writes its
     /// footer. An old segment without a batch is removed.
     pub(crate) fn roll(&mut self, batch_bytes: u64) -> Result<(), JournalError> {
-        let file = match self.keeper.take_spare().or_else(|| self.take_spare_file()) {
+        let file = match self.scheduler.take_spare().or_else(|| self.take_spare_file()) {
             Some(spare) => spare,
             None => {
                 self.give_up_spare_files();
                 self.remove_gone();
                 let header_bytes = SegmentHeader::bytes_for(self.older.len() + 1, self.config.block_bytes);
-                create_file(&self.fs, &self.config, &mut self.keeper, header_bytes + batch_bytes)?
+                create_file(&self.fs, &self.config, &mut self.scheduler, header_bytes + batch_bytes)?
             }
         };
         self.roll_to(file)
@@ -384,7 +390,7 @@ impl<F: FileSystem> Journal<F> {
         let (number, spare_name) = (file.number, file.spare_name.clone());
         let begun = begin_segment(
             &self.fs,
-            &mut self.keeper,
+            &mut self.scheduler,
             &self.config,
             &self.reader,
             file,
@@ -404,14 +410,14 @@ impl<F: FileSystem> Journal<F> {
             self.sync_dir()?;
         }
         let next = begun?;
-        let Active { segment, footer, .. } = std::mem::replace(&mut self.active, next);
+        let ActiveSegment { segment, footer, .. } = std::mem::replace(&mut self.active, next);
         if is_fresh {
             self.reader.remove(sealed.number);
-            self.keeper.aside.let_go(segment_name(sealed.number));
+            self.scheduler.background.schedule_removal(segment_name(sealed.number));
         } else {
             self.accounting.sealed(&sealed);
             segment.set_sorted(self.accounting.is_sorted(sealed.number));
-            self.keeper.unsealed.push_back(Unsealed { sealed, segment, footer });
+            self.scheduler.unsealed.push_back(Unsealed { sealed, segment, footer });
         }
         Ok(())
     }
@@ -479,7 +485,7 @@ impl<F: FileSystem> Journal<F> {
     }
 
     /// Reserved bytes that are left in the open segment.
-    pub(crate) fn active_room(&self) -> u64 {
+    pub(crate) fn active_free_bytes(&self) -> u64 {
         self.active.size_bytes.saturating_sub(self.active.position)
     }
 
@@ -502,7 +508,7 @@ impl<F: FileSystem> Journal<F> {
     }
 
     pub(crate) fn remove(&mut self, name: &str) {
-        self.keeper.news.findings.extend(chore::remove(&self.fs, name));
+        self.scheduler.news.findings.extend(task::remove(&self.fs, name));
     }
 }
 
@@ -532,12 +538,12 @@ fn record_of(op: &Op) -> Option<Record> {
         Op::HardState { key, term, vote, commit } => {
             HardStatePayload::record(*key, HardState { term: *term, vote: *vote, commit: *commit })
         }
-        Op::Dead { key, indexes } => indexes_record(Kind::Dead, *key, 0, &Runs::of(indexes)),
+        Op::Dead { key, indexes } => indexes_record(Kind::Dead, *key, 0, &RangeSet::of(indexes)),
         Op::Reset { key, index, term } => bare_record(Kind::Reset, *key, *index, *term),
         Op::Repaired { key } => corrupt_record(*key, &Corruption::default()),
         Op::Destroy { key } => bare_record(Kind::Destroy, *key, 0, 0),
         Op::Checkpoint { .. }
-        | Op::CheckpointAside { .. }
+        | Op::BackgroundCheckpoint { .. }
         | Op::Compact { .. }
         | Op::Identity(_)
         | Op::ReadBack { .. }
@@ -550,7 +556,11 @@ fn record_of(op: &Op) -> Option<Record> {
 fn has_record(op: &Op) -> bool {
     !matches!(
         op,
-        Op::CheckpointAside { .. } | Op::Identity(_) | Op::MovesTaken { .. } | Op::ReadBack { .. } | Op::ReuseSegments
+        Op::BackgroundCheckpoint { .. }
+            | Op::Identity(_)
+            | Op::MovesTaken { .. }
+            | Op::ReadBack { .. }
+            | Op::ReuseSegments
     )
 }
 

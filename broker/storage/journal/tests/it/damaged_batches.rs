@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use holdfast_journal::conformance::{small_config, test_key};
 use holdfast_journal::{
-    Batch, BatchId, EntryReader, FileSystem, Journal, Location, Op, ReadError, RealFileSystem, RecoveredGroup,
-    Scrutiny, inspect_with_reader,
+    Batch, BatchId, EntryReader, FileSystem, InspectionDepth, Journal, Location, Op, ReadError, RealFileSystem,
+    RecoveredGroup, inspect_with_reader,
 };
 
 fn entry(index: u64, text: &str) -> Op {
@@ -29,7 +29,7 @@ fn found_after(ops: Vec<Op>, rotten: &[&str]) -> (RecoveredGroup, Vec<Bytes>, Re
         bytes[at] ^= 0x40;
     }
     std::fs::write(&path, bytes).expect("write");
-    let (mut looked, reader) = inspect_with_reader(&fs, Scrutiny::EveryByte).expect("look");
+    let (mut looked, reader) = inspect_with_reader(&fs, InspectionDepth::EveryByte).expect("look");
     let group = looked.groups.remove(0);
     let contents = group.entries.iter().map(|entry| reader.read(entry.location).expect("it verifies")).collect();
     let (_, mut started) = Journal::open(fs, small_config(3)).expect("open");

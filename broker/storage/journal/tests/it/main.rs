@@ -2,6 +2,6 @@
 
 mod damaged_batches;
 mod damaged_header;
-mod lost_marks;
+mod lost_checkpoint_marks;
 mod missing_files;
 mod real_disk;

@@ -1,8 +1,8 @@
 //! An inspection of a journal reports every missing file.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_chore, small_config, test_key};
-use holdfast_journal::{Batch, BatchId, FileSystem, Inspection, Journal, Op, RealFileSystem, Scrutiny, inspect};
+use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::{Batch, BatchId, FileSystem, Inspection, InspectionDepth, Journal, Op, RealFileSystem, inspect};
 use std::path::Path;
 
 /// A journal with an identity, two groups and many segments, written in four boots.
@@ -13,7 +13,7 @@ fn write_journal(root: &Path) {
         let (mut journal, _) = Journal::open(fs.clone(), small_config(start)).expect("open");
         let mut write = |ops| {
             journal.write(&Batch { id: BatchId(0), ops }).expect("write");
-            while run_chore(&mut journal) {}
+            while run_task(&mut journal) {}
         };
         write(vec![Op::Identity(Bytes::from(format!("me, start {start}")))]);
         for _ in 0..60 {
@@ -39,7 +39,7 @@ fn copy(from: &Path) -> tempfile::TempDir {
 }
 
 /// Inspects a copy of the journal without these files.
-fn look_without(from: &Path, files: &[&str], scrutiny: Scrutiny) -> Inspection {
+fn look_without(from: &Path, files: &[&str], scrutiny: InspectionDepth) -> Inspection {
     let copied = copy(from);
     for file in files {
         std::fs::remove_file(copied.path().join(file)).expect("remove");
@@ -51,7 +51,7 @@ fn look_without(from: &Path, files: &[&str], scrutiny: Scrutiny) -> Inspection {
 fn every_missing_segment_or_identity_file_is_reported_as_damage() {
     let root = tempfile::tempdir().expect("a temporary directory");
     write_journal(root.path());
-    for scrutiny in [Scrutiny::AsAtStart, Scrutiny::EveryByte] {
+    for scrutiny in [InspectionDepth::AsAtStart, InspectionDepth::EveryByte] {
         let whole = look_without(root.path(), &[], scrutiny);
         assert!(!whole.is_damaged && whole.findings.is_empty(), "{whole:?}");
         let segments: Vec<&str> = whole.segments.iter().map(|segment| segment.file.as_str()).collect();

@@ -1,7 +1,7 @@
 //! The journal on a real file system.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{check_all, check_full_disk, check_holds, run_chore, test_key};
+use holdfast_journal::conformance::{check_all, check_full_disk, check_holds, run_task, test_key};
 use holdfast_journal::{Batch, BatchId, FileSystem, Journal, JournalConfig, Op, RealFileSystem};
 use holdfast_support::skip;
 use std::cell::RefCell;
@@ -112,8 +112,14 @@ fn free_space_is_reported_for_every_new_segment() {
     for index in 1..=40 {
         let op = Op::Entry { key: test_key(1), index, term: 1, payload: Bytes::from(vec![7; 20_000]) };
         journal.write(&Batch { id: BatchId(index), ops: vec![op] }).expect("write");
-        run_chore(&mut journal);
-        told.extend(journal.upkeep().expect("upkeep").and_then(|upkeep| upkeep.space).map(|space| space.free_bytes));
+        run_task(&mut journal);
+        told.extend(
+            journal
+                .maintenance_report()
+                .expect("upkeep")
+                .and_then(|maintenance| maintenance.space)
+                .map(|space| space.free_bytes),
+        );
     }
     assert!(told.len() > 5 && told.is_sorted_by(|before, after| before - after < 2 * segment_bytes), "{told:?}");
 }

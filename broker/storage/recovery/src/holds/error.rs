@@ -6,7 +6,7 @@ use holdfast_journal::{JournalError, ReadError};
 use holdfast_manifests::identity::IdentityError;
 use holdfast_manifests::manifest::InvalidNonce;
 use holdfast_queue::codec::DecodeError;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::queue::StreamDamage;
 use holdfast_replica::CopyError;
 
@@ -25,9 +25,9 @@ pub enum HoldError {
     #[error(transparent)]
     Nonce(#[from] InvalidNonce),
     #[error("group {0} is not there")]
-    MissingGroup(GroupId),
+    MissingGroup(RaftGroupId),
     #[error("group {group}: {why}")]
-    Group { group: GroupId, why: StateError },
+    Group { group: RaftGroupId, why: StateError },
 }
 
 /// Why a group's state cannot be computed from its copy.

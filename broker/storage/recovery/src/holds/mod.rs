@@ -1,30 +1,31 @@
 //! A member's hold: its files, their contents, and its expiry. These functions are slow and must not run on the core
 //! thread.
 
+mod checksum_cache;
 mod error;
-mod streams;
-mod sums;
+mod stream_checksums;
 
 use std::collections::BTreeMap;
 use std::io;
 
 use holdfast_journal::{
-    EntryReader, FileSystem, HeldFile, HeldView, HoldingFileSystem, Location, RecoveredGroup, Scrutiny, StoredFile,
-    inspect_with_reader,
+    EntryReader, FileSystem, HeldFile, HeldView, HoldingFileSystem, InspectionDepth, Location, RecoveredGroup,
+    StoredFile, inspect_with_reader,
 };
 use holdfast_manifests::identity::Identity;
 use holdfast_manifests::manifest::{
-    FileEntry, GroupCut, IncompleteGroup, Manifest, MemberEntry, MemberPart, PlaceEntry, QueueEntry, StateEntry, hex,
+    FileEntry, IncompleteGroup, Manifest, MemberEntry, MemberPart, PlaceEntry, QueueEntry, RaftGroupCut, StateEntry,
+    hex,
 };
 use holdfast_queue::codec::{Codec, Message, message_at};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::{AnyMachine, Machine};
-use holdfast_replica::{GroupCopy, group_key};
+use holdfast_replica::{RaftGroupCopy, group_key};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+pub use checksum_cache::ChecksumCache;
 pub use error::{HoldError, StateError};
-pub use sums::KnownSums;
 
 /// The manifest's file in each hold.
 pub const MANIFEST: &str = "manifest.json";
@@ -37,7 +38,7 @@ const PIECE_BYTES: usize = 1 << 20;
 /// The content of the file [`HOLD`], which is beside the held files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct HoldNote {
+pub struct HoldRecord {
     pub id: String,
     pub member: String,
     /// The barrier's number in hex.
@@ -46,7 +47,7 @@ pub struct HoldNote {
     pub expires_at_ms: u64,
 }
 
-impl HoldNote {
+impl HoldRecord {
     #[must_use]
     pub fn is_of(&self, barrier: u64) -> bool {
         self.barrier == format!("{barrier:016x}")
@@ -83,7 +84,7 @@ pub fn read_file<F: FileSystem>(hold: &F, name: &str) -> io::Result<Vec<u8>> {
 }
 
 /// Returns `None` if the note cannot be read.
-pub fn note_of<F: FileSystem>(hold: &F) -> Option<HoldNote> {
+pub fn read_record<F: FileSystem>(hold: &F) -> Option<HoldRecord> {
     serde_json::from_slice(&read_file(hold, HOLD).ok()?).ok()
 }
 
@@ -91,7 +92,7 @@ pub fn note_of<F: FileSystem>(hold: &F) -> Option<HoldNote> {
 ///
 /// # Errors
 /// Fails if the disk reports an error.
-pub fn set_note<F: FileSystem>(hold: &F, note: &HoldNote) -> io::Result<()> {
+pub fn write_record<F: FileSystem>(hold: &F, note: &HoldRecord) -> io::Result<()> {
     write_file(hold, HOLD, &serde_json::to_vec(note)?)
 }
 
@@ -108,7 +109,7 @@ pub fn remove_expired<F: HoldingFileSystem>(
     let has_to_go = |name: &String| {
         let Ok(hold) = fs.open_hold(name) else { return unfinished };
         let lacks = |wanted: &str| hold.list().is_ok_and(|files| !files.iter().any(|file| file == wanted));
-        let has_ended = note_of(&hold).is_some_and(|note| note.expires_at_ms <= now_ms);
+        let has_ended = read_record(&hold).is_some_and(|note| note.expires_at_ms <= now_ms);
         has_ended || (unfinished && (lacks(MANIFEST) || lacks(HOLD)))
     };
     let remove = |name: String| {
@@ -123,7 +124,7 @@ pub fn remove_expired<F: HoldingFileSystem>(
 /// # Errors
 /// Fails if the disk reports an error.
 pub fn release<F: HoldingFileSystem>(fs: &F, hold: &str, barrier: u64) -> io::Result<()> {
-    let note = fs.open_hold(hold).ok().and_then(|hold| note_of(&hold));
+    let note = fs.open_hold(hold).ok().and_then(|hold| read_record(&hold));
     match note.is_some_and(|note| note.is_of(barrier)) {
         true => fs.remove_hold(hold),
         false => Ok(()),
@@ -131,7 +132,7 @@ pub fn release<F: HoldingFileSystem>(fs: &F, hold: &str, barrier: u64) -> io::Re
 }
 
 /// Reads a member's hold: the checksums of its files, and the state that each group has where the barrier cuts it
-/// ([`GroupCut`]). The messages of streams are not read, and a member with streams reads few of the files that are
+/// ([`RaftGroupCut`]). The messages of streams are not read, and a member with streams reads few of the files that are
 /// `known`.
 ///
 /// # Errors
@@ -140,8 +141,8 @@ pub fn describe<F: FileSystem>(
     name: &str,
     hold: &F,
     files: &[HeldFile],
-    places: &[GroupCut],
-    known: &mut KnownSums,
+    places: &[RaftGroupCut],
+    known: &mut ChecksumCache,
 ) -> Result<MemberPart, HoldError> {
     let part = read_hold(name, hold, files, known, places, Streams::Listed)?;
     // Without streams, nearly all that the files hold is read anyway.
@@ -163,8 +164,8 @@ fn read_hold<F: FileSystem>(
     name: &str,
     hold: &F,
     files: &[HeldFile],
-    known: &KnownSums,
-    places: &[GroupCut],
+    known: &ChecksumCache,
+    places: &[RaftGroupCut],
     streams: Streams,
 ) -> Result<MemberPart, HoldError> {
     let mut part = MemberPart { entry: MemberEntry { name: name.into(), ..MemberEntry::default() }, whole: Vec::new() };
@@ -181,7 +182,7 @@ fn read_hold<F: FileSystem>(
         part.entry.files.push(FileEntry { name, length, file_bytes, sha256 });
     }
     let view = HeldView::new(hold.clone(), files.iter().cloned());
-    let (found, reader) = inspect_with_reader(&view, Scrutiny::AsAtStart).map_err(HoldError::Journal)?;
+    let (found, reader) = inspect_with_reader(&view, InspectionDepth::AsAtStart).map_err(HoldError::Journal)?;
     let identity = found.identity.as_ref().ok_or(HoldError::NoIdentity)?;
     let identity = Identity::decode(identity)?;
     part.entry.uuid = identity.uuid.to_string();
@@ -229,12 +230,12 @@ fn state_at<R: EntryReader>(
     streams: Streams,
     visit: &mut dyn FnMut(&QueueEntry, &Message),
 ) -> Result<StateEntry, StateError> {
-    state_of(&GroupCopy::read_cut(group, reader, index)?, reader, streams, visit)
+    state_of(&RaftGroupCopy::read_cut(group, reader, index)?, reader, streams, visit)
 }
 
 /// Returns the state of a group's copy in the form of the manifest, and passes each message to `visit`.
 pub(crate) fn state_of<R: EntryReader>(
-    copy: &GroupCopy<AnyMachine>,
+    copy: &RaftGroupCopy<AnyMachine>,
     reader: &R,
     streams: Streams,
     visit: &mut dyn FnMut(&QueueEntry, &Message),
@@ -247,9 +248,9 @@ pub(crate) fn state_of<R: EntryReader>(
         let (vhost, name) = machine.queue_name(id).unwrap_or_default();
         let mut queue = QueueEntry { id: id.0, vhost: vhost.into(), name: name.into(), ..QueueEntry::default() };
         if let Some(stream) = machine.stream(id) {
-            let queue = streams::listed(queue, stream);
+            let queue = stream_checksums::listed(queue, stream);
             if streams == Streams::Read {
-                let read = streams::read(stream, &places, reader, &mut |message| visit(&queue, message));
+                let read = stream_checksums::read(stream, &places, reader, &mut |message| visit(&queue, message));
                 read.map_err(|why| StateError::Stream { vhost: vhost.into(), name: name.into(), why })?;
             }
             state.queues.push(queue);
@@ -295,7 +296,7 @@ pub fn contents<F: FileSystem>(
     visit: &mut dyn FnMut(&QueueEntry, &Message),
 ) -> Result<(), HoldError> {
     let view = HeldView::new(hold.clone(), member.files.iter().map(FileEntry::held));
-    let (found, reader) = inspect_with_reader(&view, Scrutiny::AsAtStart).map_err(HoldError::Journal)?;
+    let (found, reader) = inspect_with_reader(&view, InspectionDepth::AsAtStart).map_err(HoldError::Journal)?;
     let mut groups: BTreeMap<_, RecoveredGroup> = found.groups.into_iter().map(|group| (group.key, group)).collect();
     for group in manifest.groups.iter().filter(|group| group.holders.contains(&member.name)) {
         let place = group.place.place()?;
@@ -352,10 +353,11 @@ pub fn verify<F: FileSystem>(manifest: &Manifest, member: &MemberEntry, hold: &F
     let mut problem = |of: &str, what: String| problems.push(Problem { of: of.to_owned(), what });
     let held = |group: &&holdfast_manifests::manifest::GroupEntry| group.holders.contains(&member.name);
     let groups: Vec<_> = manifest.groups.iter().filter(held).collect();
-    let places: Result<Vec<GroupCut>, _> = groups.iter().map(|group| group.place.place()).collect();
+    let places: Result<Vec<RaftGroupCut>, _> = groups.iter().map(|group| group.place.place()).collect();
     let files: Vec<HeldFile> = member.files.iter().map(FileEntry::held).collect();
-    let read =
-        |places: Vec<GroupCut>| read_hold(&member.name, hold, &files, &KnownSums::default(), &places, Streams::Read);
+    let read = |places: Vec<RaftGroupCut>| {
+        read_hold(&member.name, hold, &files, &ChecksumCache::default(), &places, Streams::Read)
+    };
     let part = match places.map_err(HoldError::Nonce).and_then(read) {
         Ok(part) => part,
         Err(why) => {

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_journal::{
-    EntryReader, FileSystem, GroupKey, HeldView, JournalReader, Location, RecoveredGroup, Scrutiny, inspect_with_reader,
+    EntryReader, FileSystem, HeldView, InspectionDepth, JournalReader, Location, RaftGroupKey, RecoveredGroup,
+    inspect_with_reader,
 };
 use holdfast_manifests::manifest::{FileEntry, GroupEntry, Manifest, StateEntry};
 use holdfast_queue::AnyMachine;
 use holdfast_queue::codec::message_at;
 use holdfast_queue::ids::{MessageRef, QueueId};
-use holdfast_queue::in_place::RestoredMessage;
 use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::queue::QueueMachine;
-use holdfast_replica::{GroupCopy, group_key};
+use holdfast_queue::restore_steps::RestoredMessage;
+use holdfast_replica::{RaftGroupCopy, group_key};
 
 use super::{ArchivedGroup, HoldCopy, NAMED, RestoreError, listed, queues_of};
 use crate::holds::{Streams, damage_in, differs, state_of};
@@ -26,7 +27,7 @@ type Reader<F> = JournalReader<HeldView<F>>;
 /// A copy of one member's hold, whose files are all intact.
 pub struct OpenCopy<F: FileSystem> {
     pub member: String,
-    groups: BTreeMap<GroupKey, RecoveredGroup>,
+    groups: BTreeMap<RaftGroupKey, RecoveredGroup>,
     reader: Reader<F>,
 }
 
@@ -60,20 +61,20 @@ impl<F: FileSystem> OpenCopy<F> {
             return Err(backup(format!("the copy of member {name} is damaged: {}", listed(&problems))));
         }
         let view = HeldView::new(files, member.files.iter().map(FileEntry::held));
-        let (found, reader) = inspect_with_reader(&view, Scrutiny::AsAtStart)
+        let (found, reader) = inspect_with_reader(&view, InspectionDepth::AsAtStart)
             .map_err(|error| backup(format!("{name}: the log cannot be read: {error}")))?;
         let groups = found.groups.into_iter().map(|group| (group.key, group)).collect();
         Ok(Self { member: name, groups, reader })
     }
 
     /// Takes a group out of the copy, in its state at the cut, and checks that state against the manifest.
-    fn take(&mut self, group: &GroupEntry) -> Result<GroupCopy<AnyMachine>, RestoreError> {
+    fn take(&mut self, group: &GroupEntry) -> Result<RaftGroupCopy<AnyMachine>, RestoreError> {
         let place = group.place.place()?;
         let recovered = self.groups.remove(&group_key(place.group, place.incarnation));
         let copy = recovered
             .ok_or_else(|| "it is not there".to_owned())
             .and_then(|recovered| {
-                GroupCopy::<AnyMachine>::read_cut(recovered, &self.reader, place.index)
+                RaftGroupCopy::<AnyMachine>::read_cut(recovered, &self.reader, place.index)
                     .map_err(|error| error.to_string())
             })
             .and_then(|copy| is_as_listed(&copy, &self.reader, &group.state).map(|()| copy));
@@ -212,7 +213,11 @@ pub fn some_queues(manifest: &Manifest) -> String {
 }
 
 /// Checks that a copy of a group has the state that the manifest lists.
-fn is_as_listed<R: EntryReader>(copy: &GroupCopy<AnyMachine>, reader: &R, expected: &StateEntry) -> Result<(), String> {
+fn is_as_listed<R: EntryReader>(
+    copy: &RaftGroupCopy<AnyMachine>,
+    reader: &R,
+    expected: &StateEntry,
+) -> Result<(), String> {
     let found = state_of(copy, reader, Streams::Listed, &mut |_, _| {}).map_err(|error| error.to_string())?;
     if let Some((expected, found)) = expected.queues.iter().zip(&found.queues).find(|(a, b)| a != b) {
         return Err(format!("queue '{}' in vhost '{}': {}", expected.name, expected.vhost, differs(expected, found)));

@@ -3,11 +3,11 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `cover` | which members' copies have which groups, and what is wrong with a copy |
-//! | `build` | the founder's journal, with each group at its place, from intact copies |
+//! | `backup_coverage` | which members' copies have which groups, and what is wrong with a copy |
+//! | `build_journal` | the founder's journal, with each group at its place, from intact copies |
 //! | `in_place` | what a restore into a running cluster reads: the metadata, and one queue at a time |
 //! | `from_archive` | the same from an archive: a restore to a point, a standby, some groups for a restore in place, and a failover's lost messages |
-//! | `check` | reads the new journal again, and compares it with the manifest |
+//! | `verify_journal` | reads the new journal again, and compares it with the manifest |
 //!
 //! # How the restored cluster could be confused with the original, and what prevents it
 //!
@@ -24,25 +24,25 @@
 //! that the manifest counts. Groups that the manifest itself lists as missing are an exception: their queues are
 //! created empty.
 
-mod build;
-mod check;
-mod cover;
+mod backup_coverage;
+mod build_journal;
 mod from_archive;
 mod in_place;
+mod verify_journal;
 
 use holdfast_manifests::identity::MemberUuid;
 use holdfast_manifests::manifest::InvalidNonce;
 use holdfast_manifests::manifest::Manifest;
 use holdfast_queue::meta::{ExpectedMember, NewUser};
 
-pub use build::{Restored, build};
-pub use check::check;
-pub use cover::{Coverage, HoldCopy};
+pub use backup_coverage::{Coverage, HoldCopy};
+pub use build_journal::{Restored, build};
 pub use from_archive::{
-    ArchiveRestore, ArchivedGroup, Claiming, Contents, Failover, LostKind, LostQueue, Selection, SourceError, Standby,
-    check_founder, is_finished, metadata_at, queue_names, read_groups,
+    ArchiveRestore, ArchivedGroup, ClaimOutcome, Contents, Failover, LostKind, LostQueue, Selection, SourceError,
+    Standby, check_bootstrap_member, is_finished, metadata_at, queue_names, read_groups,
 };
 pub use in_place::{OpenCopy, OpenQueue, some_queues};
+pub use verify_journal::check;
 
 #[derive(Clone, Debug)]
 pub struct NewCluster {

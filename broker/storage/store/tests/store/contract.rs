@@ -3,19 +3,19 @@
 use std::sync::{Arc, Barrier};
 
 use bytes::Bytes;
-use holdfast_archive::{Archive, Creation, Keys, MemoryStore, Store, StoreError, names};
+use holdfast_archive::{Archive, Creation, Keys, MemoryStore, Store, StoreError, object_names};
 use holdfast_store::Settings;
 
 fn check(store: Arc<dyn Store>, pages: u64) {
     let archive = Archive::new(store.clone(), Keys::default());
     assert_eq!((archive.probe(), archive.newest_page()), (Ok(()), Ok(0)));
-    assert_eq!(store.get(&names::page(1)), Ok(None));
+    assert_eq!(store.get(&object_names::page(1)), Ok(None));
     let large = Bytes::from(vec![7; 3 << 20]);
     assert_eq!(store.create("parts/a", large.clone()), Ok(Creation::Created));
     assert_eq!(store.create("parts/a", "other".into()), Ok(Creation::Exists));
     assert!(store.get("parts/a") == Ok(Some(large)));
 
-    let all: Vec<String> = (1..=pages).map(names::page).collect();
+    let all: Vec<String> = (1..=pages).map(object_names::page).collect();
     for name in &all[..5] {
         let start = Barrier::new(4);
         let write = |writer: u8| {
@@ -29,13 +29,13 @@ fn check(store: Arc<dyn Store>, pages: u64) {
         assert_eq!(store.get(name), Ok(Some(winners.into())), "exactly one write wins");
     }
     all[5..].iter().for_each(|name| assert_eq!(store.create(name, "page".into()), Ok(Creation::Created)));
-    let some = [&all[5], &names::page(0), &all[6]].map(String::clone);
+    let some = [&all[5], &object_names::page(0), &all[6]].map(String::clone);
     assert_eq!(store.get_all(&some), Ok(vec![Some("page".into()), None, Some("page".into())]));
-    assert_eq!(store.list(names::PAGES, "", 5000).unwrap(), all);
-    assert_eq!(store.list(names::PAGES, &all[1], 3).unwrap(), all[2..5]);
+    assert_eq!(store.list(object_names::PAGES, "", 5000).unwrap(), all);
+    assert_eq!(store.list(object_names::PAGES, &all[1], 3).unwrap(), all[2..5]);
     assert_eq!(archive.newest_page(), Ok(pages));
     store.delete(&[&all[1..], &["pages/absent".to_owned()]].concat()).unwrap();
-    assert_eq!(store.list(names::PAGES, "", 10).unwrap(), all[..1]);
+    assert_eq!(store.list(object_names::PAGES, "", 10).unwrap(), all[..1]);
 }
 
 #[test]

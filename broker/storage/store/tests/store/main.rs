@@ -1,7 +1,7 @@
 //! Stores in a directory, on a scripted server on loopback, and on MinIO and Azurite.
 
-mod clouds;
 mod contract;
+mod gcs_and_azure;
 mod mock;
 mod s3;
 mod settings;

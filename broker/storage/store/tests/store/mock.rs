@@ -12,7 +12,7 @@ pub const KEY_ID: &str = "local-key-id";
 pub const SECRET: &str = "local-secret";
 
 #[derive(Clone)]
-pub enum Answer {
+pub enum MockResponse {
     Status(u16, String),
     /// Closes the connection.
     Lost,
@@ -21,12 +21,12 @@ pub enum Answer {
 }
 
 /// As in S3, the text names the access key.
-pub fn error(status: u16, code: &str) -> Answer {
-    Answer::Status(status, format!("<Error><Code>{code}</Code><AWSAccessKeyId>{KEY_ID}</AWSAccessKeyId></Error>"))
+pub fn error(status: u16, code: &str) -> MockResponse {
+    MockResponse::Status(status, format!("<Error><Code>{code}</Code><AWSAccessKeyId>{KEY_ID}</AWSAccessKeyId></Error>"))
 }
 
-pub fn ok(body: &str) -> Answer {
-    Answer::Status(200, body.to_owned())
+pub fn ok(body: &str) -> MockResponse {
+    MockResponse::Status(200, body.to_owned())
 }
 
 pub struct Mock {
@@ -36,11 +36,11 @@ pub struct Mock {
 }
 
 impl Mock {
-    pub fn new(answers: Vec<Answer>) -> Mock {
+    pub fn new(answers: Vec<MockResponse>) -> Mock {
         Mock::start(answers, None)
     }
 
-    pub fn start(answers: Vec<Answer>, tls: Option<Arc<ServerConfig>>) -> Mock {
+    pub fn start(answers: Vec<MockResponse>, tls: Option<Arc<ServerConfig>>) -> Mock {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let directory = tempfile::tempdir().unwrap();
         let keys = directory.path().join("keys");
@@ -75,7 +75,7 @@ impl Mock {
     }
 }
 
-fn serve(stream: impl Read + Write, answer: Answer, seen: &Mutex<Vec<String>>) -> std::io::Result<()> {
+fn serve(stream: impl Read + Write, answer: MockResponse, seen: &Mutex<Vec<String>>) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut head = String::new();
     while stream.read_line(&mut head)? > 2 {}
@@ -84,9 +84,9 @@ fn serve(stream: impl Read + Write, answer: Answer, seen: &Mutex<Vec<String>>) -
     stream.read_exact(&mut vec![0; length.unwrap_or(0)])?;
     seen.lock().unwrap().push(head);
     match answer {
-        Answer::Lost => Ok(()),
-        Answer::Never => stream.read_to_end(&mut Vec::new()).map(drop),
-        Answer::Status(status, body) => {
+        MockResponse::Lost => Ok(()),
+        MockResponse::Never => stream.read_to_end(&mut Vec::new()).map(drop),
+        MockResponse::Status(status, body) => {
             let modified = "last-modified: Thu, 01 Jan 2026 00:00:00 GMT";
             let headers = format!("{modified}\r\netag: \"1\"\r\nconnection: close\r\ncontent-length: {}", body.len());
             stream.get_mut().write_all(format!("HTTP/1.1 {status} X\r\n{headers}\r\n\r\n{body}").as_bytes())?;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_archive::{Archive, Creation, Error, Keys, StoreError};
-use holdfast_store::Patience;
+use holdfast_store::ReadRetry;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 use rustls::pki_types::PrivateKeyDer;
 
-use crate::mock::{Answer, KEY_ID, Mock, SECRET, error, ok};
+use crate::mock::{KEY_ID, Mock, MockResponse, SECRET, error, ok};
 
 #[test]
 fn a_write_is_create_only_and_has_three_outcomes() {
@@ -18,10 +18,10 @@ fn a_write_is_create_only_and_has_three_outcomes() {
         (vec![ok("")], "Ok(Created)"),
         (vec![error(503, "SlowDown"), error(500, "InternalError"), ok("")], "Ok(Created)"),
         (vec![error(412, "PreconditionFailed")], "Ok(Exists)"),
-        (vec![Answer::Lost, error(412, "PreconditionFailed")], "Ok(Exists)"),
+        (vec![MockResponse::Lost, error(412, "PreconditionFailed")], "Ok(Exists)"),
         (vec![error(409, "ConditionalRequestConflict")], "Ok(Unknown("),
         (vec![error(400, "RequestTimeout")], "Ok(Unknown("),
-        (vec![Answer::Lost; 4], "Ok(Unknown("),
+        (vec![MockResponse::Lost; 4], "Ok(Unknown("),
         (vec![error(403, "InvalidAccessKeyId")], "Err(Refused("),
         (vec![error(507, "XMinioStorageFull"); 4], "Err(Refused("),
     ];
@@ -64,10 +64,10 @@ fn only_a_missing_key_is_a_missing_object() {
 
 #[test]
 fn a_stalled_request_is_repeated_and_a_server_that_hangs_is_unreachable() {
-    let mut mock = Mock::new(vec![Answer::Never, ok("page"), ok("page"), ok("page")]);
+    let mut mock = Mock::new(vec![MockResponse::Never, ok("page"), ok("page"), ok("page")]);
     mock.settings.timeout_seconds = Some(1);
     assert_eq!(mock.settings.open().unwrap().get("pages/1"), Ok(Some("page".into())));
-    let mut mock = Mock::new(vec![Answer::Lost, Answer::Lost, Answer::Lost, Answer::Never]);
+    let mut mock = Mock::new(vec![MockResponse::Lost, MockResponse::Lost, MockResponse::Lost, MockResponse::Never]);
     mock.settings.timeout_seconds = Some(1);
     assert!(matches!(mock.settings.open().unwrap().get("pages/1"), Err(StoreError::Unreachable(_))));
 }
@@ -77,7 +77,7 @@ fn a_patient_reader_rides_out_throttling_up_to_its_limit_but_not_a_refusal() {
     let busy = vec![error(503, "SlowDown"); 4];
     let answers = [&busy[..], &[ok("page")], &busy, &[listing(&["pages/1"], None), error(403, "AccessDenied")], &busy];
     let mock = Mock::new(answers.concat());
-    let open = |limit| mock.settings.open_with(Some(Patience { limit, report: |_| {} })).unwrap();
+    let open = |limit| mock.settings.open_with(Some(ReadRetry { limit, report: |_| {} })).unwrap();
     let store = open(Duration::from_secs(60));
     assert_eq!(store.get_all(&["pages/1".into()]), Ok(vec![Some("page".into())]));
     assert_eq!(store.list("pages/", "", 5).unwrap(), ["pages/1"]);
@@ -104,7 +104,7 @@ fn an_error_has_the_message_of_the_service_without_secrets() {
         ),
     ] {
         let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
-        let mock = Mock::new(vec![Answer::Status(status, body)]);
+        let mock = Mock::new(vec![MockResponse::Status(status, body)]);
         let store = mock.settings.open().unwrap();
         let said = store.get("pages/1").unwrap_err().to_string();
         assert!(said.contains(&expected), "{said}");
@@ -113,7 +113,7 @@ fn an_error_has_the_message_of_the_service_without_secrets() {
     }
 }
 
-pub fn listing(names: &[&str], token: Option<&str>) -> Answer {
+pub fn listing(names: &[&str], token: Option<&str>) -> MockResponse {
     let rest = "<Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>";
     let objects: String = names.iter().map(|it| format!("<Contents><Key>orders/{it}</Key>{rest}</Contents>")).collect();
     let token = token.map(|token| format!("<NextContinuationToken>{token}</NextContinuationToken>"));

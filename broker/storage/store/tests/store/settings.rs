@@ -3,7 +3,7 @@
 use holdfast_store::{Settings, read_keys};
 use serde_json::json;
 
-use crate::mock::{Answer, Mock};
+use crate::mock::{Mock, MockResponse};
 
 #[test]
 fn wrong_settings_are_refused_by_name_without_showing_a_password() {
@@ -87,7 +87,7 @@ fn comments_profiles_and_encodings_give_the_same_credentials() {
     ];
     for file in files.into_iter().flat_map(encodings) {
         // The response is redacted whole only if the secret was read exactly.
-        let mock = Mock::new(vec![Answer::Status(400, "se#cret".into())]);
+        let mock = Mock::new(vec![MockResponse::Status(400, "se#cret".into())]);
         std::fs::write(mock.settings.credentials_path.as_ref().unwrap(), file).unwrap();
         let said = mock.settings.open().unwrap().get("probe").unwrap_err().to_string();
         assert!(said.ends_with("([redacted])"), "{said}");

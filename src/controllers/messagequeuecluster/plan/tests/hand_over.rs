@@ -14,7 +14,7 @@ const URL: &str = "s3://dr/a";
 
 /// A founded cluster that the operator has seen without `handOver`, and the id of its next attempt.
 fn armed() -> (MessageQueueCluster, String) {
-    let mut mqc = founded();
+    let mut mqc = bootstrapped();
     let archive = json!({ "store": { "url": URL, "region": "r", "secretName": "s3" } });
     mqc.spec.archive = serde_json::from_value(archive).expect("an archive");
     let armed = decide(&mqc, &at(&mqc, None)).archives.hand_over.armed;

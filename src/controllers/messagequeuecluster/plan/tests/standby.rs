@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     api::v1alpha1::StandbyStatus,
-    broker_admin::{Promotion, SourceOrder, SourceProgress, SourceStage, SourceTrouble, Until},
+    broker_admin::{Promotion, SourceOrder, SourceProblem, SourceProgress, SourceStage, Until},
 };
 
 struct Scene {
@@ -20,7 +20,7 @@ impl Scene {
         observed.secrets.identity = None;
         for member in observed.members.values_mut() {
             let volume = member.volume.as_mut().expect("a volume");
-            (volume.cluster_id, volume.founder, volume.member_uuid) = (None, None, None);
+            (volume.cluster_id, volume.bootstrap_member, volume.member_uuid) = (None, None, None);
         }
         let mark = cluster(&mqc, &observed).archives.source.map(|source| source.mark());
         pod(&mut observed, 0).source = mark.clone();
@@ -75,7 +75,7 @@ fn promote_acts_only_when_it_is_changed_on_a_standby_that_follows() {
         (
             "the primary is silent",
             "Failover",
-            |s| s.source().trouble = Some(SourceTrouble::SourceSilent),
+            |s| s.source().trouble = Some(SourceProblem::SourceSilent),
             apply(Failover),
             Some(Promoting),
         ),
@@ -107,7 +107,7 @@ fn promote_acts_only_when_it_is_changed_on_a_standby_that_follows() {
         (
             "another standby was first",
             "ForcedFailover",
-            |s| s.source().trouble = Some(SourceTrouble::ClaimedByAnother),
+            |s| s.source().trouble = Some(SourceProblem::ClaimedByAnother),
             None,
             Some(ClaimedByAnother),
         ),
@@ -116,7 +116,7 @@ fn promote_acts_only_when_it_is_changed_on_a_standby_that_follows() {
             "Failover",
             |s| {
                 s.waits_with(Failover);
-                s.source().trouble = Some(SourceTrouble::StoreUnreachable);
+                s.source().trouble = Some(SourceProblem::StoreUnreachable);
             },
             None,
             Some(StoreUnreachable),
@@ -155,7 +155,7 @@ fn a_standby_is_armed_only_with_a_point_and_without_a_promotion() {
     type Row = (&'static str, fn(&mut Scene), bool);
     let table: [Row; 5] = [
         ("following", |_| (), true),
-        ("the store is away", |s| s.source().trouble = Some(SourceTrouble::StoreUnreachable), true),
+        ("the store is away", |s| s.source().trouble = Some(SourceProblem::StoreUnreachable), true),
         ("no point yet", |s| s.source().stage = SourceStage::Reading, false),
         ("the pod has a former store", |s| pod(&mut s.observed, 0).source = Some("former".into()), false),
         ("promote is set", |s| s.promote("Switchover"), false),
@@ -169,7 +169,7 @@ fn a_standby_is_armed_only_with_a_point_and_without_a_promotion() {
 }
 
 #[test]
-fn without_its_field_a_standby_is_neither_founded_nor_restarted() {
+fn without_its_field_a_standby_is_neither_bootstrapped_nor_restarted() {
     type Row = (&'static str, fn(&mut Scene));
     let only_known_by: [Row; 3] = [
         ("the status", |s| s.reader().source = None),

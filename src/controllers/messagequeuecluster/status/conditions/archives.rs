@@ -11,17 +11,17 @@ use super::super::{
 };
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Reason},
-    broker_admin::{ArchiveState, ArchiveStatus, HandOverStage, NamedQueues, SourceStage, SourceTrouble},
-    formats::counted::counted,
-    pods::archive_store::place,
-    reconciler::conditions::{Truth, Verdict},
+    broker_admin::{ArchiveState, ArchiveStatus, HandOverStage, NamedQueues, SourceProblem, SourceStage},
+    formats::pluralize::counted,
+    pods::archive_mounts::location,
+    reconciler::conditions::{ConditionState, ConditionStatus},
 };
 
 type Finding = (Reason, String);
 
 #[derive(Debug, Default)]
 pub struct ArchiveFindings {
-    pub conditions: Vec<(ConditionType, Verdict)>,
+    pub conditions: Vec<(ConditionType, ConditionState)>,
     /// Why the cluster serves no clients, by design.
     pub closed: Option<Finding>,
     /// Why the spec is not in effect, the most important first.
@@ -54,7 +54,7 @@ impl ArchiveFindings {
         found.is_restoring = archives.restore.is_some();
         let states = [
             archives.demotion.state.as_ref(),
-            outcome.founding_refused.as_ref(),
+            outcome.bootstrap_refused.as_ref(),
             archives.restore.as_ref().map(|restore| &restore.state),
             archives.standby.as_ref().and_then(|standby| standby.promotion.as_ref()),
             outcome.held.iter().find(|held| held.reason == Reason::HandingOver),
@@ -68,7 +68,7 @@ impl ArchiveFindings {
             found.unmet.push((Reason::Unfenced, said.map_or(message.into(), |said| format!("{message} ({said})"))));
         }
         if archives.standby.is_some() {
-            found.note_standby(cluster, observed, archives.is_promoting());
+            found.record_standby(cluster, observed, archives.is_promoting());
         } else if let Some(superseded) = superseded {
             let said = (Reason::Superseded, superseded.message.clone());
             // After a planned hand-over, this is what the spec asks for.
@@ -79,37 +79,41 @@ impl ArchiveFindings {
             found.conditions.push((ConditionType::Superseded, superseded));
         } else {
             found.closed = handing_over(observed);
-            found.note_own_archive(cluster, observed, plan, status);
+            found.record_own_archive(cluster, observed, plan, status);
         }
         found
     }
 
-    fn note_standby(&mut self, cluster: &ValidatedCluster, observed: &ObservedCluster, is_promoting: bool) {
+    fn record_standby(&mut self, cluster: &ValidatedCluster, observed: &ObservedCluster, is_promoting: bool) {
         self.closed = Some((Reason::Standby, "a standby serves no clients until it is promoted".into()));
         // A silent primary or a bucket that is down is the reason for a failover, and nothing to correct.
         let reader = Reader::find(cluster, observed).filter(|_| !is_promoting);
         let following = match is_promoting {
-            true => Verdict::new(Truth::False, Reason::Promoting, "the standby is being promoted"),
+            true => ConditionState::new(ConditionStatus::False, Reason::Promoting, "the standby is being promoted"),
             false => following(cluster, reader.as_ref()),
         };
-        if following.status != Truth::True {
+        if following.status != ConditionStatus::True {
             self.unmet.push((following.reason, following.message.clone()));
         }
         self.conditions.push((ConditionType::Following, following));
         if cluster.template.archive.is_some() {
-            let verdict = match reader.and_then(|it| it.trouble()).filter(|it| it.reason == Reason::OwnArchiveUnusable)
+            let verdict = match reader.and_then(|it| it.blocker()).filter(|it| it.reason == Reason::OwnArchiveUnusable)
             {
-                Some(trouble) => {
-                    self.unmet.push((trouble.reason, trouble.message.clone()));
-                    Verdict::new(Truth::False, trouble.reason, trouble.message)
+                Some(problem) => {
+                    self.unmet.push((problem.reason, problem.message.clone()));
+                    ConditionState::new(ConditionStatus::False, problem.reason, problem.message)
                 }
-                None => Verdict::new(Truth::Unknown, Reason::Standby, "the archive begins with the promotion"),
+                None => ConditionState::new(
+                    ConditionStatus::Unknown,
+                    Reason::Standby,
+                    "the archive begins with the promotion",
+                ),
             };
             self.conditions.push((ConditionType::ArchiveHealthy, verdict));
         }
     }
 
-    fn note_own_archive(
+    fn record_own_archive(
         &mut self,
         cluster: &ValidatedCluster,
         observed: &ObservedCluster,
@@ -117,24 +121,28 @@ impl ArchiveFindings {
         status: &MessageQueueClusterStatus,
     ) {
         let Some(wanted) = &cluster.template.archive else { return };
-        let is_founded = matches!(plan.guard, BootstrapGuard::Founded { .. });
-        let verdict = match (observed.archive().filter(|_| is_founded), &self.closed) {
-            (Some(_), Some((Reason::HandedOver, message))) => Verdict::new(Truth::True, Reason::HandedOver, message),
+        let is_bootstrapped = matches!(plan.guard, BootstrapGuard::Bootstrapped { .. });
+        let verdict = match (observed.archive().filter(|_| is_bootstrapped), &self.closed) {
+            (Some(_), Some((Reason::HandedOver, message))) => {
+                ConditionState::new(ConditionStatus::True, Reason::HandedOver, message)
+            }
             (Some(archive), _) => healthy(archive),
-            (None, _) => Verdict::new(Truth::Unknown, Reason::NoAnswer, "no broker says how the archive is"),
+            (None, _) => {
+                ConditionState::new(ConditionStatus::Unknown, Reason::NoAnswer, "no broker says how the archive is")
+            }
         };
         let said = (verdict.reason, verdict.message.clone());
         // Once the archive has begun, a store that is away does not undo the spec.
         let store = status.archive.as_ref().and_then(|archive| archive.store.as_ref());
-        let has_begun = store == Some(&place(&wanted.mounted.store));
+        let has_begun = store == Some(&location(&wanted.mounted.store));
         match said.0 {
-            _ if !is_founded || (cluster.paused && !has_begun) => {}
+            _ if !is_bootstrapped || (cluster.paused && !has_begun) => {}
             // The members may still write to a former store.
             _ if !plan.outdated.is_empty() && !has_begun => {}
-            reason if needs_a_person(reason) => self.unmet.push(said),
+            reason if needs_intervention(reason) => self.unmet.push(said),
             Reason::StoreUnreachable | Reason::StoreRefuses if has_begun => self.failing = Some(said),
             _ if has_begun => {}
-            _ if verdict.status == Truth::True => self.unmet.push((Reason::ArchiveStarting, STARTING.into())),
+            _ if verdict.status == ConditionStatus::True => self.unmet.push((Reason::ArchiveStarting, STARTING.into())),
             _ => self.unmet.push(said),
         }
         self.conditions.push((ConditionType::ArchiveHealthy, verdict));
@@ -143,18 +151,18 @@ impl ArchiveFindings {
     /// What does not continue until a person acts.
     pub fn stalled(&self) -> Option<Finding> {
         let is_mistyped = |reason: Reason| self.is_restoring && reason == Reason::StoreRefuses;
-        self.unmet.iter().find(|(reason, _)| needs_a_person(*reason) || is_mistyped(*reason)).cloned()
+        self.unmet.iter().find(|(reason, _)| needs_intervention(*reason) || is_mistyped(*reason)).cloned()
     }
 
     pub fn attention(&self) -> Option<Finding> {
-        let is_trouble = |(reason, _): &&Finding| {
+        let is_problem = |(reason, _): &&Finding| {
             use Reason::{OwnArchiveUnusable, RestoreBlocked, SourceSilent, StoreRefuses, StoreUnreachable, Unfenced};
             matches!(
                 reason,
                 StoreUnreachable | StoreRefuses | SourceSilent | OwnArchiveUnusable | RestoreBlocked | Unfenced
             )
         };
-        self.stalled().or_else(|| self.unmet.iter().find(is_trouble).or(self.failing.as_ref()).cloned())
+        self.stalled().or_else(|| self.unmet.iter().find(is_problem).or(self.failing.as_ref()).cloned())
     }
 
     pub fn about(&self, wanted: Reason) -> Option<Finding> {
@@ -162,7 +170,7 @@ impl ArchiveFindings {
     }
 }
 
-fn needs_a_person(reason: Reason) -> bool {
+fn needs_intervention(reason: Reason) -> bool {
     matches!(
         reason,
         Reason::ArchiveTaken
@@ -181,61 +189,81 @@ fn needs_a_person(reason: Reason) -> bool {
 
 const STARTING: &str = "the archive is being begun";
 
-fn healthy(archive: &ArchiveStatus) -> Verdict {
+fn healthy(archive: &ArchiveStatus) -> ConditionState {
     let (status, reason, said) = match archive.state {
-        ArchiveState::Healthy if archive.continuous => (Truth::True, Reason::Healthy, "the archive is up to date"),
-        ArchiveState::Healthy => (Truth::True, Reason::Healthy, "the archive takes backups"),
-        ArchiveState::Starting => (Truth::Unknown, Reason::ArchiveStarting, STARTING),
-        ArchiveState::Unknown => (Truth::Unknown, Reason::NoAnswer, "this operator does not know the archive's state"),
-        ArchiveState::WaitingForMembers => (Truth::False, Reason::WaitingForMembers, "a member lacks the archive"),
-        ArchiveState::StoreUnreachable => (Truth::False, Reason::StoreUnreachable, "object storage does not respond"),
-        ArchiveState::StoreRefuses => (Truth::False, Reason::StoreRefuses, "object storage rejects requests"),
-        ArchiveState::ArchiveTaken => (Truth::False, Reason::ArchiveTaken, "another cluster writes to this URL"),
-        ArchiveState::WrongKey => (Truth::False, Reason::WrongKey, "no key opens the archive"),
-        ArchiveState::ArchiveDamaged => (Truth::False, Reason::ArchiveDamaged, "the archive is damaged"),
-        ArchiveState::Lagging => (Truth::False, Reason::Lagging, "the newest point is too old"),
-        ArchiveState::QueuesBehind => (Truth::False, Reason::QueuesBehind, "queues are behind: see status.archive"),
+        ArchiveState::Healthy if archive.continuous => {
+            (ConditionStatus::True, Reason::Healthy, "the archive is up to date")
+        }
+        ArchiveState::Healthy => (ConditionStatus::True, Reason::Healthy, "the archive takes backups"),
+        ArchiveState::Starting => (ConditionStatus::Unknown, Reason::ArchiveStarting, STARTING),
+        ArchiveState::Unknown => {
+            (ConditionStatus::Unknown, Reason::NoAnswer, "this operator does not know the archive's state")
+        }
+        ArchiveState::WaitingForMembers => {
+            (ConditionStatus::False, Reason::WaitingForMembers, "a member lacks the archive")
+        }
+        ArchiveState::StoreUnreachable => {
+            (ConditionStatus::False, Reason::StoreUnreachable, "object storage does not respond")
+        }
+        ArchiveState::StoreRefuses => (ConditionStatus::False, Reason::StoreRefuses, "object storage rejects requests"),
+        ArchiveState::ArchiveTaken => {
+            (ConditionStatus::False, Reason::ArchiveTaken, "another cluster writes to this URL")
+        }
+        ArchiveState::WrongKey => (ConditionStatus::False, Reason::WrongKey, "no key opens the archive"),
+        ArchiveState::ArchiveDamaged => (ConditionStatus::False, Reason::ArchiveDamaged, "the archive is damaged"),
+        ArchiveState::Lagging => (ConditionStatus::False, Reason::Lagging, "the newest point is too old"),
+        ArchiveState::QueuesBehind => {
+            (ConditionStatus::False, Reason::QueuesBehind, "queues are behind: see status.archive")
+        }
     };
-    Verdict::new(status, reason, archive.message.as_deref().filter(|_| status != Truth::True).unwrap_or(said))
+    ConditionState::new(
+        status,
+        reason,
+        archive.message.as_deref().filter(|_| status != ConditionStatus::True).unwrap_or(said),
+    )
 }
 
-fn following(cluster: &ValidatedCluster, reader: Option<&Reader<'_>>) -> Verdict {
-    let no = |reason, message: String| Verdict::new(Truth::False, reason, message);
+fn following(cluster: &ValidatedCluster, reader: Option<&Reader<'_>>) -> ConditionState {
+    let no = |reason, message: String| ConditionState::new(ConditionStatus::False, reason, message);
     let Some(source) = &cluster.archives.source else {
-        return Verdict::new(Truth::Unknown, Reason::InvalidSpec, "the spec names no primary");
+        return ConditionState::new(ConditionStatus::Unknown, Reason::InvalidSpec, "the spec names no primary");
     };
     let Some(reader) = reader.filter(|reader| reader.has_source) else {
         let name = cluster.names.pod(source.member);
         return no(Reason::WaitingForMembers, format!("waiting for {name}, which reads the archive"));
     };
     let progress = &reader.progress;
-    let trouble = reader.trouble().filter(|_| match progress.trouble {
+    let problem = reader.blocker().filter(|_| match progress.trouble {
         // A primary that has handed over writes no further points.
-        Some(SourceTrouble::SourceSilent) => !progress.handed_over,
-        Some(SourceTrouble::WaitsForHandOver | SourceTrouble::OwnArchiveUnusable) => false,
+        Some(SourceProblem::SourceSilent) => !progress.handed_over,
+        Some(SourceProblem::WaitsForHandOver | SourceProblem::OwnArchiveUnusable) => false,
         _ => true,
     });
-    match (trouble, progress.stage) {
+    match (problem, progress.stage) {
         // The primary may be about to begin its archive.
-        (Some(trouble), _) if trouble.reason == Reason::NotInArchive => no(Reason::SourceSilent, trouble.message),
-        (Some(trouble), _) => no(trouble.reason, trouble.message),
+        (Some(problem), _) if problem.reason == Reason::NotInArchive => no(Reason::SourceSilent, problem.message),
+        (Some(problem), _) => no(problem.reason, problem.message),
         (None, SourceStage::None | SourceStage::Reading | SourceStage::Complete) => {
             no(Reason::ReadingArchive, reader.reading())
         }
         (None, _) => {
             let more = if progress.handed_over { "; its primary has handed over" } else { "" };
-            Verdict::new(Truth::True, Reason::Following, format!("following {}{more}", place(&source.mounted.store)))
+            ConditionState::new(
+                ConditionStatus::True,
+                Reason::Following,
+                format!("following {}{more}", location(&source.mounted.store)),
+            )
         }
     }
 }
 
 /// It is for good, so the former condition counts while no broker says it.
-fn superseded(observed: &ObservedCluster, status: &MessageQueueClusterStatus) -> Option<Verdict> {
+fn superseded(observed: &ObservedCluster, status: &MessageQueueClusterStatus) -> Option<ConditionState> {
     let reason = |tail_archived| if tail_archived { Reason::TailArchived } else { Reason::Superseded };
     let Some(by) = observed.archive().and_then(|archive| archive.superseded.as_ref()) else {
         let former = status.condition(ConditionType::Superseded)?;
         let reason = reason(former.reason == Reason::TailArchived.to_string());
-        return Some(Verdict::new(Truth::True, reason, &former.message));
+        return Some(ConditionState::new(ConditionStatus::True, reason, &former.message));
     };
     let next = match by.tail_archived {
         true => format!(
@@ -253,7 +281,7 @@ fn superseded(observed: &ObservedCluster, status: &MessageQueueClusterStatus) ->
         by.point.point,
         time(by.point.time_ms)
     );
-    Some(Verdict::new(Truth::True, reason(by.tail_archived), message))
+    Some(ConditionState::new(ConditionStatus::True, reason(by.tail_archived), message))
 }
 
 fn handing_over(observed: &ObservedCluster) -> Option<Finding> {

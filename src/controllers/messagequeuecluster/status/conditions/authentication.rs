@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::Picture;
+use super::ConditionInputs;
 use crate::{
     api::v1alpha1::Reason,
-    reconciler::conditions::{Truth, Verdict},
+    reconciler::conditions::{ConditionState, ConditionStatus},
 };
 
 /// None until a member or the operator has tried a provider.
-pub fn healthy(p: &Picture<'_>) -> Option<Verdict> {
+pub fn healthy(p: &ConditionInputs<'_>) -> Option<ConditionState> {
     let (mut problems, mut is_known) = (BTreeMap::new(), false);
     for (_, health) in p.observed.health() {
         for provider in &health.identity_providers {
@@ -22,7 +22,9 @@ pub fn healthy(p: &Picture<'_>) -> Option<Verdict> {
     let of_operator = p.observed.authentication.keys.iter().filter_map(|keys| keys.as_ref().err());
     let problems: Vec<String> = of_operator.map(|it| it.message.clone()).chain(problems.into_values()).collect();
     if problems.is_empty() {
-        return is_known.then(|| Verdict::new(Truth::True, Reason::Healthy, "every identity provider is available"));
+        return is_known.then(|| {
+            ConditionState::new(ConditionStatus::True, Reason::Healthy, "every identity provider is available")
+        });
     }
-    Some(Verdict::new(Truth::False, Reason::ProviderUnavailable, problems.join(". ")))
+    Some(ConditionState::new(ConditionStatus::False, Reason::ProviderUnavailable, problems.join(". ")))
 }

@@ -1,25 +1,29 @@
 //! Conditions about all backup schedules of a cluster together. A cluster without schedules does not have them.
 
-use super::super::super::observe::backups::ScheduleFacts;
+use super::super::super::observe::backup_schedules::ScheduleFacts;
 use crate::{
     api::v1alpha1::{BackupMention, Reason},
-    reconciler::conditions::{Truth, Verdict},
+    reconciler::conditions::{ConditionState, ConditionStatus},
 };
 
 /// Does every active schedule have a good backup from its last due time?
-pub fn healthy(schedules: &[ScheduleFacts]) -> Option<Verdict> {
+pub fn healthy(schedules: &[ScheduleFacts]) -> Option<ConditionState> {
     let working: Vec<&ScheduleFacts> = schedules.iter().filter(|schedule| !schedule.suspended).collect();
     if working.is_empty() {
         let all = names(schedules)?;
-        return Some(Verdict::new(Truth::Unknown, Reason::Suspended, format!("no backup is made: {all} suspended")));
+        return Some(ConditionState::new(
+            ConditionStatus::Unknown,
+            Reason::Suspended,
+            format!("no backup is made: {all} suspended"),
+        ));
     }
     together(working.into_iter().map(health).collect())
 }
 
 /// Was the last verified backup of each schedule good? Suspended schedules count too, because their backups still
 /// exist.
-pub fn verified(schedules: &[ScheduleFacts]) -> Option<Verdict> {
-    together(schedules.iter().filter_map(proof).collect())
+pub fn verified(schedules: &[ScheduleFacts]) -> Option<ConditionState> {
+    together(schedules.iter().filter_map(verification).collect())
 }
 
 fn names(schedules: &[ScheduleFacts]) -> Option<String> {
@@ -32,19 +36,19 @@ fn names(schedules: &[ScheduleFacts]) -> Option<String> {
 }
 
 /// The worst verdict, with the messages of all equally bad ones.
-fn together(verdicts: Vec<Verdict>) -> Option<Verdict> {
-    let badness = |verdict: &Verdict| match verdict.status {
-        Truth::False => 2,
-        Truth::Unknown => 1,
-        Truth::True => 0,
+fn together(verdicts: Vec<ConditionState>) -> Option<ConditionState> {
+    let badness = |verdict: &ConditionState| match verdict.status {
+        ConditionStatus::False => 2,
+        ConditionStatus::Unknown => 1,
+        ConditionStatus::True => 0,
     };
     let worst = verdicts.iter().map(badness).max()?;
     let mut worst = verdicts.into_iter().filter(|verdict| badness(verdict) == worst);
     let first = worst.next()?;
-    Some(worst.fold(first, |all, next| Verdict { message: format!("{}; {}", all.message, next.message), ..all }))
+    Some(worst.fold(first, |all, next| ConditionState { message: format!("{}; {}", all.message, next.message), ..all }))
 }
 
-fn health(schedule: &ScheduleFacts) -> Verdict {
+fn health(schedule: &ScheduleFacts) -> ConditionState {
     let ScheduleFacts { name, namespace, last_completed, overdue, healthy, verified, .. } = schedule;
     let said = healthy.as_ref().map(|c| (c.status.as_str(), c.message.as_str()));
     let says = |reason: Reason| healthy.as_ref().is_some_and(|c| c.reason == reason.to_string());
@@ -65,32 +69,36 @@ fn health(schedule: &ScheduleFacts) -> Verdict {
     };
     match (said, overdue) {
         (Some(("False", message)), _) if flaw.is_none() => {
-            Verdict::new(Truth::False, Reason::BackupFailed, format!("{name}: {message}; {last}"))
+            ConditionState::new(ConditionStatus::False, Reason::BackupFailed, format!("{name}: {message}; {last}"))
         }
         (_, Some(due)) => {
             let message = format!(
                 "{name}: the backup that was due at {due} is missing; {last}: see kubectl get mqb -n {namespace}"
             );
-            Verdict::new(Truth::False, Reason::BackupOverdue, message)
+            ConditionState::new(ConditionStatus::False, Reason::BackupOverdue, message)
         }
         // The message says what is wrong with the last backup.
-        (Some(("False", message)), None) => {
-            Verdict::new(Truth::False, flaw.unwrap_or(Reason::BackupFailed), format!("{name}: {message}"))
+        (Some(("False", message)), None) => ConditionState::new(
+            ConditionStatus::False,
+            flaw.unwrap_or(Reason::BackupFailed),
+            format!("{name}: {message}"),
+        ),
+        (Some(("True", _)), None) => {
+            ConditionState::new(ConditionStatus::True, Reason::BackupCompleted, format!("{name}: {last}"))
         }
-        (Some(("True", _)), None) => Verdict::new(Truth::True, Reason::BackupCompleted, format!("{name}: {last}")),
-        _ => Verdict::new(Truth::Unknown, Reason::Pending, format!("{name}: {last}")),
+        _ => ConditionState::new(ConditionStatus::Unknown, Reason::Pending, format!("{name}: {last}")),
     }
 }
 
-fn proof(schedule: &ScheduleFacts) -> Option<Verdict> {
+fn verification(schedule: &ScheduleFacts) -> Option<ConditionState> {
     let said = schedule.verified.as_ref()?;
     let (status, reason) = match said.status.as_str() {
-        "True" => (Truth::True, Reason::Verified),
-        "False" if said.reason == Reason::BackupDamaged.to_string() => (Truth::False, Reason::BackupDamaged),
-        "False" => (Truth::False, Reason::VerificationFailed),
-        _ => (Truth::Unknown, Reason::Pending),
+        "True" => (ConditionStatus::True, Reason::Verified),
+        "False" if said.reason == Reason::BackupDamaged.to_string() => (ConditionStatus::False, Reason::BackupDamaged),
+        "False" => (ConditionStatus::False, Reason::VerificationFailed),
+        _ => (ConditionStatus::Unknown, Reason::Pending),
     };
-    Some(Verdict::new(status, reason, format!("{}: {}", schedule.name, said.message)))
+    Some(ConditionState::new(status, reason, format!("{}: {}", schedule.name, said.message)))
 }
 
 #[cfg(test)]
@@ -127,16 +135,25 @@ mod tests {
         let off = || ScheduleFacts { suspended: true, ..late() };
         let table = [
             (vec![], None),
-            (vec![schedule("a"), schedule("b")], Some((Truth::True, Reason::BackupCompleted, "b: the last good"))),
-            (vec![schedule("a"), new()], Some((Truth::Unknown, Reason::Pending, "new: there is no good backup yet"))),
+            (
+                vec![schedule("a"), schedule("b")],
+                Some((ConditionStatus::True, Reason::BackupCompleted, "b: the last good")),
+            ),
+            (
+                vec![schedule("a"), new()],
+                Some((ConditionStatus::Unknown, Reason::Pending, "new: there is no good backup yet")),
+            ),
             (
                 vec![schedule("a"), late(), new()],
-                Some((Truth::False, Reason::BackupOverdue, "late: the backup that was due")),
+                Some((ConditionStatus::False, Reason::BackupOverdue, "late: the backup that was due")),
             ),
-            (vec![failed(), schedule("a")], Some((Truth::False, Reason::BackupFailed, "failed-1 of 2026"))),
-            (vec![schedule("a"), off()], Some((Truth::True, Reason::BackupCompleted, "a: the last good"))),
-            (vec![partial(), schedule("a")], Some((Truth::False, Reason::BackupPartial, "partial: so it is"))),
-            (vec![off()], Some((Truth::Unknown, Reason::Suspended, "late is suspended"))),
+            (vec![failed(), schedule("a")], Some((ConditionStatus::False, Reason::BackupFailed, "failed-1 of 2026"))),
+            (vec![schedule("a"), off()], Some((ConditionStatus::True, Reason::BackupCompleted, "a: the last good"))),
+            (
+                vec![partial(), schedule("a")],
+                Some((ConditionStatus::False, Reason::BackupPartial, "partial: so it is")),
+            ),
+            (vec![off()], Some((ConditionStatus::Unknown, Reason::Suspended, "late is suspended"))),
         ];
         for (row, (schedules, expected)) in table.into_iter().enumerate() {
             let found = healthy(&schedules);
@@ -167,12 +184,12 @@ mod tests {
             |name: &str, status: &str, reason: &str| ScheduleFacts { verified: said(status, reason), ..schedule(name) };
         assert_eq!(verified(&[schedule("a")]), None, "nothing is to be proven");
         let good = verified(&[schedule("a"), proven("b", "True", "Verified")]).expect("a verdict");
-        assert_eq!((good.status, good.reason), (Truth::True, Reason::Verified));
+        assert_eq!((good.status, good.reason), (ConditionStatus::True, Reason::Verified));
         let bad = [proven("b", "True", "Verified"), proven("c", "False", "BackupDamaged")];
         let bad = verified(&bad).expect("a verdict");
         assert_eq!(
             (bad.status, bad.reason, bad.message.as_str()),
-            (Truth::False, Reason::BackupDamaged, "c: so it is")
+            (ConditionStatus::False, Reason::BackupDamaged, "c: so it is")
         );
     }
 }

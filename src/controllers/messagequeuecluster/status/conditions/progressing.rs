@@ -1,30 +1,30 @@
 //! What the operator is changing, or what it waits for.
 
 use super::{
-    super::super::plan::BootstrapGuard, Picture, awaited, beginning, catching_up, members_not_ready, resizing,
+    super::super::plan::BootstrapGuard, ConditionInputs, awaited, beginning, catching_up, members_not_ready, resizing,
     standing_by, still_running, unready, updating,
 };
 use crate::{
     api::v1alpha1::Reason,
     broker_admin::{Health, MemberState},
-    reconciler::conditions::{Truth, Verdict},
+    reconciler::conditions::{ConditionState, ConditionStatus},
 };
 
 /// Is the operator changing something?
-pub fn progressing(p: &Picture<'_>) -> Verdict {
-    match under_way(p) {
-        Some((reason, message)) => Verdict::new(Truth::True, reason, message),
+pub fn progressing(p: &ConditionInputs<'_>) -> ConditionState {
+    match in_progress(p) {
+        Some((reason, message)) => ConditionState::new(ConditionStatus::True, reason, message),
         None => idle(p),
     }
 }
 
 /// The operator changes nothing. Says why, if the cluster is paused or members are not ready.
-fn idle(p: &Picture<'_>) -> Verdict {
+fn idle(p: &ConditionInputs<'_>) -> ConditionState {
     let nothing = "nothing is being changed";
-    let no = |reason, message: String| Verdict::new(Truth::False, reason, message);
+    let no = |reason, message: String| ConditionState::new(ConditionStatus::False, reason, message);
     match p.cluster {
         Some(cluster) if cluster.paused => no(Reason::Idle, format!("{nothing}, since spec.paused is true")),
-        Some(cluster) if p.was_founded && !cluster.hibernate => match unready(p, cluster) {
+        Some(cluster) if p.was_bootstrapped && !cluster.hibernate => match unready(p, cluster) {
             unready if unready.is_empty() => no(Reason::Idle, nothing.into()),
             unready => {
                 let message = members_not_ready(p, cluster, &unready);
@@ -35,7 +35,7 @@ fn idle(p: &Picture<'_>) -> Verdict {
     }
 }
 
-fn under_way(p: &Picture<'_>) -> Option<(Reason, String)> {
+fn in_progress(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     let cluster = p.cluster.filter(|c| !c.paused)?;
     if matches!(p.plan.guard, BootstrapGuard::DataLost(_) | BootstrapGuard::Foreign(_)) {
         return None;
@@ -46,8 +46,8 @@ fn under_way(p: &Picture<'_>) -> Option<(Reason, String)> {
     let absent = |n: &&u32| p.observed.members.get(n).is_none_or(|m| m.stateful_set.is_none());
     let new: Vec<String> = cluster.members.iter().filter(absent).map(|n| cluster.names.pod(*n)).collect();
     match &p.plan.guard {
-        BootstrapGuard::Wait(what) if !p.was_founded => return Some((Reason::CreatingMembers, what.clone())),
-        BootstrapGuard::Record { .. } | BootstrapGuard::Found { .. } => return Some(beginning(p)),
+        BootstrapGuard::Wait(what) if !p.was_bootstrapped => return Some((Reason::CreatingMembers, what.clone())),
+        BootstrapGuard::Record { .. } | BootstrapGuard::Bootstrap { .. } => return Some(beginning(p)),
         _ if !new.is_empty() => return Some((Reason::Scaling, format!("adding {}", new.join(", ")))),
         BootstrapGuard::Standby => return standing_by(p, cluster),
         _ => {}

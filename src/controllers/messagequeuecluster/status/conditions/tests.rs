@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::MessageQueueCluster,
-    broker_admin::{AdminError, Alarm, GroupCounts, Health, ZoneFault},
+    broker_admin::{AdminError, Alarm, Health, RaftGroupCounts, ZoneFault},
     reconciler::Settings,
 };
 
@@ -28,10 +28,10 @@ struct Scene {
     failure_lasts: bool,
     held: Vec<Blocker>,
     user_is_set: bool,
-    was_founded: bool,
+    was_bootstrapped: bool,
     changed: bool,
     stuck_since: Option<Timestamp>,
-    planned: Planned,
+    planned: PlannedDowntime,
     waking: bool,
     lacking_lasts: bool,
 }
@@ -60,13 +60,13 @@ impl Scene {
                 restore: None,
                 archives: Default::default(),
                 hands_off: false,
-                guard: BootstrapGuard::Founded { cluster_id: "c1".into() },
+                guard: BootstrapGuard::Bootstrapped { cluster_id: "c1".into() },
                 leaf: LeafPlan::Keep { id: "l".into() },
                 write: Default::default(),
                 outdated: Default::default(),
                 live: Default::default(),
                 removal: None,
-                spares_one: true,
+                allows_eviction: true,
                 drain: vec![],
                 serving: Default::default(),
                 unprovided: Default::default(),
@@ -88,10 +88,10 @@ impl Scene {
             failure_lasts: false,
             held: vec![],
             user_is_set: true,
-            was_founded: true,
+            was_bootstrapped: true,
             changed: false,
             stuck_since: None,
-            planned: Planned::new(),
+            planned: PlannedDowntime::new(),
             waking: false,
             lacking_lasts: false,
         }
@@ -102,8 +102,8 @@ impl Scene {
         self
     }
 
-    fn picture(&self) -> Picture<'_> {
-        Picture {
+    fn picture(&self) -> ConditionInputs<'_> {
+        ConditionInputs {
             cluster: self.cluster.as_ref(),
             blockers: &self.blockers,
             observed: &self.observed,
@@ -113,7 +113,7 @@ impl Scene {
             held: &self.held,
             user_is_set: self.user_is_set,
             definitions: None,
-            was_founded: self.was_founded,
+            was_bootstrapped: self.was_bootstrapped,
             changed: self.changed,
             template_failure: None,
             stuck_since: self.stuck_since,
@@ -159,7 +159,7 @@ fn member(number: u32) -> MemberFacts {
             ready: true,
             quorum: true,
             zone_fault_tolerant: true,
-            groups: GroupCounts { total: 3, ..GroupCounts::default() },
+            groups: RaftGroupCounts { total: 3, ..RaftGroupCounts::default() },
             ..Health::default()
         })),
         ..MemberFacts::default()
@@ -167,7 +167,7 @@ fn member(number: u32) -> MemberFacts {
 }
 
 fn starting(scene: &mut Scene) {
-    scene.was_founded = false;
+    scene.was_bootstrapped = false;
     scene.user_is_set = false;
     scene.plan.guard = BootstrapGuard::Wait("waiting for demo-0-0 to respond".into());
     for n in 0..3 {
@@ -229,11 +229,11 @@ fn blocker(reason: Reason) -> Blocker {
     Blocker { reason, message: format!("{reason} in words") }
 }
 
-type Expected = (Truth, Reason);
+type Expected = (ConditionStatus, Reason);
 
 #[test]
 fn ready_gives_the_most_important_reason() {
-    use Truth::{False, True};
+    use ConditionStatus::{False, True};
     let table: Vec<(&str, Scene, Expected)> = vec![
         ("healthy", Scene::healthy(), (True, Reason::AllMembersReady)),
         ("starting", Scene::healthy().with(starting), (False, Reason::WaitingForMembers)),
@@ -256,7 +256,7 @@ fn ready_gives_the_most_important_reason() {
             "founding",
             Scene::healthy()
                 .with(starting)
-                .with(|s| s.plan.guard = BootstrapGuard::Found { cluster_id: "c".into(), member: 0 }),
+                .with(|s| s.plan.guard = BootstrapGuard::Bootstrap { cluster_id: "c".into(), member: 0 }),
             (False, Reason::Bootstrapping),
         ),
         ("one member down", Scene::healthy().with(|s| s.silence(1)), (False, Reason::MembersNotReady)),
@@ -355,7 +355,7 @@ fn ready_gives_the_most_important_reason() {
 
 #[test]
 fn available_needs_a_majority_and_a_ready_pod() {
-    use Truth::{False, True, Unknown};
+    use ConditionStatus::{False, True, Unknown};
     let table: Vec<(&str, Scene, Expected)> = vec![
         ("healthy", Scene::healthy(), (True, Reason::Quorum)),
         ("one member down", Scene::healthy().with(|s| s.silence(1)), (True, Reason::Quorum)),
@@ -390,7 +390,7 @@ fn available_needs_a_majority_and_a_ready_pod() {
 
 #[test]
 fn degraded_is_true_when_the_cluster_needs_attention() {
-    use Truth::{False, True};
+    use ConditionStatus::{False, True};
     let table: Vec<(&str, Scene, Expected)> = vec![
         ("healthy", Scene::healthy(), (False, Reason::Healthy)),
         ("new", Scene::healthy().with(starting), (False, Reason::Healthy)),
@@ -453,7 +453,7 @@ fn degraded_is_true_when_the_cluster_needs_attention() {
             "being founded",
             Scene::healthy()
                 .with(starting)
-                .with(|s| s.plan.guard = BootstrapGuard::Found { cluster_id: "c".into(), member: 0 }),
+                .with(|s| s.plan.guard = BootstrapGuard::Bootstrap { cluster_id: "c".into(), member: 0 }),
             (False, Reason::Healthy),
         ),
         ("rolling as planned", Scene::healthy().with(|s| s.plan.outdated = [1].into()), (False, Reason::Healthy)),
@@ -474,7 +474,7 @@ fn degraded_is_true_when_the_cluster_needs_attention() {
 
 #[test]
 fn progressing_names_the_operators_current_work() {
-    use Truth::{False, True};
+    use ConditionStatus::{False, True};
     let table: Vec<(&str, Scene, Expected)> = vec![
         ("healthy", Scene::healthy(), (False, Reason::Idle)),
         ("new", Scene::healthy().with(starting), (True, Reason::CreatingMembers)),
@@ -507,7 +507,7 @@ fn progressing_names_the_operators_current_work() {
 
 #[test]
 fn zone_fault_tolerance_needs_three_zones_and_every_brokers_answer() {
-    use Truth::{False, True, Unknown};
+    use ConditionStatus::{False, True, Unknown};
     let table: Vec<(&str, Scene, Expected)> = vec![
         ("healthy", Scene::healthy(), (True, Reason::EveryQueueSpansZones)),
         ("two members", Scene::of(json!({"members": 2})), (False, Reason::TooFewMembers)),
@@ -549,7 +549,7 @@ fn reconciling_and_stalled_are_never_both_present() {
     assert_eq!(present(&invalid), (None, Some(Reason::InvalidSpec)));
     let serving = Scene::healthy().with(|s| s.blockers = vec![blocker(Reason::InvalidSpec)]);
     assert_eq!(present(&serving), (None, Some(Reason::InvalidSpec)));
-    assert_eq!(available(&serving.picture()).status, Truth::True);
+    assert_eq!(available(&serving.picture()).status, ConditionStatus::True);
     assert_eq!(present(&alarmed(true, true, false)), (None, None), "the spec is in effect");
 }
 
@@ -558,9 +558,9 @@ fn kstatus(scene: &Scene) -> &'static str {
     let conditions = all(&scene.picture());
     let status = |wanted| conditions.iter().find(|(type_, _)| *type_ == wanted).map(|(_, verdict)| verdict.status);
     match (status(ConditionType::Reconciling), status(ConditionType::Stalled), status(ConditionType::Ready)) {
-        (Some(Truth::True), ..) => "InProgress",
-        (_, Some(Truth::True), _) => "Failed",
-        (.., Some(Truth::True)) => "Current",
+        (Some(ConditionStatus::True), ..) => "InProgress",
+        (_, Some(ConditionStatus::True), _) => "Failed",
+        (.., Some(ConditionStatus::True)) => "Current",
         _ => "InProgress",
     }
 }
@@ -592,7 +592,7 @@ fn kstatus_reports_failed_only_for_lasting_problems() {
     }
     let message = stalled(&stuck().picture()).expect("Stalled").message;
     assert!(message.contains("1970-01-01T00:00:00Z") && message.contains("demo-1-0"), "{message}");
-    assert_eq!(degraded(&stuck().picture()).status, Truth::True);
+    assert_eq!(degraded(&stuck().picture()).status, ConditionStatus::True);
 }
 
 #[test]
@@ -630,7 +630,7 @@ fn only_refused_volume_growth_makes_the_cluster_degraded() {
     let scene = growing(Reason::Scaling);
     assert_eq!(
         (progressing(&scene.picture()).reason, degraded(&scene.picture()).status),
-        (Reason::Scaling, Truth::False)
+        (Reason::Scaling, ConditionStatus::False)
     );
     assert_eq!((ready(&scene.picture()).reason, kstatus(&scene)), (Reason::Scaling, "InProgress"));
     let scene = growing(Reason::StorageGrowthRefused);
@@ -722,7 +722,7 @@ fn a_member_on_a_silent_node_is_reported_with_what_comes_next() {
 #[test]
 fn a_running_cluster_with_a_new_volume_is_not_called_bootstrapping() {
     let mut scene = Scene::of(json!({}));
-    scene.plan.guard = BootstrapGuard::Record { cluster_id: "id".into(), founder: None, adopted: false };
+    scene.plan.guard = BootstrapGuard::Record { cluster_id: "id".into(), bootstrap_member: None, adopted: false };
     assert_eq!(ready(&scene.picture()).reason, Reason::JoiningMembers);
 }
 

@@ -58,7 +58,7 @@ pub(super) async fn whole(kubernetes: &Kubernetes) -> Result<()> {
     refused(kubernetes, &["support", "absent"], "found nothing of the cluster 'absent'").await
 }
 
-pub(super) async fn with_few_rights(kubernetes: &Kubernetes) -> Result<()> {
+pub(super) async fn with_few_permissions(kubernetes: &Kubernetes) -> Result<()> {
     let role = ["create", "role", GUARDED, "--verb=get,list", "--resource=pods,pods/log"];
     kubernetes.kubectl(&role).await?;
     kubernetes.kubectl(&["create", "rolebinding", GUARDED, "--role", GUARDED, "--user=reader"]).await?;

@@ -8,12 +8,12 @@ use holdfast_queue::queue::QueueReply;
 use holdfast_queue::queue::mqtt::{self as stored, PacketId as Stored};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::mqtt::{ExchangeId, Mark, MqttReply, Opening, PacketId};
-use holdfast_session::{QueuePosition, Reply, dialect};
+use holdfast_session::{QueuePosition, Reply, adapter};
 
-use crate::waiting::MqttThen;
+use crate::command_waiters::MqttContinuation;
 
-pub(super) fn stored_message(message: &dialect::Message) -> Message {
-    let dialect::Message { exchange, routing_key, properties, body } = message.clone();
+pub(super) fn stored_message(message: &adapter::Message) -> Message {
+    let adapter::Message { exchange, routing_key, properties, body } = message.clone();
     Message {
         exchange: exchange.into_bytes(),
         routing_key: routing_key.into_bytes(),
@@ -24,19 +24,19 @@ pub(super) fn stored_message(message: &dialect::Message) -> Message {
 
 pub(super) fn session_message(
     Message { exchange, routing_key, properties, body }: Message,
-) -> Option<dialect::Message> {
+) -> Option<adapter::Message> {
     let (exchange, routing_key) = (ShortStr::new(exchange).ok()?, ShortStr::new(routing_key).ok()?);
-    Some(dialect::Message { exchange, routing_key, properties: Properties::parse(properties).ok()?, body })
+    Some(adapter::Message { exchange, routing_key, properties: Properties::parse(properties).ok()?, body })
 }
 
-fn stored_exchange(ExchangeId { run, number }: ExchangeId) -> stored::ExchangeId {
-    stored::ExchangeId { run, number }
+fn stored_exchange(ExchangeId { run, number }: ExchangeId) -> stored::Qos2ExchangeId {
+    stored::Qos2ExchangeId { run, number }
 }
 
 /// `None` while some members may not know marks.
-pub(in crate::clients) fn stored_mark(mark: &Mark, meta: &MetaMachine) -> Option<Box<stored::Mark>> {
+pub(in crate::clients) fn stored_mark(mark: &Mark, meta: &MetaMachine) -> Option<Box<stored::Qos2Mark>> {
     let Mark { session, exchange, done_below } = *mark;
-    let mark = stored::Mark { session: QueueId(session), exchange: stored_exchange(exchange), done_below };
+    let mark = stored::Qos2Mark { session: QueueId(session), exchange: stored_exchange(exchange), done_below };
     (meta.version() >= MachineVersion::MQTT_EXACTLY_ONCE).then(|| mark.into())
 }
 
@@ -75,14 +75,14 @@ fn session_step(step: Stored) -> PacketId {
     }
 }
 
-/// `content` is a page of retained messages, as `leaders/retained.rs` packs it.
-pub(super) fn reply_of(then: MqttThen, reply: QueueReply, content: Option<Message>) -> Reply {
+/// `content` is a page of retained messages, as `leaders/mqtt_retained.rs` packs it.
+pub(super) fn reply_of(then: MqttContinuation, reply: QueueReply, content: Option<Message>) -> Reply {
     Reply::Mqtt(match (then, reply, content) {
-        (MqttThen::Store, QueueReply::Taken, _) => MqttReply::Stored,
-        (MqttThen::Resume(storage), QueueReply::PacketIds { open }, _) => {
+        (MqttContinuation::Store, QueueReply::Taken, _) => MqttReply::Stored,
+        (MqttContinuation::Resume(storage), QueueReply::PacketIds { open }, _) => {
             MqttReply::Resumed(storage, open.into_iter().map(session_step).collect())
         }
-        (MqttThen::Find, QueueReply::Retained { .. }, Some(page)) => MqttReply::Retained {
+        (MqttContinuation::Find, QueueReply::Retained { .. }, Some(page)) => MqttReply::Retained {
             messages: Vec::<Message>::from_bytes(&page.body)
                 .into_iter()
                 .flatten()

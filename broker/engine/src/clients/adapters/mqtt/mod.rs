@@ -2,27 +2,27 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `claims` | client ids, and the permissions to take one |
-//! | `rehearsals` | what the HTTP back end must decide before a call |
+//! | `client_id_claims` | client ids, and the permissions to take one |
+//! | `preflight` | what the HTTP back end must decide before a call |
 //! | `conversions` | between the session's types and those of the machines |
-//! | `absences` | the wills and the expiry of sessions, on the leader of the metadata |
-//! | `retaining` | batches of retained messages |
-//! | `searches` | retained messages on their way to subscribers |
-//! | `backlogs` | clean sessions whose clients fall behind |
-//! | `offline` | absent sessions that keep no QoS 0 |
-//! | `memory` | the limits for retained topics and the state of QoS 2 |
-//! | `census` | the number of connected clients |
+//! | `session_expiry` | the wills and the expiry of sessions, on the leader of the metadata |
+//! | `retained_writes` | batches of retained messages |
+//! | `retained_read_budget` | retained messages on their way to subscribers |
+//! | `slow_subscribers` | clean sessions whose clients fall behind |
+//! | `offline_qos0` | absent sessions that keep no QoS 0 |
+//! | `memory_limits` | the limits for retained topics and the state of QoS 2 |
+//! | `client_counts` | the number of connected clients |
 
-mod absences;
-mod backlogs;
-mod census;
-mod claims;
+mod client_counts;
+mod client_id_claims;
 mod conversions;
-pub(crate) mod memory;
-pub(in crate::clients) mod offline;
-mod rehearsals;
-mod retaining;
-mod searches;
+pub(crate) mod memory_limits;
+pub(in crate::clients) mod offline_qos0;
+mod preflight;
+mod retained_read_budget;
+mod retained_writes;
+mod session_expiry;
+mod slow_subscribers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,58 +30,58 @@ use std::sync::Arc;
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{Incarnation, QueueId, SessionId};
-use holdfast_queue::meta::mqtt::RETAINED_QUEUE;
+use holdfast_queue::meta::mqtt_sessions::RETAINED_QUEUE;
 use holdfast_queue::meta::{MetaCommand, MetaMachine};
 use holdfast_queue::queue::mqtt::{MqttRequest, Search};
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_queue::time::Instant;
-use holdfast_session::mqtt::{Facts, MqttCall, MqttReply, Storage};
+use holdfast_session::mqtt::{MqttCall, MqttReply, Storage, SysValues};
 use holdfast_session::{Refusal, Reply};
 
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::connections::ClientChannel;
-use crate::clients::connections::sessions::Client;
+use crate::clients::connections::session_state::Client;
 use crate::clients::consumers::BACKLOG_BYTES;
 use crate::clients::gate::ClientGate;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
-use crate::cluster::full_disks::Destination;
+use crate::cluster::disk_alarm_scope::Destination;
+use crate::command_waiters::{Continuation, MqttContinuation, Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
-use crate::protocol::groups::group_of;
-use crate::seam::ConnId;
-use crate::waiting::{MqttThen, Then, Tracked, TrackedRequest, Waiter};
+use crate::io::ConnId;
+use crate::peer_protocol::raft_group_ids::group_of;
 pub(in crate::clients) use conversions::stored_mark;
 use conversions::{reply_of, stored_steps};
 
 #[derive(Default)]
 pub(crate) struct MqttSessions {
-    claims: BTreeMap<SessionId, claims::Claim>,
+    claims: BTreeMap<SessionId, client_id_claims::ClientIdClaim>,
     /// The connections that have not got their client ids, for lack of permissions.
     withheld: BTreeSet<SessionId>,
     next_look_at_withheld: Instant,
-    retaining: BTreeMap<SessionId, retaining::Results>,
-    searches: searches::Searches,
-    census: census::Census,
-    pub(crate) memory: memory::ReplicaMemory,
+    retaining: BTreeMap<SessionId, retained_writes::RetainResults>,
+    searches: retained_read_budget::RetainedReadBudget,
+    client_counts: client_counts::ClientCounts,
+    pub(crate) memory: memory_limits::ReplicaMemory,
     /// Calls that are made again at the next tick.
     deferred: Vec<(ClientChannel, MqttCall)>,
-    pub(in crate::clients) absences: absences::Absences,
+    pub(in crate::clients) absences: session_expiry::SessionExpiryScan,
 }
 
 /// What a call needs next.
-enum Next {
+enum NextStep {
     Reply(MqttReply),
     Metadata(Box<MetaCommand>),
-    Queue(QueueId, Vec<Order>),
+    Queue(QueueId, Vec<QueueCall>),
     Wait,
 }
 
 /// A request to a queue.
-struct Order {
+struct QueueCall {
     command: QueueCommand,
     bytes: usize,
     copies: u8,
-    then: MqttThen,
+    then: MqttContinuation,
 }
 
 fn queue_is_gone() -> Refusal {
@@ -95,9 +95,9 @@ fn must_read_first(client: &Client, connections: &Connections) -> bool {
     unread >= BACKLOG_BYTES || (!has_live_messages && connections.charges.has_too_much_output(&client.endpoint))
 }
 
-fn declare_retained(client: &Client, cluster: &Cluster) -> Next {
-    Next::Metadata(Box::new(MetaCommand::DeclareQueueElsewhere {
-        silent: cluster.roster().silent_members(),
+fn declare_retained(client: &Client, cluster: &Cluster) -> NextStep {
+    NextStep::Metadata(Box::new(MetaCommand::DeclareQueueElsewhere {
+        silent: cluster.member_view().silent_members(),
         vhost: client.endpoint.vhost.clone(),
         name: RETAINED_QUEUE.to_owned(),
         auto_delete: false,
@@ -123,7 +123,7 @@ impl MqttSessions {
         let ClientChannel { conn, channel } = from;
         let Some(client) = connections.connected.get_mut(&conn).filter(|client| !client.has_ended()) else { return };
         if let MqttCall::Claim(wish) = &call {
-            claims::name_client(Arc::make_mut(&mut client.endpoint.identity), wish.client_id.as_str());
+            client_id_claims::name_client(Arc::make_mut(&mut client.endpoint.identity), wish.client_id.as_str());
         }
         if let MqttCall::Release { keeps_will, expiry_s } = call {
             self.release(client, keeps_will, expiry_s, cluster);
@@ -133,12 +133,11 @@ impl MqttSessions {
         };
         match connections.gate(conn, cluster, cx).and_then(|gate| self.next(&call, gate, connections, cluster, cx)) {
             Err(refusal) => connections.reply(conn, channel, Reply::Failed(refusal), cx),
-            Ok(Next::Reply(reply)) => connections.reply(conn, channel, Reply::Mqtt(reply), cx),
-            Ok(Next::Wait) => self.deferred.push((from, call)),
-            Ok(Next::Metadata(command)) => {
-                cluster.ask_metadata(*command, Waiter::Call { conn, channel, then: Then::MqttAgain(call.into()) })
-            }
-            Ok(Next::Queue(queue, orders)) => {
+            Ok(NextStep::Reply(reply)) => connections.reply(conn, channel, Reply::Mqtt(reply), cx),
+            Ok(NextStep::Wait) => self.deferred.push((from, call)),
+            Ok(NextStep::Metadata(command)) => cluster
+                .ask_metadata(*command, Waiter::Call { conn, channel, then: Continuation::MqttAgain(call.into()) }),
+            Ok(NextStep::Queue(queue, orders)) => {
                 // The subscribers' queues may be on other disks than the retained messages.
                 if matches!(call, MqttCall::Retain(_)) && cluster.full_disks().block(Destination::Queue(queue)) {
                     connections.block_publisher(conn, [Destination::Queue(queue)], cluster);
@@ -146,11 +145,11 @@ impl MqttSessions {
                 let (Some(group), Some(open)) = (group_of(meta, queue), connections.channel_mut(conn, channel)) else {
                     return;
                 };
-                for Order { command, bytes, copies, then } in orders {
+                for QueueCall { command, bytes, copies, then } in orders {
                     // As for a settlement, the reply waits until the command is on enough disks.
                     let awaited = TrackedRequest {
                         tracked: Tracked::Settle { conn, channel, number: open.settles.begin(1) },
-                        waiter: Waiter::Call { conn, channel, then: Then::Mqtt(then) },
+                        waiter: Waiter::Call { conn, channel, then: Continuation::Mqtt(then) },
                     };
                     commands.track_request(group, command, OVERHEAD_BYTES + bytes, awaited, copies, cluster);
                 }
@@ -161,18 +160,18 @@ impl MqttSessions {
     pub(in crate::clients) fn answered(
         &mut self,
         ClientChannel { conn, channel }: ClientChannel,
-        then: MqttThen,
+        then: MqttContinuation,
         reply: QueueReply,
         content: Option<Message>,
         connections: &mut Connections,
         cx: &Cx,
     ) {
-        if matches!(then, MqttThen::Find) {
+        if matches!(then, MqttContinuation::Find) {
             self.searches.end(conn);
         }
         let Some(client) = connections.connected.get(&conn).filter(|client| !client.has_ended()) else { return };
         let reply = match then {
-            MqttThen::Retain { position, count } => {
+            MqttContinuation::Retain { position, count } => {
                 self.retaining.entry(client.id).or_default().add(position, count, &reply)
             }
             _ => Some(reply_of(then, reply, content)),
@@ -189,15 +188,18 @@ impl MqttSessions {
         connections: &Connections,
         cluster: &Cluster,
         cx: &Cx,
-    ) -> Result<Next, Refusal> {
+    ) -> Result<NextStep, Refusal> {
         let ClientGate { client, meta, .. } = gate;
         let (holder, retained) = (client.id, meta.retained_queue(&client.endpoint.vhost));
         let ask = |queue, request, bytes, then| {
-            Next::Queue(queue, vec![Order { command: QueueCommand::Mqtt { queue, request }, bytes, copies: 0, then }])
+            NextStep::Queue(
+                queue,
+                vec![QueueCall { command: QueueCommand::Mqtt { queue, request }, bytes, copies: 0, then }],
+            )
         };
         Ok(match call {
             MqttCall::Claim(wish) => self.claim(wish, gate, cluster, cx)?,
-            MqttCall::Release { .. } => Next::Reply(MqttReply::Done),
+            MqttCall::Release { .. } => NextStep::Reply(MqttReply::Done),
             MqttCall::Resume => {
                 self.check_holder(gate)?;
                 let queue = self.admit_resume(gate)?;
@@ -206,25 +208,25 @@ impl MqttSessions {
                 let is_restored_in_place =
                     meta.queue(queue).is_some_and(|it| meta.restoring(&it.vhost, &it.name).is_some());
                 let storage = Storage { queue: queue.0, incarnation: counter, nonce, is_restored_in_place };
-                ask(queue, self.request_to_resume(holder, meta), 0, MqttThen::Resume(storage))
+                ask(queue, self.request_to_resume(holder, meta), 0, MqttContinuation::Resume(storage))
             }
             MqttCall::Store(steps) => {
                 self.check_change(gate)?;
                 let request = MqttRequest::Store { holder, steps: stored_steps(steps, meta) };
                 let queue = self.session_queue(gate)?;
                 self.memory.admit_steps(queue, steps, cluster, cx)?;
-                ask(queue, request, size_of_val(&steps[..]), MqttThen::Store)
+                ask(queue, request, size_of_val(&steps[..]), MqttContinuation::Store)
             }
             MqttCall::Retain(batch) => self.retain(batch, gate, cluster, cx)?,
             MqttCall::Unsubscribe { queue } => self.unsubscribe(queue.as_str(), gate),
-            MqttCall::Facts => Next::Reply(MqttReply::Facts(Facts {
+            MqttCall::SysValues => NextStep::Reply(MqttReply::SysValues(SysValues {
                 uptime_s: cx.now.since(cx.started).as_secs(),
-                clients: self.census.connected(&client.endpoint.vhost, meta, cx.now),
+                clients: self.client_counts.connected(&client.endpoint.vhost, meta, cx.now),
             })),
             // The subscription's binding has just passed the permission check.
             MqttCall::FindRetained { pattern, after } => match retained {
-                None => Next::Reply(MqttReply::Retained { messages: Vec::new(), more_after: ShortStr::EMPTY }),
-                Some(_) if must_read_first(client, connections) => Next::Wait,
+                None => NextStep::Reply(MqttReply::Retained { messages: Vec::new(), more_after: ShortStr::EMPTY }),
+                Some(_) if must_read_first(client, connections) => NextStep::Wait,
                 Some(queue) => {
                     let search = Box::new(Search {
                         queue,
@@ -232,8 +234,8 @@ impl MqttSessions {
                         after: after.as_str().to_owned(),
                     });
                     match self.searches.begin(ConnId(holder.conn), gate.vhost(), &search, cluster, cx) {
-                        true => ask(queue, MqttRequest::Find { search }, 0, MqttThen::Find),
-                        false => Next::Wait,
+                        true => ask(queue, MqttRequest::Find { search }, 0, MqttContinuation::Find),
+                        false => NextStep::Wait,
                     }
                 }
             },

@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::migrate::queues::by_name;
+use crate::migrate::queue_info::by_name;
 use Section::{Differs, Same, Undrained, Unsupported};
 
 fn merged(mut object: Json, more: &Json) -> Json {
@@ -14,17 +14,22 @@ fn queue(more: &Json) -> Json {
 }
 
 /// A cluster whose user `admin` may read the queues that begin with `q`.
-fn survey(definitions: Json) -> Survey {
+fn survey(definitions: Json) -> ClusterInventory {
     let base = json!({
         "vhosts": [{ "name": "/" }], "users": [{ "name": "admin", "password_hash": "x" }],
         "permissions": [{ "vhost": "/", "user": "admin", "read": "^q" }],
     });
     let definitions = merged(base, &definitions);
-    Survey { user: "admin".into(), queues: by_name(&definitions["queues"]), definitions, ..Survey::default() }
+    ClusterInventory {
+        user: "admin".into(),
+        queues: by_name(&definitions["queues"]),
+        definitions,
+        ..ClusterInventory::default()
+    }
 }
 
-fn report(survey: &Survey, rehearsed: &Rehearsed) -> (Report, Vec<Source>) {
-    of(survey, &Selection::of(survey), rehearsed, None, false)
+fn report(survey: &ClusterInventory, preflighted: &DryRunOutcome) -> (Report, Vec<Source>) {
+    of(survey, &Selection::of(survey), preflighted, None, false)
 }
 
 /// Checks that `name` is in the report once, in this section and with these words.
@@ -73,22 +78,23 @@ fn each_queue_is_named_with_what_the_move_does_to_it() {
         (policy(json!({})), policy(dead_letters), Differs, "skips", "q (policy p: dead-letter-exchange)"),
     ];
     for (old, new, section, words, name) in cases {
-        let rehearsed = Rehearsed { queues: by_name(&json!([merged(queue(&old), &new)])), ..Rehearsed::default() };
-        let (report, sources) = report(&survey(json!({ "queues": [queue(&old)] })), &rehearsed);
+        let preflighted =
+            DryRunOutcome { queues: by_name(&json!([merged(queue(&old), &new)])), ..DryRunOutcome::default() };
+        let (report, sources) = report(&survey(json!({ "queues": [queue(&old)] })), &preflighted);
         assert_says(&report, section, words, name);
-        assert_eq!(sources[0].obstacle.is_some(), section == Undrained, "{old}");
+        assert_eq!(sources[0].blocker.is_some(), section == Undrained, "{old}");
     }
 }
 
 #[test]
 fn the_shovels_of_an_earlier_run_are_no_old_consumers() {
     let consumer = |tag| json!({ "queue": { "vhost": "/", "name": "q" }, "consumer_tag": tag });
-    let survey = Survey {
+    let survey = ClusterInventory {
         consumers: json!([consumer("app"), consumer(shovels::CONSUMER)]),
         ..survey(json!({ "queues": [queue(&json!({}))] }))
     };
-    let rehearsed = Rehearsed { queues: survey.queues.clone(), ..Rehearsed::default() };
-    assert_says(&report(&survey, &rehearsed).0, Differs, "still read", "q (1 consumer)");
+    let preflighted = DryRunOutcome { queues: survey.queues.clone(), ..DryRunOutcome::default() };
+    assert_says(&report(&survey, &preflighted).0, Differs, "still read", "q (1 consumer)");
 }
 
 #[test]
@@ -104,7 +110,7 @@ fn definitions_are_named_with_their_fate() {
     let refused = [("history", "unknown type"), ("old", "inequivalent")];
     let refused = refused.map(|(name, why)| (Name::in_vhost("exchanges", "/", name), why.to_owned())).into();
     let warnings = json!([{ "vhost": "/", "component": "shovel", "name": "odd", "reason": "it cannot run" }]);
-    let (report, _) = report(&survey, &Rehearsed { refused, warnings, ..Rehearsed::default() });
+    let (report, _) = report(&survey, &DryRunOutcome { refused, warnings, ..DryRunOutcome::default() });
     let expected = [
         (Same, "", "app"),
         (Differs, "without a password", "robot"),
@@ -128,7 +134,7 @@ fn plugins_protocols_and_back_ends_are_named() {
     let connection = |user, protocol| json!({ "vhost": "/", "user": user, "protocol": protocol });
     let listeners =
         ["amqp/ssl", "https", "http/prometheus", "http/web-mqtt", "stream"].map(|it| json!({ "protocol": it }));
-    let survey = Survey {
+    let survey = ClusterInventory {
         nodes: json!([{ "enabled_plugins": plugins }, {}, { "enabled_plugins": providers }]),
         overview: json!({ "listeners": listeners }),
         connections: json!([
@@ -140,7 +146,7 @@ fn plugins_protocols_and_back_ends_are_named() {
         shovels: json!([{ "name": "fixed", "type": "static" }, { "name": "loose", "type": "dynamic" }]),
         ..survey(json!({ "permissions": [] }))
     };
-    let (report, _) = report(&survey, &Rehearsed::default());
+    let (report, _) = report(&survey, &DryRunOutcome::default());
     let found: Vec<_> = report.findings(Unsupported).map(|(why, name)| (&why[..6], name)).collect();
     let expected = [
         ("Authen", "rabbitmq_auth_backend_amqp"),
@@ -177,9 +183,9 @@ fn only_a_direct_binding_by_name_leaves_the_name_as_the_only_key() {
 fn a_foreseen_loss_can_be_accepted() {
     let survey = survey(json!({ "queues": [queue(&json!({}))] }));
     let new = queue(&json!({ "effective_policy_definition": { "message-ttl": 1 } }));
-    let rehearsed = Rehearsed { queues: by_name(&json!([new])), ..Rehearsed::default() };
-    let obstacles = [false, true].map(|accepts| sources(&survey, &rehearsed, "admin", accepts)[0].obstacle);
-    assert_eq!(obstacles, [Some(Obstacle::WouldLose), None]);
+    let preflighted = DryRunOutcome { queues: by_name(&json!([new])), ..DryRunOutcome::default() };
+    let obstacles = [false, true].map(|accepts| sources(&survey, &preflighted, "admin", accepts)[0].blocker);
+    assert_eq!(obstacles, [Some(Blocker::WouldLose), None]);
 }
 
 #[test]
@@ -190,7 +196,7 @@ fn shovels_that_hold_unroutable_messages_are_named() {
         ("c", "src-exchange", "dest-exchange"),
     ];
     let shovel = |(name, from, to): (&str, &str, &str)| json!({ "vhost": "/", "component": "shovel", "name": name, "value": { from: "x", to: "y" } });
-    let (report, _) = report(&survey(json!({ "parameters": ends.map(shovel) })), &Rehearsed::default());
+    let (report, _) = report(&survey(json!({ "parameters": ends.map(shovel) })), &DryRunOutcome::default());
     let holding = report.findings(Differs).filter(|(why, _)| why.contains("on-unroutable"));
     assert_eq!(holding.map(|(_, name)| name).collect::<Vec<_>>(), ["a", "b"]);
 }

@@ -5,15 +5,15 @@
 //! |---|---|
 //! | here | the handle of the admin API |
 //! | `worker` | the thread: takes orders, reads, and founds the cluster |
-//! | `promotion` | what a standby does: follows, and claims the archive |
+//! | `standby_promotion` | what a standby does: follows, and claims the archive |
 //! | `fencing` | the claim that a founder still owes after a forced failover |
-//! | `opener` | opens the source, with calls that the thread can stop waiting for |
-//! | `own_archive` | whether the archive that the new cluster would write can be used |
+//! | `store_timeouts` | opens the source, with calls that the thread can stop waiting for |
+//! | `target_archive_check` | whether the archive that the new cluster would write can be used |
 
 mod fencing;
-mod opener;
-mod own_archive;
-mod promotion;
+mod standby_promotion;
+mod store_timeouts;
+mod target_archive_check;
 mod worker;
 
 use std::sync::atomic::AtomicU64;
@@ -21,68 +21,68 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
-use holdfast_admin::{Profiles, SourceOrder, SourceProgress, SourceStage, SourceTrouble, Until};
+use holdfast_admin::{Profiles, SourceOrder, SourceProblem, SourceProgress, SourceStage, Until};
 use holdfast_engine::admin::{AdminError, AdminErrorKind};
 use tokio::sync::oneshot;
 
-use super::profile;
-use crate::backup::from_archive::begin_anew;
-use crate::backup::source_files::{Founding, Orders, Record};
+use super::settings_profile;
+use crate::backup::archive_restore_state::{BootstrapOrder, Orders, Record};
+use crate::backup::restore_from_archive::start_over;
 use crate::clock::wall_ms;
 use crate::config::Config;
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::storage::data_dir::JOURNAL;
-use crate::storage::journal_thread::JournalBrake;
+use crate::storage::journal_thread::JournalPauser;
 use crate::threads::inbox::Inbox;
-pub(crate) use own_archive::OwnArchive;
+pub(crate) use target_archive_check::OwnArchive;
 use worker::Worker;
 
 /// How long a request waits for the thread, which may be busy with its disk.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The parts of the running member that the thread works with.
-pub(crate) struct Surroundings {
+pub(crate) struct SourceContext {
     pub config: Config,
     /// `limits.scrubIntervalSeconds`, which may have changed since the start.
     pub scrub_seconds: Arc<AtomicU64>,
     pub inbox: Inbox,
     pub metrics: Arc<NodeMetrics>,
-    pub brake: JournalBrake,
+    pub pauser: JournalPauser,
     /// Ends this process with the failure's exit code.
     pub end_process: fn(Failure),
 }
 
 pub(crate) enum Request {
     Read(SourceOrder),
-    Apply(Founding),
+    Apply(BootstrapOrder),
     Discard,
 }
 
-type Asked = (Request, oneshot::Sender<Result<(), AdminError>>);
+type PendingRequest = (Request, oneshot::Sender<Result<(), AdminError>>);
 
 /// What the threads and the requests share.
 #[derive(Default)]
 struct Shared {
-    shown: Mutex<Shown>,
+    shown: Mutex<SourceStatus>,
     /// The number of requests that wait for the thread. It stops waiting for its store then.
     waiting: AtomicUsize,
 }
 
 #[derive(Default)]
-struct Shown {
+struct SourceStatus {
     progress: SourceProgress,
-    founding: Option<Founding>,
+    bootstrap: Option<BootstrapOrder>,
     /// What is wrong with the archive that a standby would write.
     own_archive: Option<String>,
 }
 
 impl Shared {
-    fn shown(&self) -> MutexGuard<'_, Shown> {
+    fn shown(&self) -> MutexGuard<'_, SourceStatus> {
         self.shown.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn is_asked(&self) -> bool {
+    fn has_requests(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
@@ -98,7 +98,7 @@ impl Shared {
             progress.lag_ms = progress.point.map_or(0, |point| wall_ms().saturating_sub(point.time_ms));
             // A promotion does not wait for that archive.
             if let (None, None, Some(why)) = (progress.trouble, progress.promotion, &shown.own_archive) {
-                (progress.trouble, progress.message) = (Some(SourceTrouble::OwnArchiveUnusable), Some(why.clone()));
+                (progress.trouble, progress.message) = (Some(SourceProblem::OwnArchiveUnusable), Some(why.clone()));
             }
         }
         progress
@@ -109,7 +109,7 @@ impl Shared {
 pub struct Source {
     shared: Arc<Shared>,
     /// `None` if the member had a cluster at its start, or nothing to read.
-    requests: Option<mpsc::Sender<Asked>>,
+    requests: Option<mpsc::Sender<PendingRequest>>,
     config: Arc<Config>,
     metrics: Arc<NodeMetrics>,
     pub(crate) own_archive: Option<Arc<OwnArchive>>,
@@ -121,7 +121,7 @@ pub struct Source {
 
 impl Source {
     /// Goes on with what an earlier process has begun. Also returns the first [`holdfast_engine::Input::JoinsOnly`].
-    pub(crate) fn start(around: Surroundings, is_blank: bool) -> Result<(Source, Option<Vec<String>>), Failure> {
+    pub(crate) fn start(around: SourceContext, is_blank: bool) -> Result<(Source, Option<Vec<String>>), Failure> {
         let (config, shared) = (&around.config, Arc::new(Shared::default()));
         let mut source = Source {
             shared: shared.clone(),
@@ -132,24 +132,24 @@ impl Source {
             cluster_id: config.cluster_id.clone(),
             address: config.advertise.peer.clone(),
         };
-        if let Some(own) = config.archive.clone().map(super::opener::Opener::for_parts) {
+        if let Some(own) = config.archive.clone().map(super::lazy_open::Opener::for_parts) {
             let (config, metrics) = (source.config.clone(), source.metrics.clone());
-            spawn("profile", move || profile::keep_published(&config, own, &metrics))?;
+            spawn("profile", move || settings_profile::keep_published(&config, own, &metrics))?;
         }
         if !is_blank {
             let journal = config.data_dir.join(JOURNAL);
             if let Some(record) = Record::load(&journal)? {
                 shared.shown().progress = record.progress.clone();
                 if record.progress.unfenced {
-                    let opener = opener::Opener::new(config.source.clone(), shared.clone());
-                    spawn("source-claim", move || fencing::keep_claiming(record, &journal, opener, &shared))?;
+                    let opener = store_timeouts::Opener::new(config.source.clone(), shared.clone());
+                    spawn("source-claim", move || fencing::retry_fencing(record, &journal, opener, &shared))?;
                 }
             }
             return Ok((source, None));
         }
         let mut orders = Orders::load(&config.data_dir)?;
         if orders.is_none() {
-            begin_anew(&config.data_dir)?;
+            start_over(&config.data_dir)?;
             orders = config.source.as_ref().filter(|it| it.standby).map(|_| Orders::new(Until::Promoted, false));
             orders.iter().try_for_each(|orders| orders.store(&config.data_dir))?;
         }
@@ -190,17 +190,18 @@ impl Source {
         }
         let config = self.config.clone();
         let read = move || -> Result<Profiles, Box<dyn std::error::Error + Send + Sync>> {
-            let stored = opener::Opener::new(config.source.clone(), Arc::default()).open(ANSWER_WITHIN)?.profile()?;
+            let stored =
+                store_timeouts::Opener::new(config.source.clone(), Arc::default()).open(RESPONSE_TIMEOUT)?.profile()?;
             let primary = stored.map(|bytes| serde_json::from_slice(&bytes)).transpose()?;
-            Ok(Profiles { primary, standby: profile::of(&config) })
+            Ok(Profiles { primary, standby: settings_profile::of(&config) })
         };
         let read = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(error.into()));
         read.map_err(|error| unavailable(format!("cannot read the primary's profile: {error}"), "repeat the request"))
     }
 
     /// Whether this very apply is under way.
-    pub(crate) fn is_founding(&self, founding: &Founding) -> bool {
-        self.shared.shown().founding.as_ref().is_some_and(|accepted| accepted.repeats(founding))
+    pub(crate) fn is_bootstrapping(&self, bootstrap: &BootstrapOrder) -> bool {
+        self.shared.shown().bootstrap.as_ref().is_some_and(|accepted| accepted.repeats(bootstrap))
     }
 
     /// Passes a request to the thread, and waits until its effect is on the disk.
@@ -219,7 +220,7 @@ impl Source {
         let (reply, answer) = oneshot::channel();
         self.shared.waiting.fetch_add(1, Ordering::Relaxed);
         let _ = requests.send((request, reply));
-        let answer = tokio::time::timeout(ANSWER_WITHIN, answer).await.ok().and_then(Result::ok);
+        let answer = tokio::time::timeout(RESPONSE_TIMEOUT, answer).await.ok().and_then(Result::ok);
         answer.unwrap_or_else(|| Err(unavailable("this member is busy with its disk", "repeat the request")))
     }
 }

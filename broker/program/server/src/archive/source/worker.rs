@@ -7,47 +7,47 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use holdfast_admin::{SourceOrder, SourceProgress, SourceStage, SourceTrouble, Until};
-use holdfast_archive::{Standing, StoreError, Target};
+use holdfast_admin::{SourceOrder, SourceProblem, SourceProgress, SourceStage, Until};
+use holdfast_archive::{ArchiveOwnership, StoreError, Target};
 use holdfast_engine::Input;
 use holdfast_engine::admin::{AdminError, AdminErrorKind};
 use holdfast_engine::identity::MemberUuid;
 use holdfast_journal::RealFileSystem;
 use holdfast_recovery::restore::{SourceError, Standby};
 
-use super::opener::Opener;
-use super::promotion::kind_of;
-use super::{Asked, Request, Shared, Surroundings, conflict, unavailable};
-use crate::admin::restore::{LAST_ANSWER, WORK_WITHIN};
-use crate::backup::from_archive::{self, failure_of, trouble_of};
-use crate::backup::received::Received;
+use super::standby_promotion::kind_of;
+use super::store_timeouts::Opener;
+use super::{PendingRequest, Request, Shared, SourceContext, conflict, unavailable};
+use crate::admin::restore::{LAST_RESPONSE, WORK_WITHIN};
+use crate::backup::archive_restore_state::{BootstrapOrder, Orders, Record, progress_of};
+use crate::backup::restore_from_archive::{self, failure_of, problem_of};
+use crate::backup::restore_staging::StagedRestore;
 use crate::backup::restored_journal::refuse_used;
-use crate::backup::source_files::{Founding, Orders, Record, progress_of};
 use crate::clock::random_u128;
-use crate::failure::{ExitKind, Failure};
+use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::storage::data_dir::JOURNAL;
 use crate::threads::inbox::Arrival;
 
 /// The limit of a call to the store. S3 has shorter limits of its own.
-pub(super) const PATIENCE: Duration = Duration::from_secs(600);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
 /// The pause when there is nothing to do, and the first after an error.
-pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// After an error the pause is at least this many times as long as the attempt, up to [`LONGEST_PAUSE`].
 const PAUSE_PER_ATTEMPT: u32 = 4;
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
 /// What hinders the work.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Trouble {
-    pub kind: SourceTrouble,
+pub(super) struct Problem {
+    pub kind: SourceProblem,
     message: String,
     /// What was read must be given up.
     pub is_outdated: bool,
 }
 
-impl Trouble {
-    pub fn new(kind: SourceTrouble, message: impl Into<String>) -> Self {
+impl Problem {
+    pub fn new(kind: SourceProblem, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), is_outdated: false }
     }
 
@@ -60,29 +60,29 @@ impl Trouble {
     }
 }
 
-impl From<Failure> for Trouble {
+impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
-        Self::new(SourceTrouble::DiskTrouble, format!("{} ({})", failure.problem, failure.remedy))
+        Self::new(SourceProblem::DiskTrouble, format!("{} ({})", failure.problem, failure.remedy))
     }
 }
 
-impl From<SourceError> for Trouble {
+impl From<SourceError> for Problem {
     fn from(error: SourceError) -> Self {
         match error {
-            SourceError::Outdated(why) => Self { is_outdated: true, ..Self::new(SourceTrouble::DiskTrouble, why) },
-            error => Self { kind: trouble_of(&error), ..failure_of(&error).into() },
+            SourceError::Outdated(why) => Self { is_outdated: true, ..Self::new(SourceProblem::DiskTrouble, why) },
+            error => Self { kind: problem_of(&error), ..failure_of(&error).into() },
         }
     }
 }
 
-impl From<holdfast_archive::Error> for Trouble {
+impl From<holdfast_archive::Error> for Problem {
     fn from(error: holdfast_archive::Error) -> Self {
         SourceError::from(error).into()
     }
 }
 
 pub(super) struct Worker {
-    around: Surroundings,
+    around: SourceContext,
     data_dir: PathBuf,
     pub shared: Arc<Shared>,
     pub opener: Opener,
@@ -97,12 +97,12 @@ pub(super) struct Worker {
 }
 
 /// Shows how far a long step is, and ends it when the thread has something else to do.
-pub(super) struct Going {
+pub(super) struct StepProgress {
     shared: Arc<Shared>,
     metrics: Arc<NodeMetrics>,
 }
 
-impl Going {
+impl StepProgress {
     pub fn on(&self, bytes_read: u64) -> Result<(), SourceError> {
         let progress = &mut self.shared.shown().progress;
         if std::mem::replace(&mut progress.bytes_read, bytes_read) < bytes_read && progress.point.is_none() {
@@ -115,12 +115,12 @@ impl Going {
     }
 
     pub fn is_over(&self) -> bool {
-        self.shared.is_asked() || self.metrics.cluster.get().is_some()
+        self.shared.has_requests() || self.metrics.cluster.get().is_some()
     }
 }
 
 impl Worker {
-    pub fn new(around: Surroundings, orders: Option<Orders>, shared: Arc<Shared>) -> Self {
+    pub fn new(around: SourceContext, orders: Option<Orders>, shared: Arc<Shared>) -> Self {
         let worker = Self {
             data_dir: around.config.data_dir.clone(),
             opener: Opener::new(around.config.source.clone(), shared.clone()),
@@ -136,7 +136,7 @@ impl Worker {
         worker
     }
 
-    pub fn run(mut self, asked: &Receiver<Asked>) {
+    pub fn run(mut self, asked: &Receiver<PendingRequest>) {
         let end_process = self.around.end_process;
         let mut pause = Duration::ZERO;
         let work = AssertUnwindSafe(|| {
@@ -169,8 +169,8 @@ impl Worker {
         }
     }
 
-    pub fn going(&self) -> Going {
-        Going { shared: self.shared.clone(), metrics: self.around.metrics.clone() }
+    pub fn step_progress(&self) -> StepProgress {
+        StepProgress { shared: self.shared.clone(), metrics: self.around.metrics.clone() }
     }
 
     /// A member that reads joins only the cluster for which it is configured, or the one that has succeeded its source.
@@ -198,7 +198,7 @@ impl Worker {
 
     fn discard(&mut self) -> Result<(), Failure> {
         self.standby = None;
-        from_archive::discard(&self.data_dir)?;
+        restore_from_archive::discard(&self.data_dir)?;
         self.orders = None;
         self.shared.shown().progress = SourceProgress::default();
         self.orders_changed();
@@ -210,9 +210,9 @@ impl Worker {
             Request::Discard if self.orders.is_none() => Ok(()),
             Request::Discard => self.discard(),
             Request::Read(order) => self.orders_with(order).map(|orders| self.change(orders))?,
-            Request::Apply(founding) => {
-                self.open().map_err(|trouble| unavailable(trouble.message, "repeat the request"))?;
-                self.orders_to_found(founding).map(|orders| self.change(orders))?
+            Request::Apply(bootstrap) => {
+                self.open().map_err(|problem| unavailable(problem.message, "repeat the request"))?;
+                self.orders_to_bootstrap(bootstrap).map(|orders| self.change(orders))?
             }
         };
         changed.map_err(|failure| unavailable(failure.problem, failure.remedy))?;
@@ -226,7 +226,7 @@ impl Worker {
     fn orders_with(&self, order: SourceOrder) -> Result<Orders, AdminError> {
         let SourceOrder { until, allow_partial, cancel_promotion } = order;
         let mut orders = match self.orders.clone() {
-            None if Received::is_any(&self.data_dir) => {
+            None if StagedRestore::is_any(&self.data_dir) => {
                 return Err(conflict("a backup is being restored on this member", "DELETE /v1/restore/{backup} first"));
             }
             None => Orders::new(until, allow_partial),
@@ -237,15 +237,15 @@ impl Worker {
             }
         };
         orders.order.allow_partial = allow_partial;
-        orders.founding.take_if(|founding| cancel_promotion && founding.promotion.is_some());
+        orders.founding.take_if(|bootstrap| cancel_promotion && bootstrap.promotion.is_some());
         Ok(orders)
     }
 
-    fn orders_to_found(&self, founding: Founding) -> Result<Orders, AdminError> {
+    fn orders_to_bootstrap(&self, bootstrap: BootstrapOrder) -> Result<Orders, AdminError> {
         let bad = |error: String, hint: &str| AdminError { kind: AdminErrorKind::BadRequest, error, hint: hint.into() };
         let orders =
             self.orders.clone().ok_or_else(|| conflict("this member reads no archive", "PUT /v1/source first"))?;
-        match (orders.is_standby(), founding.promotion) {
+        match (orders.is_standby(), bootstrap.promotion) {
             (true, None) => return Err(bad("this member is a standby".into(), "name the promotion")),
             (false, Some(_)) => return Err(bad("this member is no standby".into(), "leave the promotion out")),
             _ => {}
@@ -254,16 +254,16 @@ impl Worker {
             let error = format!("cluster '{successor}' has claimed the archive");
             return Err(conflict(error, "an archive has one successor: make a standby of that cluster's archive"));
         }
-        if let Some(earlier) = orders.claimed_for.as_ref().filter(|it| it.cluster_id != founding.cluster_id) {
+        if let Some(earlier) = orders.claimed_for.as_ref().filter(|it| it.cluster_id != bootstrap.cluster_id) {
             let error = format!("this member may have claimed the archive as cluster '{}'", earlier.cluster_id);
             return Err(conflict(error, "promote it with that id"));
         }
         let Some(Standby { restore, .. }) = self.standby.as_ref().filter(|it| it.restore.point().is_some()) else {
             return Err(conflict("this member has no point yet", "wait: GET /v1/source says how far it is"));
         };
-        let checked = restore.check_cluster(&founding.cluster(MemberUuid(0), 0));
+        let checked = restore.check_cluster(&bootstrap.cluster(MemberUuid(0), 0));
         checked.map_err(|error| bad(error.to_string(), "correct the new cluster"))?;
-        Ok(Orders { founding: Some(founding), ..orders })
+        Ok(Orders { founding: Some(bootstrap), ..orders })
     }
 
     /// Does the next piece of work. Returns the pause before the one after it.
@@ -273,33 +273,33 @@ impl Worker {
             None => return Duration::MAX,
             Some(_) if self.around.metrics.cluster.get().is_some() => {
                 tracing::info!("this member has joined a cluster, and gives up what it has read of an archive");
-                self.discard().map(|()| Duration::MAX).map_err(Trouble::from)
+                self.discard().map(|()| Duration::MAX).map_err(Problem::from)
             }
             Some(orders) => self.work(&orders),
         };
         self.standby.take_if(|standby| standby.restore.is_broken());
         let outcome = match outcome {
-            Err(Trouble { is_outdated: true, message, .. }) => {
+            Err(Problem { is_outdated: true, message, .. }) => {
                 tracing::warn!("the archive is read anew: {message}");
                 self.standby = None;
                 self.shared.shown().progress.point = None;
-                from_archive::begin_anew(&self.data_dir).map(|()| LOOK_EVERY).map_err(Trouble::from)
+                restore_from_archive::start_over(&self.data_dir).map(|()| POLL_INTERVAL).map_err(Problem::from)
             }
             outcome => outcome,
         };
         self.show();
-        let is_interrupted = self.shared.is_asked();
+        let is_interrupted = self.shared.has_requests();
         let progress = &mut self.shared.shown().progress;
         match outcome {
             Err(_) if is_interrupted => Duration::ZERO,
-            Err(trouble) => {
-                trouble.show(progress);
-                match trouble.kind {
-                    SourceTrouble::WaitsForHandOver => LOOK_EVERY / 4,
-                    SourceTrouble::ClaimedByAnother => LOOK_EVERY * 3,
+            Err(problem) => {
+                problem.show(progress);
+                match problem.kind {
+                    SourceProblem::WaitsForHandOver => POLL_INTERVAL / 4,
+                    SourceProblem::ClaimedByAnother => POLL_INTERVAL * 3,
                     // The attempt was spent waiting.
-                    SourceTrouble::StoreUnreachable => LOOK_EVERY,
-                    _ => (began.elapsed() * PAUSE_PER_ATTEMPT).clamp(LOOK_EVERY, LONGEST_PAUSE),
+                    SourceProblem::StoreUnreachable => POLL_INTERVAL,
+                    _ => (began.elapsed() * PAUSE_PER_ATTEMPT).clamp(POLL_INTERVAL, LONGEST_PAUSE),
                 }
             }
             // A new page does not end that.
@@ -311,7 +311,7 @@ impl Worker {
         }
     }
 
-    fn work(&mut self, orders: &Orders) -> Result<Duration, Trouble> {
+    fn work(&mut self, orders: &Orders) -> Result<Duration, Problem> {
         self.open()?;
         let scrub_seconds = self.around.scrub_seconds.load(std::sync::atomic::Ordering::Relaxed);
         let is_scrub_due = self.scrubbed_at.elapsed().as_secs() >= scrub_seconds;
@@ -320,7 +320,7 @@ impl Worker {
             self.standby()?.restore.begin_scrub();
         }
         let restore = &mut self.standby()?.restore;
-        restore.keep_up()?;
+        restore.run_maintenance()?;
         let has_point = restore.point().is_some();
         let target = match orders.order.until.clone() {
             Until::Promoted => return self.stand_by(orders),
@@ -330,27 +330,27 @@ impl Worker {
             Until::Backup(name) => Target::Backup(name),
         };
         if !has_point {
-            let (archive, going) = (self.opener.open(PATIENCE)?, self.going());
-            let plan = from_archive::plan(&archive, &target, orders.order.allow_partial)?;
+            let (archive, going) = (self.opener.open(TIMEOUT)?, self.step_progress());
+            let plan = restore_from_archive::plan(&archive, &target, orders.order.allow_partial)?;
             self.standby()?.restore.advance_with(&archive, &plan, |bytes| going.on(bytes))?;
         }
-        orders.founding.as_ref().map_or(Ok(LOOK_EVERY), |founding| self.found(founding, false))
+        orders.founding.as_ref().map_or(Ok(POLL_INTERVAL), |bootstrap| self.bootstrap(bootstrap, false))
     }
 
     /// Opens the journal, unless it is open. Completes a founding that was interrupted.
-    fn open(&mut self) -> Result<(), Trouble> {
+    fn open(&mut self) -> Result<(), Problem> {
         if self.standby.is_none() && self.orders.is_some() {
-            match from_archive::open(&self.data_dir, self.around.config.limits.journal_segment_mib << 20)? {
+            match restore_from_archive::open(&self.data_dir, self.around.config.limits.journal_segment_mib << 20)? {
                 Some(reading) => self.standby = Some(Standby::new(reading)),
-                None => self.become_founder(|_, _| Ok(()))?,
+                None => self.become_bootstrap_member(|_, _| Ok(()))?,
             }
             self.show();
         }
         Ok(())
     }
 
-    pub fn standby(&mut self) -> Result<&mut Standby<RealFileSystem>, Trouble> {
-        self.standby.as_mut().ok_or_else(|| Trouble::new(SourceTrouble::DiskTrouble, "the journal is not open"))
+    pub fn standby(&mut self) -> Result<&mut Standby<RealFileSystem>, Problem> {
+        self.standby.as_mut().ok_or_else(|| Problem::new(SourceProblem::DiskTrouble, "the journal is not open"))
     }
 
     /// Reports the orders, and what was read. A journal that is closed after an error still has its point.
@@ -364,13 +364,14 @@ impl Worker {
             _ => before,
         };
         let is_standby = self.orders.as_ref().is_some_and(Orders::is_standby);
-        shown.founding = self.orders.as_ref().and_then(|orders| orders.founding.clone());
+        shown.bootstrap = self.orders.as_ref().and_then(|orders| orders.founding.clone());
         progress.order = self.orders.as_ref().map(|orders| orders.order.clone());
-        progress.promotion = shown.founding.as_ref().and_then(|founding| founding.promotion);
-        progress.handed_over = self.standby.as_ref().and_then(Standby::standing) == Some(&Standing::HandedOver);
+        progress.promotion = shown.bootstrap.as_ref().and_then(|bootstrap| bootstrap.promotion);
+        progress.handed_over =
+            self.standby.as_ref().and_then(Standby::ownership) == Some(&ArchiveOwnership::HandedOver);
         progress.stage = match (&progress.order, progress.point) {
             (None, _) => SourceStage::None,
-            _ if shown.founding.is_some() => SourceStage::Founding,
+            _ if shown.bootstrap.is_some() => SourceStage::Founding,
             (_, None) => SourceStage::Reading,
             _ if is_standby => SourceStage::Following,
             _ => SourceStage::Complete,
@@ -386,46 +387,49 @@ impl Worker {
     }
 
     /// Founds the cluster with the point that the journal has, and ends the process.
-    pub fn found(&mut self, founding: &Founding, unfenced: bool) -> Result<Duration, Trouble> {
+    pub fn bootstrap(&mut self, bootstrap: &BootstrapOrder, unfenced: bool) -> Result<Duration, Problem> {
         self.show();
         let page = self.standby()?.restore.point().map_or(0, |point| point.page);
-        let record = Record::new(self.shared.progress(), page, founding, unfenced);
-        self.become_founder(|worker, seen_token| {
-            let drawn = random_u128().map_err(|error| Trouble::new(SourceTrouble::DiskTrouble, error.to_string()))?;
-            from_archive::note(&worker.data_dir, &record)?;
+        let record = Record::new(self.shared.progress(), page, bootstrap, unfenced);
+        self.become_bootstrap_member(|worker, seen_token| {
+            let drawn = random_u128().map_err(|error| Problem::new(SourceProblem::DiskTrouble, error.to_string()))?;
+            restore_from_archive::store_record(&worker.data_dir, &record)?;
             let Some(Standby { restore, .. }) = worker.standby.take() else { return Ok(()) };
-            let new = founding.cluster(MemberUuid(drawn), seen_token);
-            let restored = restore.finish(&new, founding.promotion.map(kind_of))?;
-            restored.lack().inspect(|lack| tracing::warn!("{lack}"));
+            let new = bootstrap.cluster(MemberUuid(drawn), seen_token);
+            let restored = restore.finish(&new, bootstrap.promotion.map(kind_of))?;
+            restored.describe_missing().inspect(|lack| tracing::warn!("{lack}"));
             Ok(())
         })?;
         Ok(Duration::MAX)
     }
 
     /// Pauses the member's own journal, and puts the one that `finish` completes in its place.
-    fn become_founder(&mut self, finish: impl FnOnce(&mut Self, u64) -> Result<(), Trouble>) -> Result<(), Trouble> {
-        let busy = || Trouble::new(SourceTrouble::DiskTrouble, "the member's journal cannot be paused");
-        let pause = self.around.brake.pause_for_work(WORK_WITHIN).map_err(|_| busy())?;
+    fn become_bootstrap_member(
+        &mut self,
+        finish: impl FnOnce(&mut Self, u64) -> Result<(), Problem>,
+    ) -> Result<(), Problem> {
+        let busy = || Problem::new(SourceProblem::DiskTrouble, "the member's journal cannot be paused");
+        let pause = self.around.pauser.pause_for_work(WORK_WITHIN).map_err(|_| busy())?;
         // The member may have joined a cluster a moment ago.
         finish(self, refuse_used(&self.data_dir)?)?;
         if !pause.never_resume() {
             return Err(busy());
         }
         // From here on the disk differs from what this process knows, so this process must end, even after an error.
-        let end = founded(&self.data_dir, &self.shared).unwrap_or_else(|failure| failure);
-        std::thread::sleep(LAST_ANSWER);
+        let end = bootstrapped(&self.data_dir, &self.shared).unwrap_or_else(|failure| failure);
+        std::thread::sleep(LAST_RESPONSE);
         (self.around.end_process)(end);
         Err(busy())
     }
 }
 
 fn waits_for_somebody(progress: &SourceProgress) -> bool {
-    matches!(progress.trouble, Some(SourceTrouble::NeedsAllowPartial | SourceTrouble::WaitsForHandOver))
+    matches!(progress.trouble, Some(SourceProblem::NeedsAllowPartial | SourceProblem::WaitsForHandOver))
 }
 
 /// Returns the reason with which the process ends.
-fn founded(data_dir: &Path, shared: &Shared) -> Result<Failure, Failure> {
-    from_archive::put_in_place(data_dir)?;
+fn bootstrapped(data_dir: &Path, shared: &Shared) -> Result<Failure, Failure> {
+    restore_from_archive::install(data_dir)?;
     let progress = Record::load(&data_dir.join(JOURNAL))?.map(|record| record.progress).unwrap_or_default();
     let (cluster, point) = (progress.cluster_id.clone().unwrap_or_default(), progress.point.unwrap_or_default().point);
     shared.shown().progress = progress;

@@ -1,18 +1,18 @@
 //! AMQP 1.0, through the member's queue. The fields of each performative are in the order of §2.7.
 
-use holdfast_amqp1::codec::Out::{self, Binary, Bool, Composite, Described, Null, Symbol, Text, Ubyte, Uint};
+use holdfast_amqp1::codec::OutValue::{self, Binary, Bool, Composite, Described, Null, Symbol, Text, Ubyte, Uint};
 use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, SASL_HEADER, write_frame};
 use holdfast_queue::meta::CANARY_VHOST;
 
 use super::{Probe, ProbeError, Progress, Transport};
 use crate::canary::login::USER;
 
-const ZERO: Out = Uint(0);
+const ZERO: OutValue = Uint(0);
 /// Windows and credit also cover the messages that failed probes have left.
-const PLENTY: Out = Uint(1 << 20);
-const SENDER_HANDLE: Out = Uint(0);
-const RECEIVER_HANDLE: Out = Uint(1);
-const SETTLED_BY_SENDER: Out = Ubyte(1);
+const PLENTY: OutValue = Uint(1 << 20);
+const SENDER_HANDLE: OutValue = Uint(0);
+const RECEIVER_HANDLE: OutValue = Uint(1);
+const SETTLED_BY_SENDER: OutValue = Ubyte(1);
 
 pub(super) async fn run(probe: &mut Probe<'_>) -> Result<(), ProbeError> {
     let Probe { transport, login, body, awaited, .. } = probe;
@@ -21,7 +21,7 @@ pub(super) async fn run(probe: &mut Probe<'_>) -> Result<(), ProbeError> {
     attach(transport, &format!("/queues/{}", login.queue)).await?;
 
     let sections = [Composite(Kind::Header, &[Bool(true)]), Described(Kind::Data, &Binary(body.as_bytes()))];
-    let (message, mut transfer) = (sections.map(Out::to_vec).concat(), Vec::new());
+    let (message, mut transfer) = (sections.map(OutValue::to_vec).concat(), Vec::new());
     write_frame(0, Kind::Transfer, &[SENDER_HANDLE, ZERO, Binary(b"tag"), ZERO], message.len(), &mut transfer);
     transport.send(&[transfer, message].concat()).await?;
     let mut progress = Progress::default();
@@ -64,7 +64,7 @@ async fn attach(transport: &mut Transport, address: &str) -> Result<(), ProbeErr
     send(transport, Kind::Flow, &[Null, PLENTY, ZERO, PLENTY, RECEIVER_HANDLE, Null, PLENTY]).await
 }
 
-async fn send(transport: &mut Transport, kind: Kind, fields: &[Out<'_>]) -> Result<(), ProbeError> {
+async fn send(transport: &mut Transport, kind: Kind, fields: &[OutValue<'_>]) -> Result<(), ProbeError> {
     let mut frame = Vec::new();
     write_frame(0, kind, fields, 0, &mut frame);
     Ok(transport.send(&frame).await?)

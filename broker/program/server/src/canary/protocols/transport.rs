@@ -5,7 +5,7 @@ use std::io;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
-use crate::canary::listener::Socket;
+use crate::canary::connector::Socket;
 use crate::canary::probe::ProbeError;
 
 const FINAL_BINARY_FRAME: u8 = 0x82;

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 pub(super) async fn connect(
     host: &str,
     port: u16,
-    most_bytes: u64,
+    max_bytes: u64,
     is_cut: Arc<AtomicBool>,
 ) -> io::Result<(std::net::TcpStream, impl Future<Output = ()> + use<>)> {
     let mut server = TcpStream::connect(format!("{host}:{port}")).await?;
@@ -27,7 +27,7 @@ pub(super) async fn connect(
     [&server, &near, &far].into_iter().try_for_each(|socket| socket.set_nodelay(true))?;
     let relay = async move {
         let ((responses, mut to_server), (mut requests, mut to_client)) = (server.split(), far.split());
-        let mut responses = responses.take(most_bytes);
+        let mut responses = responses.take(max_bytes);
         tokio::select! {
             _ = copy(&mut responses, &mut to_client) => {}
             _ = copy(&mut requests, &mut to_server) => {}

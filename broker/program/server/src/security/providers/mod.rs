@@ -1,22 +1,22 @@
 //! Identity providers: issuers of tokens, Kubernetes, an LDAP directory, and an HTTP service. Their work has a runtime of
 //! its own, so neither signatures nor a slow DNS lookup delay sockets or the hashes of stored users.
 //!
-//! - `issuer`: one issuer's keys, and their rotation.
+//! - `oidc_issuer`: one issuer's keys, and their rotation.
 //! - `single_sign_on`: the console's authorization code flow.
-//! - `directory`: LDAP logins, with failover and a cache. `ldap` has the requests to one server.
-//! - `bind_name`: Active Directory's names of users.
+//! - `ldap_directory`: LDAP logins, with failover and a cache. `ldap_client` has the requests to one server.
+//! - `ldap_bind_name`: Active Directory's names of users.
 //! - `http_backend`: RabbitMQ's HTTP back end.
-//! - `https`, `files`: how providers are reached.
+//! - `https_client`, `secret_files`: how providers are reached.
 //! - `status`: whether each provider works.
 
-mod bind_name;
 mod bounded_socket;
-mod directory;
-mod files;
 mod http_backend;
-mod https;
-mod issuer;
-mod ldap;
+mod https_client;
+mod ldap_bind_name;
+mod ldap_client;
+mod ldap_directory;
+mod oidc_issuer;
+mod secret_files;
 pub mod single_sign_on;
 pub mod status;
 
@@ -25,14 +25,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_access::{Identity, IdentityError, Inquiry, LoginAttempt, LoginRefusal, MAX_TOKEN_BYTES, Rulings, Token};
-use holdfast_admin::authentication::Authentication;
+use holdfast_access::{
+    AuthorizationRequest, AuthorizationResponse, Identity, IdentityError, LoginAttempt, LoginRefusal, MAX_TOKEN_BYTES,
+    Token,
+};
+use holdfast_admin::authentication_config::Authentication;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
-use directory::{Directory, DirectoryError};
 use http_backend::{BackendError, HttpBackend};
-use issuer::Issuer;
+use ldap_directory::{Directory, DirectoryError};
+use oidc_issuer::Issuer;
 use status::ProviderStatus;
 
 /// How long a login waits for an issuer or a directory.
@@ -132,13 +135,16 @@ impl Providers {
     }
 
     /// Asks the HTTP back end.
-    pub async fn authorize(&self, inquiry: Inquiry) -> Rulings {
-        let (of, questions) = (inquiry.of.clone(), inquiry.questions.clone());
+    pub async fn authorize(&self, inquiry: AuthorizationRequest) -> AuthorizationResponse {
+        let (of, questions) = (inquiry.of.clone(), inquiry.queries.clone());
         let decided = match self.http.clone() {
             Some(http) => self.runtime.spawn(async move { http.authorize(inquiry).await }).await.ok(),
             None => None,
         };
-        Rulings { of, all: decided.unwrap_or_else(|| questions.into_iter().map(http_backend::undecided).collect()) }
+        AuthorizationResponse {
+            of,
+            all: decided.unwrap_or_else(|| questions.into_iter().map(http_backend::undecided).collect()),
+        }
     }
 
     /// The HTTP back end comes last. It also gets tokens of unknown issuers, which many such services verify.

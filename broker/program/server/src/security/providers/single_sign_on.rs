@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use holdfast_admin::authentication::{ConsoleClient, url_with_scheme};
+use holdfast_admin::authentication_config::{ConsoleClient, url_with_scheme};
 use holdfast_admin::percent_encoded;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{Method, Request};
@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::issuer::{Discovery, Issuer};
-use super::{Interrupted, Providers, files, https};
+use super::oidc_issuer::{Discovery, Issuer};
+use super::{Interrupted, Providers, https_client, secret_files};
 use crate::clock::random_u128;
 
 /// A button on the login page.
@@ -65,9 +65,9 @@ pub enum SignOnError {
     #[error(transparent)]
     NoRandomness(std::io::Error),
     #[error(transparent)]
-    ClientSecret(#[from] files::FileError),
+    ClientSecret(#[from] secret_files::FileError),
     #[error(transparent)]
-    Request(https::RequestError),
+    Request(https_client::RequestError),
     #[error(transparent)]
     Interrupted(#[from] Interrupted),
 }
@@ -127,7 +127,8 @@ impl Providers {
             Request::builder().method(Method::POST).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         match &client.client_secret_file {
             Some(path) => {
-                let pair = format!("{}:{}", percent_encoded(&client.client_id), percent_encoded(&files::line(path)?));
+                let pair =
+                    format!("{}:{}", percent_encoded(&client.client_id), percent_encoded(&secret_files::line(path)?));
                 head = head.header(AUTHORIZATION, format!("Basic {}", STANDARD.encode(pair)));
             }
             None => fields.push(("client_id", client.client_id.as_str())),
@@ -135,7 +136,7 @@ impl Providers {
         let (body, issuer) = (form(&fields), issuer.clone());
         let work = async move {
             let _turn = issuer.exchanges.try_acquire().map_err(|_| SignOnError::Busy)?;
-            https::send(&discovery.token_endpoint, issuer.settings.ca_file.as_deref(), head, body)
+            https_client::send(&discovery.token_endpoint, issuer.settings.ca_file.as_deref(), head, body)
                 .await
                 .map_err(SignOnError::Request)
         };

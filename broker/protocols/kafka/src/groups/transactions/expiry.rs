@@ -5,8 +5,8 @@ use holdfast_queue::planted_bug;
 use holdfast_queue::queue::Decision;
 
 use super::Transactions;
-use super::record::Transactional;
-use crate::groups::{Coordinator, Part, Surroundings};
+use super::stored_state::Transactional;
+use crate::groups::{BudgetKind, Coordinator, CoordinatorContext};
 
 /// Kafka's default for `transactional.id.expiration.ms`.
 const KEPT_MS: u64 = 7 * 24 * 3_600_000;
@@ -16,7 +16,7 @@ const IDS_PER_TICK: usize = 2_000;
 
 impl Transactions {
     /// Lets the idle ids of a user or of all be forgotten.
-    pub(in crate::groups) fn doom(&mut self, user: Option<&str>) {
+    pub(in crate::groups) fn expire_idle(&mut self, user: Option<&str>) {
         for state in self.ids.values_mut().filter(|state| user.is_none_or(|user| user == state.user)) {
             state.is_doomed = true;
         }
@@ -24,7 +24,7 @@ impl Transactions {
 }
 
 impl Transactional {
-    fn has_timed_out(&mut self, around: &Surroundings<'_>) -> bool {
+    fn has_timed_out(&mut self, around: &CoordinatorContext<'_>) -> bool {
         planted_bug!(TimeoutIgnored => return false);
         let Some(open) = &mut self.open.0 else { return false };
         let left_ms = (self.timeout_ms as u64).saturating_sub(around.wall_ms.saturating_sub(self.began_ms as u64));
@@ -33,7 +33,7 @@ impl Transactional {
 }
 
 impl Coordinator {
-    pub(in crate::groups) fn tick_transactions(&mut self, around: &Surroundings<'_>) {
+    pub(in crate::groups) fn tick_transactions(&mut self, around: &CoordinatorContext<'_>) {
         for id in self.transactions.unfinished.clone() {
             let Ok(state) = self.transactions.get_mut(&id) else { continue };
             let has_timed_out = state.has_timed_out(around);
@@ -44,7 +44,7 @@ impl Coordinator {
                 decided.awaited.retain(|stream| !(around.is_deleted)(QueueId(*stream)));
             }
             state.complete(&mut self.output);
-            state.turn_away(|waiting| around.now_ms >= waiting.until_ms, &mut self.output);
+            state.reject_waiting(|waiting| around.now_ms >= waiting.until_ms, &mut self.output);
             if has_timed_out || state.has_completed {
                 self.store_id(&id);
             }
@@ -52,13 +52,13 @@ impl Coordinator {
         self.forget_idle_ids(around);
     }
 
-    fn forget_idle_ids(&mut self, around: &Surroundings<'_>) {
+    fn forget_idle_ids(&mut self, around: &CoordinatorContext<'_>) {
         let Transactions { ids, unfinished, swept_to, .. } = &mut self.transactions;
         // After an outage, producers get the time to repeat a commit whose response they have missed.
         let has_served = around.now_ms >= self.loaded_ms + KEPT_AT_LEAST_MS;
         let is_old = |state: &Transactional| match around.wall_ms.saturating_sub(state.used_ms) {
             idle_ms if idle_ms < KEPT_AT_LEAST_MS.max(state.timeout_ms as u64) => false,
-            idle_ms => idle_ms >= KEPT_MS || self.rooms.of(Part::Offsets).is_short_for(&state.user),
+            idle_ms => idle_ms >= KEPT_MS || self.budgets.of(BudgetKind::Offsets).is_short_for(&state.user),
         };
         let mut left = ids.range(std::mem::take(swept_to)..);
         let due =

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::queue::{Decision, TransactionId};
 
-use super::record::{Decided, Transaction, Transactional};
+use super::stored_state::{Decided, Transaction, Transactional};
 use crate::groups::{Coordinator, Output};
 
 /// The caller writes it to its stream, and then passes it to [`Coordinator::marker_written`].
@@ -38,7 +38,7 @@ impl Transactional {
     /// The caller stores the record.
     pub(super) fn decide(&mut self, id: &str, decision: Decision, epoch: i16, output: &mut Output) {
         self.last_decision.0 = Some(decision);
-        self.turn_away(|_| true, output);
+        self.reject_waiting(|_| true, output);
         let Some(transaction) = self.open.0.take().filter(|it| it.streams().next().is_some()) else { return };
         let mut decided = Decided { transaction, decision, epoch, awaited: BTreeSet::new() };
         decided.send_markers(id, &self.user, output);

@@ -8,41 +8,41 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `record` | what is stored for an id, and how a coordinator continues from that |
-//! | `epochs` | InitProducerId and EndTxn |
+//! | `stored_state` | what is stored for an id, and how a coordinator continues from that |
+//! | `producer_epochs` | InitProducerId and EndTxn |
 //! | `partitions`, `offsets` | what is added to a transaction; the verification of batches |
 //! | `markers` | from a decision to its completion |
 //! | `expiry` | timeouts, and ids that are forgotten |
-//! | `tools` | lists, describes and aborts transactions for administrators |
+//! | `admin_requests` | lists, describes and aborts transactions for administrators |
 
-mod epochs;
+mod admin_requests;
 mod expiry;
 mod markers;
 mod offsets;
 mod partitions;
-mod record;
-mod tools;
+mod producer_epochs;
+mod stored_state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::planted_bug;
 
-use super::room::{Claimant, Part};
-use super::{Caller, Coordinator, Surroundings, code_of};
+use super::memory_budget::{BudgetKind, Claimant};
+use super::{Caller, Coordinator, CoordinatorContext, code_of};
 use crate::Code;
 use crate::api::{Request, Response};
 use crate::messages::*;
 pub use markers::Marker;
 pub(super) use offsets::Unstable;
 pub use partitions::{Enlisted, Verdict, Verification};
-use record::{Identity, Transaction, Transactional};
-pub use record::{commits_by_stream, committed_transactions};
+use stored_state::{Identity, Transaction, Transactional};
+pub use stored_state::{commits_by_stream, committed_transactions};
 
-const MOST_ID_BYTES: usize = 1024;
+const MAX_ID_BYTES: usize = 1024;
 /// Of one transaction's partitions and offsets. Each change stores all of them again.
-const MOST_TRANSACTION_BYTES: usize = 1 << 20;
+const MAX_TRANSACTION_BYTES: usize = 1 << 20;
 /// With this many transactions that wait for markers, an id opens no further one.
-const MOST_DECIDED: usize = 2;
+const MAX_DECIDED: usize = 2;
 
 #[derive(Default)]
 pub(super) struct Transactions {
@@ -91,7 +91,7 @@ impl Coordinator {
         &mut self,
         caller: &Caller<'_>,
         request: Request,
-        around: &Surroundings<'_>,
+        around: &CoordinatorContext<'_>,
     ) -> Option<Response> {
         Some(match request {
             Request::InitProducerId(request) => {
@@ -128,7 +128,7 @@ impl Coordinator {
     fn admit_id(&self, caller: &Caller<'_>, id: &str) -> Result<(), Code> {
         match self.refusal {
             _ if caller.access.guards.denied_ids.contains(id) => Err(Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
-            Code::NONE if id.is_empty() || id.len() > MOST_ID_BYTES => Err(Code::INVALID_REQUEST),
+            Code::NONE if id.is_empty() || id.len() > MAX_ID_BYTES => Err(Code::INVALID_REQUEST),
             Code::NONE => Ok(()),
             refusal => Err(refusal),
         }
@@ -136,7 +136,7 @@ impl Coordinator {
 
     /// The first check of a request that changes an id. One that a frozen member forwards late must not fence the
     /// producer, or become part of its next transaction. If its client still waits, it retries.
-    fn admit_change(&self, caller: &Caller<'_>, id: &str, around: &Surroundings<'_>) -> Result<(), Code> {
+    fn admit_change(&self, caller: &Caller<'_>, id: &str, around: &CoordinatorContext<'_>) -> Result<(), Code> {
         self.admit_id(caller, id)?;
         match self.transactions.ids.get(id) {
             Some(state) if caller.is_older_than(state.used_ms, around) => Err(Code::COORDINATOR_NOT_AVAILABLE),
@@ -149,16 +149,16 @@ impl Coordinator {
         &mut self,
         id: &str,
         more: usize,
-        around: &Surroundings<'_>,
+        around: &CoordinatorContext<'_>,
     ) -> Result<&mut Transaction, Code> {
         let state = self.transactions.get_mut(id)?;
         let (present, user) = (state.open.0.as_ref().map(Transaction::bytes), state.user.clone());
-        if present.unwrap_or(0) + more > MOST_TRANSACTION_BYTES {
+        if present.unwrap_or(0) + more > MAX_TRANSACTION_BYTES {
             return Err(Code::POLICY_VIOLATION);
         }
         let more = more + if present.is_none() { Transaction::BYTES } else { 0 };
-        if state.decided.len() >= MOST_DECIDED
-            || !self.has_room_for(&user, Part::Offsets, more, Claimant::ExistingGroup)
+        if state.decided.len() >= MAX_DECIDED
+            || !self.has_capacity_for(&user, BudgetKind::Offsets, more, Claimant::ExistingGroup)
         {
             return Err(Code::CONCURRENT_TRANSACTIONS);
         }

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_queue::planted_bug;
 
 use super::Transactions;
-use super::record::{Identity, Pending, Transaction};
+use super::stored_state::{Identity, Pending, Transaction};
 use crate::Code;
-use crate::groups::group::{Offset, Partition};
-use crate::groups::offsets::{MOST_METADATA_BYTES, stream_of};
-use crate::groups::{Caller, Coordinator, Surroundings, code_of, records};
+use crate::groups::consumer_group::{Offset, Partition};
+use crate::groups::offset_requests::{MAX_METADATA_BYTES, stream_of};
+use crate::groups::{Caller, Coordinator, CoordinatorContext, code_of, stored_records};
 use crate::messages::*;
 
 /// Groups and partitions for which an unfinished transaction has an offset.
@@ -38,14 +38,14 @@ impl Coordinator {
         &mut self,
         caller: &Caller<'_>,
         request: &AddOffsetsToTxnRequest,
-        around: &Surroundings<'_>,
+        around: &CoordinatorContext<'_>,
     ) -> Result<(), Code> {
         let AddOffsetsToTxnRequest { ref id, producer, epoch, ref group } = *request;
         self.admit_change(caller, id, around)?;
         self.admit(caller, group)?;
         let is_new = self.transactions.pending(id, Identity { producer, epoch }, group)?.is_none();
         let open = self.growing_transaction(id, if is_new { Transaction::GROUP_BYTES } else { 0 }, around)?;
-        open.note_connection(caller.access.guards.connection);
+        open.record_connection(caller.access.guards.connection);
         if is_new {
             open.offsets.insert(group.clone(), Vec::new());
             self.store_id(id);
@@ -72,14 +72,14 @@ impl Coordinator {
         &mut self,
         caller: &Caller<'_>,
         mut request: TxnOffsetCommitRequest,
-        around: &Surroundings<'_>,
+        around: &CoordinatorContext<'_>,
     ) -> TxnPartitionsResponse {
         let admitted = self.admit_change(caller, &request.id, around).and(self.admit(caller, &request.group));
         let mut new = BTreeMap::new();
         let mut check = |partition: Partition, ToCommitInTxn { offset, metadata, .. }| {
             admitted?;
             let stream = self.changeable(&request.group, &partition, caller, around)?;
-            if metadata.len() > MOST_METADATA_BYTES {
+            if metadata.len() > MAX_METADATA_BYTES {
                 return Err(Code::OFFSET_METADATA_TOO_LARGE);
             }
             Ok(new.insert(partition, Offset { stream, offset, metadata, ..Default::default() }))
@@ -107,7 +107,7 @@ impl Coordinator {
         caller: &Caller<'_>,
         request: &TxnOffsetCommitRequest,
         mut offsets: BTreeMap<Partition, Offset>,
-        around: &Surroundings<'_>,
+        around: &CoordinatorContext<'_>,
     ) -> Result<(), Code> {
         let TxnOffsetCommitRequest { ref id, ref group, producer, epoch, .. } = *request;
         let earlier = self.transactions.pending(id, Identity { producer, epoch }, group)?;
@@ -131,7 +131,7 @@ impl Coordinator {
         &mut self,
         offsets: BTreeMap<String, Vec<Pending>>,
         caller: &Caller<'_>,
-        around: &Surroundings<'_>,
+        around: &CoordinatorContext<'_>,
     ) {
         self.output.is_atomic = true;
         for (id, mut pending) in offsets {
@@ -140,7 +140,7 @@ impl Coordinator {
             group.is_doomed = false;
             for Pending { partition, offset } in pending {
                 let offset = Offset { committed_ms: around.wall_ms, ..offset };
-                self.output.changes.push(records::of_offset(&id, &partition, Some(&offset)));
+                self.output.changes.push(stored_records::of_offset(&id, &partition, Some(&offset)));
                 planted_bug!(OffsetsNotInDecision => self.output.changes.pop());
                 group.offsets.insert(&partition, offset);
             }

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::codec_struct;
 
-use super::record::{Identity, Transaction, Transactional};
+use super::stored_state::{Identity, Transaction, Transactional};
 use crate::Code;
 use crate::codec::structures;
-use crate::groups::group::Partition;
-use crate::groups::offsets::stream_of;
-use crate::groups::{Caller, Coordinator, Output, Surroundings, Ticket, code_of};
+use crate::groups::consumer_group::Partition;
+use crate::groups::offset_requests::stream_of;
+use crate::groups::{Caller, Coordinator, CoordinatorContext, Output, Ticket, code_of};
 use crate::messages::*;
 
 /// Less than a gateway waits for its verdict.
 const WAIT_MS: u64 = 3_000;
-const MOST_WAITING: usize = 16;
+const MAX_WAITING: usize = 16;
 
 structures! {
     /// A topic that is deleted and created again has other streams, which are not part of the transaction.
@@ -61,7 +61,7 @@ impl Transactional {
     }
 
     /// Their clients retry.
-    pub(super) fn turn_away(&mut self, goes: impl Fn(&Waiting) -> bool, output: &mut Output) {
+    pub(super) fn reject_waiting(&mut self, goes: impl Fn(&Waiting) -> bool, output: &mut Output) {
         let gone = self.waiting.extract_if(.., |it| goes(it));
         output
             .verdicts
@@ -91,13 +91,18 @@ impl Transaction {
 
 impl Coordinator {
     /// The verdict appears in `output`, now or after a later call.
-    pub fn verify(&mut self, ticket: Ticket, verification: Verification, around: &Surroundings<'_>) {
-        if let Err(code) = self.line_up(ticket, verification, around) {
+    pub fn verify(&mut self, ticket: Ticket, verification: Verification, around: &CoordinatorContext<'_>) {
+        if let Err(code) = self.enqueue_verification(ticket, verification, around) {
             self.output.verdicts.push(Verdict { ticket, number: Err(code) });
         }
     }
 
-    fn line_up(&mut self, ticket: Ticket, verification: Verification, around: &Surroundings<'_>) -> Result<(), Code> {
+    fn enqueue_verification(
+        &mut self,
+        ticket: Ticket,
+        verification: Verification,
+        around: &CoordinatorContext<'_>,
+    ) -> Result<(), Code> {
         let Verification { id, producer, epoch, partitions, enlists } = verification;
         match self.transactions.owned_by(&id, Identity { producer, epoch })?.lacks(&partitions) {
             0 => {}
@@ -108,7 +113,7 @@ impl Coordinator {
             }
         }
         let state = self.transactions.get_mut(&id)?;
-        if state.waiting.len() >= MOST_WAITING {
+        if state.waiting.len() >= MAX_WAITING {
             return Err(Code::CONCURRENT_TRANSACTIONS);
         }
         state.waiting.push(Waiting { ticket, until_ms: around.now_ms + WAIT_MS });
@@ -119,7 +124,7 @@ impl Coordinator {
     /// Lets this connection end the open transaction at its first attempt.
     fn introduce(&mut self, id: &str, connection: u64) {
         let state = self.transactions.get_mut(id).ok().filter(|state| state.shares_epoch());
-        if state.and_then(|state| state.open.0.as_mut()).is_some_and(|open| open.note_connection(connection)) {
+        if state.and_then(|state| state.open.0.as_mut()).is_some_and(|open| open.record_connection(connection)) {
             self.store_id(id);
         }
     }
@@ -129,7 +134,7 @@ impl Coordinator {
         &mut self,
         caller: &Caller<'_>,
         AddPartitionsToTxnRequest { id, producer, epoch, topics }: AddPartitionsToTxnRequest,
-        around: &Surroundings<'_>,
+        around: &CoordinatorContext<'_>,
     ) -> TxnPartitionsResponse {
         let (admitted, mut wanted) = (self.admit_change(caller, &id, around), ByTopic::new());
         if topics.is_empty() && admitted.is_ok() {
@@ -163,12 +168,12 @@ impl Coordinator {
         id: &str,
         claimed: Identity,
         wanted: ByTopic,
-        around: &Surroundings<'_>,
+        around: &CoordinatorContext<'_>,
     ) -> Result<(), Code> {
         let more = self.transactions.owned_by(id, claimed)?.lacks(&wanted);
         let open = self.growing_transaction(id, more, around)?;
         open.enlist(wanted);
-        open.note_connection(caller.access.guards.connection);
+        open.record_connection(caller.access.guards.connection);
         if more > 0 {
             self.store_id(id);
         }

@@ -126,7 +126,7 @@ impl MetaMachine {
 
     pub(in crate::meta) fn put_user(&mut self, user: NewUser, changes: &mut Vec<Change>) -> Outcome {
         if !self.users.contains_key(&user.name) {
-            self.namesakes.user_created(&user.name);
+            self.creation_eras.user_created(&user.name);
         }
         self.users.insert(user.name, UserInfo { hash: user.hash, tags: user.tags });
         changes.push(Change::Access);
@@ -135,7 +135,7 @@ impl MetaMachine {
 
     pub(in crate::meta) fn delete_user(&mut self, name: &str, changes: &mut Vec<Change>) -> Outcome {
         if self.users.remove(name).is_some() {
-            self.namesakes.user_deleted(name, self.version);
+            self.creation_eras.user_deleted(name, self.version);
         }
         self.tenants.user_deleted(name);
         self.free_mqtt_sessions_of_user(name);

@@ -9,9 +9,9 @@ pub const CLUSTER_NAME: &str = "cluster_name";
 
 /// Every member keeps all parameters in memory and writes them into each snapshot of the metadata, so their number and
 /// sizes are limited.
-const MOST_PARAMETERS: usize = 100;
-const MOST_NAME_BYTES: usize = 255;
-const MOST_VALUE_BYTES: usize = 32 << 10;
+const MAX_PARAMETERS: usize = 100;
+const MAX_NAME_BYTES: usize = 255;
+const MAX_VALUE_BYTES: usize = 32 << 10;
 
 impl MetaMachine {
     /// All global parameters, ordered by name. Each value is a JSON text, which the metadata machine does not interpret.
@@ -30,15 +30,15 @@ impl MetaMachine {
     /// The name or the value is too long, the name is empty, or there are too many parameters.
     pub fn check_global_parameter(&self, name: &str, value: &str) -> Result<(), Refusal> {
         let refused = |text: String| Err(Refusal { code: 406, text });
-        if name.is_empty() || name.len() > MOST_NAME_BYTES {
-            return refused(format!("the name of a global parameter must have 1 to {MOST_NAME_BYTES} bytes"));
+        if name.is_empty() || name.len() > MAX_NAME_BYTES {
+            return refused(format!("the name of a global parameter must have 1 to {MAX_NAME_BYTES} bytes"));
         }
-        if value.len() > MOST_VALUE_BYTES {
-            let text = format!("the value of global parameter '{name}' has more than {MOST_VALUE_BYTES} bytes as JSON");
+        if value.len() > MAX_VALUE_BYTES {
+            let text = format!("the value of global parameter '{name}' has more than {MAX_VALUE_BYTES} bytes as JSON");
             return refused(text);
         }
-        if self.global_parameters.len() >= MOST_PARAMETERS && !self.global_parameters.contains_key(name) {
-            let text = format!("global parameter '{name}' cannot be added, since there are {MOST_PARAMETERS} already");
+        if self.global_parameters.len() >= MAX_PARAMETERS && !self.global_parameters.contains_key(name) {
+            let text = format!("global parameter '{name}' cannot be added, since there are {MAX_PARAMETERS} already");
             return refused(text);
         }
         Ok(())

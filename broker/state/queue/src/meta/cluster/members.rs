@@ -1,12 +1,12 @@
 //! The cluster and its members.
 
-use crate::ids::{BootId, GroupId, Incarnation, MemberId, SessionId};
+use crate::ids::{BootId, Incarnation, MemberId, RaftGroupId, SessionId};
 use crate::invariant;
 use crate::meta::access::users::Grant;
 use crate::meta::command::{ExpectedMember, NewMember, NewUser};
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
-use crate::meta::state::{ClusterInfo, GroupInfo, MemberInfo};
+use crate::meta::state::{ClusterInfo, MemberInfo, RaftGroupMetadata};
 
 fn run_is_over() -> Refusal {
     Refusal { code: 406, text: "this run of the member was declared over".to_owned() }
@@ -40,15 +40,15 @@ impl MetaMachine {
     }
 
     /// All groups, including group 0 once the cluster exists.
-    pub fn groups(&self) -> impl Iterator<Item = (GroupId, &GroupInfo)> {
+    pub fn groups(&self) -> impl Iterator<Item = (RaftGroupId, &RaftGroupMetadata)> {
         self.groups.iter().map(|(id, group)| (*id, group))
     }
 
-    pub fn groups_after(&self, id: GroupId) -> impl Iterator<Item = GroupId> {
-        self.groups.range(GroupId(id.0.saturating_add(1))..).map(|(id, _)| *id)
+    pub fn groups_after(&self, id: RaftGroupId) -> impl Iterator<Item = RaftGroupId> {
+        self.groups.range(RaftGroupId(id.0.saturating_add(1))..).map(|(id, _)| *id)
     }
 
-    pub fn group(&self, id: GroupId) -> Option<&GroupInfo> {
+    pub fn group(&self, id: RaftGroupId) -> Option<&RaftGroupMetadata> {
         self.groups.get(&id)
     }
 
@@ -71,7 +71,7 @@ impl MetaMachine {
         changes.push(Change::Cluster);
         let added = self.add_member(first, changes)?;
         let first = self.members.keys().next().copied().unwrap_or(MemberId(1));
-        self.groups.insert(GroupId::META, GroupInfo::founded(Incarnation::default(), &[first], first));
+        self.groups.insert(RaftGroupId::META, RaftGroupMetadata::bootstrapped(Incarnation::default(), &[first], first));
         self.put_vhost("/", changes)?;
         if let Some(user) = user {
             let name = user.name.clone();
@@ -127,7 +127,7 @@ impl MetaMachine {
         if known.is_none() {
             self.replace_members_named(id, changes)?;
             self.spread_metadata(changes);
-            self.retarget_hungry(changes);
+            self.retarget_under_replicated(changes);
         }
         Ok(MetaReply::MemberAdded { member: id })
     }

@@ -5,9 +5,9 @@
 //! | `members` | its bootstrap and its members |
 //! | `versions` | its machine version |
 //! | `global_parameters` | named values, such as its name |
-//! | `canary` | the queues of the members' canaries |
+//! | `canary_queues` | the queues of the members' canaries |
 
-pub(super) mod canary;
+pub(super) mod canary_queues;
 pub(super) mod global_parameters;
 pub(super) mod members;
 pub(super) mod versions;

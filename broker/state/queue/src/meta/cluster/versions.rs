@@ -1,6 +1,6 @@
 //! The machine version of the cluster (see [`MachineVersion`]). Group 0 changes it first, and the other groups follow.
 
-use crate::ids::GroupId;
+use crate::ids::RaftGroupId;
 use crate::invariant;
 use crate::meta::effect::{Change, MetaReply};
 use crate::meta::machine::{MetaMachine, Outcome};
@@ -17,7 +17,7 @@ impl MetaMachine {
 
     /// The machine version with which a group begins: the one that applied when the group was created. It never
     /// changes, because founders that create their replicas late must start from the same state as the others.
-    pub fn version_at_birth(&self, group: GroupId) -> MachineVersion {
+    pub fn initial_version(&self, group: RaftGroupId) -> MachineVersion {
         let born_in = self.outgrown.iter().find(|(_, last_group)| group.0 <= **last_group);
         born_in.map_or(self.version, |(version, _)| *version)
     }
@@ -25,7 +25,7 @@ impl MetaMachine {
     pub(in crate::meta) fn raise_version(&mut self, version: MachineVersion, changes: &mut Vec<Change>) -> Outcome {
         if version > self.version {
             if self.version < MachineVersion::LINKS && version >= MachineVersion::LINKS {
-                self.note_earlier_restore();
+                self.record_earlier_restore();
             }
             if self.version < MachineVersion::SHOVEL_IDS && version >= MachineVersion::SHOVEL_IDS {
                 self.identify_earlier_shovels();

@@ -3,7 +3,7 @@
 //! Their values are JSON texts, which the metadata machine does not interpret. They contain passwords.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
-use crate::ids::GroupId;
+use crate::ids::RaftGroupId;
 use crate::meta::effect::{MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::snapshot::digest;
@@ -13,10 +13,10 @@ use std::fmt;
 
 /// Every member keeps all parameters in memory and writes them into each snapshot of the metadata, so their number and
 /// sizes are limited.
-const MOST_PARAMETERS: usize = 10_000;
-const MOST_NAME_BYTES: usize = 255;
-const MOST_VALUE_BYTES: usize = 32 << 10;
-const MOST_BYTES_IN_ALL: usize = 16 << 20;
+const MAX_PARAMETERS: usize = 10_000;
+const MAX_NAME_BYTES: usize = 255;
+const MAX_VALUE_BYTES: usize = 32 << 10;
+const MAX_BYTES_IN_ALL: usize = 16 << 20;
 
 /// What a parameter defines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -162,20 +162,20 @@ impl Links {
         self.parameters.get_mut(name).ok_or_else(|| Refusal { code: 404, text: format!("no {name}") })
     }
 
-    fn check_room(&self, name: &ParameterName, json: &str) -> Result<(), String> {
-        if name.name.is_empty() || name.name.len() > MOST_NAME_BYTES {
-            return Err(format!("the name of a {} must have 1 to {MOST_NAME_BYTES} bytes", name.component.name()));
+    fn check_capacity(&self, name: &ParameterName, json: &str) -> Result<(), String> {
+        if name.name.is_empty() || name.name.len() > MAX_NAME_BYTES {
+            return Err(format!("the name of a {} must have 1 to {MAX_NAME_BYTES} bytes", name.component.name()));
         }
-        if json.len() > MOST_VALUE_BYTES {
-            return Err(format!("the value of {name} has more than {MOST_VALUE_BYTES} bytes as JSON"));
+        if json.len() > MAX_VALUE_BYTES {
+            return Err(format!("the value of {name} has more than {MAX_VALUE_BYTES} bytes as JSON"));
         }
         let replaced = self.parameters.get(name).map(|it| it.json.len());
-        if replaced.is_none() && self.parameters.len() >= MOST_PARAMETERS {
-            return Err(format!("{name} cannot be added, since there are {MOST_PARAMETERS} such parameters already"));
+        if replaced.is_none() && self.parameters.len() >= MAX_PARAMETERS {
+            return Err(format!("{name} cannot be added, since there are {MAX_PARAMETERS} such parameters already"));
         }
         let bytes: usize = self.parameters.values().map(|it| it.json.len()).sum();
-        if bytes - replaced.unwrap_or(0) + json.len() > MOST_BYTES_IN_ALL {
-            return Err(format!("with {name}, all such parameters would have more than {MOST_BYTES_IN_ALL} bytes"));
+        if bytes - replaced.unwrap_or(0) + json.len() > MAX_BYTES_IN_ALL {
+            return Err(format!("with {name}, all such parameters would have more than {MAX_BYTES_IN_ALL} bytes"));
         }
         Ok(())
     }
@@ -245,7 +245,7 @@ impl MetaMachine {
         if self.vhost(&name.vhost).is_none() {
             return Err(Refusal { code: 404, text: format!("no vhost '{}'", name.vhost) });
         }
-        self.links.check_room(name, json).map_err(|text| Refusal { code: 406, text })
+        self.links.check_capacity(name, json).map_err(|text| Refusal { code: 406, text })
     }
 
     /// A restored cluster must not take the messages that are meant for its original.
@@ -256,8 +256,8 @@ impl MetaMachine {
 
     /// Call this when the machine version gets links. An earlier one could not record a restore, but its metadata show
     /// it: only a restore gives them a new incarnation without a new epoch.
-    pub(in crate::meta) fn note_earlier_restore(&mut self) {
-        let is_reborn = self.groups.get(&GroupId::META).is_some_and(|group| group.incarnation.counter > 0);
+    pub(in crate::meta) fn record_earlier_restore(&mut self) {
+        let is_reborn = self.groups.get(&RaftGroupId::META).is_some_and(|group| group.incarnation.counter > 0);
         self.links.is_restored = is_reborn && self.cluster.as_ref().is_some_and(|cluster| cluster.epoch == 1);
     }
 

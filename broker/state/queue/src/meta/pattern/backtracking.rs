@@ -8,12 +8,12 @@ use super::error::{PatternError, invalid};
 
 /// Maximum number of steps for matching a pattern with look-around or back-references. A pattern that needs more steps
 /// counts as not matching, since some patterns would run practically for ever.
-pub(super) const MOST_STEPS: usize = 10_000;
+pub(super) const MAX_STEPS: usize = 10_000;
 /// A pattern that runs out of steps for this name is refused. It would do so for most names.
 pub(super) const USUAL_NAME: &str = "orders.eu-west.created_1";
 
 /// The largest pattern that can be set, besides one for each byte of its text. A character or a class counts 1.
-const MOST_SIZE: usize = 1_000;
+const MAX_SIZE: usize = 1_000;
 /// A group that captures keeps the matcher from using an automaton.
 const GROUP_SIZE: usize = 10;
 /// A class such as `\p{L}` has hundreds of ranges.
@@ -56,7 +56,7 @@ impl Backtracking {
 }
 
 fn compile(text: &str) -> Result<Regex, String> {
-    RegexBuilder::new(text).backtrack_limit(MOST_STEPS).build().map_err(|error| match &error {
+    RegexBuilder::new(text).backtrack_limit(MAX_STEPS).build().map_err(|error| match &error {
         Error::CompileError(CompileError::InnerError(inner)) => match inner.syntax_error() {
             // The lines before the last one repeat a part of the pattern.
             Some(syntax) => syntax.to_string().lines().last().unwrap_or_default().replace("error: ", ""),
@@ -93,19 +93,19 @@ pub(super) fn check_size(text: &str) -> Result<(), PatternError> {
         return Err(invalid(text, "a back-reference names a number, but there is no such group"));
     }
     let tree = Expr::parse_tree(text).map_err(|error| invalid(text, &error.to_string()))?;
-    let size = Groups::default().size_of(&tree.expr).map_err(|why| invalid(text, why))?;
-    if size > MOST_SIZE + text.len() { Err(PatternError::TooManyRepetitions { text: text.to_owned() }) } else { Ok(()) }
+    let size = CaptureGroups::default().size_of(&tree.expr).map_err(|why| invalid(text, why))?;
+    if size > MAX_SIZE + text.len() { Err(PatternError::TooManyRepetitions { text: text.to_owned() }) } else { Ok(()) }
 }
 
 /// The capturing groups that a walk through a pattern has met.
 #[derive(Default)]
-struct Groups {
+struct CaptureGroups {
     count: usize,
     /// The numbers of those that have not ended yet.
     open: Vec<usize>,
 }
 
-impl Groups {
+impl CaptureGroups {
     /// The size of an expression with its repetitions written out.
     fn size_of(&mut self, expr: &Expr) -> Result<usize, &'static str> {
         Ok(match expr {

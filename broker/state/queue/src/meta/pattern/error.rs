@@ -1,14 +1,14 @@
 //! Why a text is not accepted as a pattern.
 
-use super::MOST_TEXT_BYTES;
-use super::backtracking::{MOST_STEPS, USUAL_NAME};
+use super::MAX_TEXT_BYTES;
+use super::backtracking::{MAX_STEPS, USUAL_NAME};
 use crate::meta::effect::Refusal;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PatternError {
     #[error("{} is not a regular expression: {why}", quoted(.text))]
     Invalid { text: String, why: String },
-    #[error("the pattern {} is too large: it has {} bytes; at most {MOST_TEXT_BYTES} are allowed", quoted(.text), .text.len())]
+    #[error("the pattern {} is too large: it has {} bytes; at most {MAX_TEXT_BYTES} are allowed", quoted(.text), .text.len())]
     TooLong { text: String },
     #[error(
         "the pattern {} is too large once its repetitions are written out; use smaller counts in {{…}}, or * and + instead",
@@ -16,7 +16,7 @@ pub enum PatternError {
     )]
     TooManyRepetitions { text: String },
     #[error(
-        "the pattern {} needs more than {MOST_STEPS} steps for a name such as '{USUAL_NAME}'; do not repeat what is \
+        "the pattern {} needs more than {MAX_STEPS} steps for a name such as '{USUAL_NAME}'; do not repeat what is \
          itself repeated",
         quoted(.text)
     )]

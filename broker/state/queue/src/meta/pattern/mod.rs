@@ -4,11 +4,11 @@
 //! patterns of any size, so that those in old logs and snapshots keep their meaning.
 
 mod backtracking;
-mod client_id;
+mod client_id_variable;
 mod error;
 mod interpreted;
-pub(super) mod names;
-mod plain;
+pub(super) mod name_variables;
+mod plain_regex;
 pub(super) mod routing_keys;
 
 use super::command::MetaCommand;
@@ -16,15 +16,15 @@ use super::effect::Refusal;
 use super::links::federation::UPSTREAM_PATTERN;
 use crate::arguments::Value;
 use backtracking::Backtracking;
-pub use client_id::ClientIdInKeys;
+pub use client_id_variable::ClientIdInKeys;
 pub use error::PatternError;
-use names::Spelling;
-use plain::Plain;
+use name_variables::Spelling;
+use plain_regex::Plain;
 
 const ANYTHING: &str = ".*";
 
 /// The longest pattern that can be set. A permission may list many names.
-const MOST_TEXT_BYTES: usize = 16 << 10;
+const MAX_TEXT_BYTES: usize = 16 << 10;
 /// A longer pattern for queues and exchanges is compiled. Few users have one, and it is checked for each publish.
 const MAX_INTERPRETED_BYTES: usize = 256;
 
@@ -87,7 +87,7 @@ impl MetaCommand {
 }
 
 fn check_length(text: &str) -> Result<(), PatternError> {
-    if text.len() <= MOST_TEXT_BYTES {
+    if text.len() <= MAX_TEXT_BYTES {
         return Ok(());
     }
     Err(PatternError::TooLong { text: text.to_owned() })
@@ -109,7 +109,7 @@ impl Pattern {
         if let Some(pattern) = Pattern::interpreted(text) {
             return Ok(pattern);
         }
-        match plain::is_small(text) {
+        match plain_regex::is_small(text) {
             Some(true) => {}
             Some(false) => return Err(PatternError::TooManyRepetitions { text: text.to_owned() }),
             None => backtracking::check_size(text)?,
@@ -159,7 +159,7 @@ impl Pattern {
     }
 
     pub(super) fn nothing() -> Pattern {
-        Pattern { text: names::NOTHING.to_owned(), matcher: Matcher::Nothing }
+        Pattern { text: name_variables::NOTHING.to_owned(), matcher: Matcher::Nothing }
     }
 
     pub fn text(&self) -> &str {
@@ -254,7 +254,7 @@ mod tests {
 
     #[test]
     fn a_refusal_names_the_true_reason() {
-        let long = "a".repeat(MOST_TEXT_BYTES + 1);
+        let long = "a".repeat(MAX_TEXT_BYTES + 1);
         let cases = [
             ("(.?){9000}x", "too large"),
             ("((.?){40}){40}x", "too large"),

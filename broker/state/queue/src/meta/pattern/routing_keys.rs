@@ -1,7 +1,7 @@
 //! The patterns of topic permissions, which have variables.
 
 use super::interpreted::{self, Variables};
-use super::names::{Spelling, has_wildcard_word};
+use super::name_variables::{Spelling, has_wildcard_word};
 use super::{ClientIdInKeys, Pattern};
 use crate::meta::TopicPermission;
 

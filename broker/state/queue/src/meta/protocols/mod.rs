@@ -2,10 +2,10 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `mqtt` | client ids and wills |
+//! | `mqtt_sessions` | client ids and wills |
 //! | `shared_subscriptions` | who has each of MQTT's shared subscriptions |
-//! | `topics` | the settings of Kafka's topics, and the queue of its consumer groups |
+//! | `kafka_topics` | the settings of Kafka's topics, and the queue of its consumer groups |
 
-pub mod mqtt;
+pub(super) mod kafka_topics;
+pub mod mqtt_sessions;
 mod shared_subscriptions;
-pub(super) mod topics;

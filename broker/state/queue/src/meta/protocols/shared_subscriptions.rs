@@ -10,11 +10,11 @@ use crate::meta::command::{Destination, MetaCommand};
 use crate::meta::effect::Change;
 use crate::meta::machine::MetaMachine;
 use crate::meta::queue_names;
-use crate::meta::topology::accounts::{Cost, SUBSCRIBER_BYTES};
-use crate::meta::topology::budget::Charged;
+use crate::meta::topology::memory_accounting::{Cost, SUBSCRIBER_BYTES};
+use crate::meta::topology::memory_budget::ChargedCommand;
 
 /// Clients that connect under random ids and never unsubscribe would add up without end.
-const MOST_SUBSCRIBERS: usize = 10_000;
+const MAX_SUBSCRIBERS: usize = 10_000;
 /// A longer list needs room in the budget.
 const FEW_SUBSCRIBERS: usize = 16;
 
@@ -31,7 +31,7 @@ impl MetaMachine {
     }
 
     /// Takes the list out, since a declaration clears it. `None` if the queue keeps no list.
-    pub(in crate::meta) fn begin_joining(&mut self, charged: &Charged) -> Option<Joining> {
+    pub(in crate::meta) fn begin_joining(&mut self, charged: &ChargedCommand) -> Option<Joining> {
         let (MetaCommand::DeclareQueue { vhost, name, .. } | MetaCommand::DeclareQueueElsewhere { vhost, name, .. }) =
             &charged.command
         else {
@@ -43,7 +43,7 @@ impl MetaMachine {
         let has_room = self.check_cost(self.owner_of(vhost, &queue), cost, charged.budget).is_ok();
         let mut subscribers = self.accounts.take_subscribers(vhost, &queue);
         let knows_all = !subscribers.is_empty() || !self.vhost(vhost)?.queues.contains_key(name);
-        let most = if has_room { MOST_SUBSCRIBERS } else { FEW_SUBSCRIBERS.max(subscribers.len()) };
+        let most = if has_room { MAX_SUBSCRIBERS } else { FEW_SUBSCRIBERS.max(subscribers.len()) };
         subscribers.insert(subscriber);
         (knows_all && subscribers.len() <= most).then(|| Joining { vhost: vhost.clone(), queue, subscribers })
     }

@@ -6,10 +6,10 @@
 //! | `policy_keys` | the keys and their permitted values |
 //! | `policy_error` | why a policy is rejected |
 //! | `queue_limits` | the settings of a queue |
-//! | `grouping` | the arguments of message groups |
+//! | `message_groups` | the arguments of message groups |
 //! | `streams` | the settings of a stream |
 
-pub(super) mod grouping;
+pub(super) mod message_groups;
 pub(super) mod policies;
 pub(super) mod policy_error;
 pub(super) mod policy_keys;

@@ -1,8 +1,8 @@
 //! Why a policy is rejected. The machine stores these texts in its replies, so they are part of its state.
 
-use crate::meta::groups::replication::MAX_REPLICAS;
 use crate::meta::links::federation::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
 use crate::meta::pattern::PatternError;
+use crate::meta::placement::replication_factor::MAX_REPLICAS;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyError {

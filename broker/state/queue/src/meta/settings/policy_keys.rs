@@ -1,10 +1,10 @@
 //! The keys of policies, their permitted values, and how the replication keys are combined.
 
 use crate::arguments::{Arguments, Value};
-use crate::meta::groups::replication::MAX_REPLICAS;
 use crate::meta::links::federation::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
+use crate::meta::placement::replication_factor::MAX_REPLICAS;
 use crate::meta::settings::policy_error::PolicyError;
-use crate::meta::settings::streams::{LEAST_FILTER_BYTES, MOST_SEGMENT_BYTES, interval_ms};
+use crate::meta::settings::streams::{MAX_SEGMENT_BYTES, MIN_FILTER_BYTES, interval_ms};
 use crate::version::MachineVersion;
 
 /// Which value applies if both a user policy and an operator policy set a key.
@@ -61,7 +61,7 @@ const THIRD: MachineVersion = MachineVersion::MORE_POLICY_KEYS;
 
 const NOT_NEGATIVE: Kind = Kind::Number { least: 0, most: i64::MAX };
 const POSITIVE: Kind = Kind::Number { least: 1, most: i64::MAX };
-const FILTER_BYTES: Kind = Kind::Number { least: LEAST_FILTER_BYTES as i64, most: u8::MAX as i64 };
+const FILTER_BYTES: Kind = Kind::Number { least: MIN_FILTER_BYTES as i64, most: u8::MAX as i64 };
 const PROMOTE: Kind = Kind::OneOf(&["when-synced", "always"]);
 
 /// All keys: those of RabbitMQ, `min-in-sync-replicas` and `queue-leader-zones`.
@@ -101,7 +101,7 @@ static KEYS: [Key; 37] = [
     key("queue-mode", Kind::OneOf(&["default", "lazy"]), Merge::UserOnly, FIRST),
     key("queue-version", Kind::Number { least: 1, most: 2 }, Merge::UserOnly, FIRST),
     key("stream-filter-size-bytes", FILTER_BYTES, Merge::UserOnly, THIRD),
-    key("stream-max-segment-size-bytes", Kind::Number { least: 0, most: MOST_SEGMENT_BYTES }, Merge::UserOnly, THIRD),
+    key("stream-max-segment-size-bytes", Kind::Number { least: 0, most: MAX_SEGMENT_BYTES }, Merge::UserOnly, THIRD),
     key("target-group-size", POSITIVE, Merge::Larger, THIRD),
 ];
 

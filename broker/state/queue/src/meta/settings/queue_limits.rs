@@ -5,9 +5,9 @@
 use crate::arguments::{Arguments, Value};
 use crate::ids::QueueId;
 use crate::meta::machine::MetaMachine;
-use crate::meta::protocols::mqtt::MOST_RETAINED;
+use crate::meta::protocols::mqtt_sessions::MAX_RETAINED;
 use crate::meta::state::QueueInfo;
-use crate::meta::topology::internal_queues::{LimitRule, Treatment};
+use crate::meta::topology::internal_queues::{LimitRule, QueueKindRules};
 use crate::meta::topology::queue_types::QueueType;
 use crate::meta::topology::queues::queue_settings;
 use crate::queue::{Overflow, QueueLimits, QueueSettings, Retry};
@@ -94,13 +94,13 @@ impl MetaMachine {
             return Some((settings, QueueLimits::default()));
         }
         let none = QueueLimits::default();
-        let may_expire = match Treatment::of(&info.name).limits {
+        let may_expire = match QueueKindRules::of(&info.name).limits {
             LimitRule::Configured => true,
             LimitRule::ConfiguredWithoutExpiry => false,
             LimitRule::Unlimited => return Some((settings, none)),
             LimitRule::UntilDue => return Some((settings, QueueLimits { delays: true, ..none })),
             LimitRule::OnePerTopic => {
-                let (max_length, overflow) = (Some(MOST_RETAINED), Overflow::Reject);
+                let (max_length, overflow) = (Some(MAX_RETAINED), Overflow::Reject);
                 return Some((settings, QueueLimits { max_length, overflow, deduplicates: true, ..none }));
             }
         };

@@ -13,9 +13,9 @@ use crate::version::MachineVersion;
 /// The argument of a binding that makes a stream a partition of a super stream. Its value is the partition's number.
 pub const PARTITION_ORDER: &str = "x-stream-partition-order";
 
-pub(in crate::meta) const LEAST_FILTER_BYTES: u8 = 16;
+pub(in crate::meta) const MIN_FILTER_BYTES: u8 = 16;
 /// The largest `x-stream-max-segment-size-bytes` that RabbitMQ takes.
-pub(in crate::meta) const MOST_SEGMENT_BYTES: i64 = 3_000_000_000;
+pub(in crate::meta) const MAX_SEGMENT_BYTES: i64 = 3_000_000_000;
 
 /// What a stream's own machine needs to know of the metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl MetaMachine {
             max_bytes: number("max-length-bytes"),
             filter_bytes: number("stream-filter-size-bytes")
                 .and_then(|bytes| u8::try_from(bytes).ok())
-                .unwrap_or(LEAST_FILTER_BYTES),
+                .unwrap_or(MIN_FILTER_BYTES),
             partition: bindings.into_iter().flatten().find_map(Binding::partition),
         };
         Some(self.with_topic_settings(id, info, rules))

@@ -8,8 +8,8 @@ use crate::meta::command::{Binding, Destination};
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::state::{ExchangeInfo, ExchangeKind, Vhost};
-use crate::meta::topology::accounts::Cost;
 use crate::meta::topology::internal_queues::QueueOperation;
+use crate::meta::topology::memory_accounting::Cost;
 use crate::meta::topology::queues::{boolean, inequivalent, inequivalent_arguments};
 use crate::router::{MAX_HOPS, Target, weight};
 use crate::version::MachineVersion;
@@ -76,7 +76,7 @@ impl MetaMachine {
             vhost.exchanges.insert(exchange.to_owned(), info);
         }
         self.vhosts.insert(name.to_owned(), vhost);
-        self.namesakes.vhost_created(name);
+        self.creation_eras.vhost_created(name);
         self.add_trace_exchange(name);
         changes.push(Change::Access);
         Ok(MetaReply::Done)
@@ -90,7 +90,7 @@ impl MetaMachine {
         }
         if let Some(deleted) = self.vhosts.remove(name) {
             invariant!(deleted.queues.is_empty(), "no queue outlives its virtual host");
-            self.namesakes.vhost_deleted(name, self.version);
+            self.creation_eras.vhost_deleted(name, self.version);
         }
         self.tenants.vhost_deleted(name);
         self.traced.remove(name);

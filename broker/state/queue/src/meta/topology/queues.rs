@@ -1,17 +1,17 @@
 //! Queues: declaration, comparison with existing queues, exclusive access, and deletion.
 
 use crate::arguments::{Arguments, Value};
-use crate::ids::{GroupId, Incarnation, MemberId, QueueId, SessionId};
+use crate::ids::{Incarnation, MemberId, QueueId, RaftGroupId, SessionId};
 use crate::machine::ApplyMeta;
 use crate::meta::command::Destination;
 use crate::meta::effect::{Change, MetaReply, Refusal};
-use crate::meta::groups::placement::{self, Wish};
 use crate::meta::machine::{MetaMachine, Outcome};
-use crate::meta::settings::grouping::InvalidGrouping;
-use crate::meta::settings::streams::{LEAST_FILTER_BYTES, MOST_SEGMENT_BYTES, interval_ms};
-use crate::meta::state::{GroupInfo, Owner, Placement, QueueInfo};
-use crate::meta::topology::accounts::Cost;
-use crate::meta::topology::internal_queues::{LimitRule, Treatment};
+use crate::meta::placement::member_selection::{self, PlacementConstraints};
+use crate::meta::settings::message_groups::InvalidGrouping;
+use crate::meta::settings::streams::{MAX_SEGMENT_BYTES, MIN_FILTER_BYTES, interval_ms};
+use crate::meta::state::{Owner, Placement, QueueInfo, RaftGroupMetadata};
+use crate::meta::topology::internal_queues::{LimitRule, QueueKindRules};
+use crate::meta::topology::memory_accounting::Cost;
 use crate::meta::topology::queue_types::{NamedType, QueueType};
 use crate::queue::{Grouping, QueueSettings};
 use crate::snapshot;
@@ -54,7 +54,7 @@ pub fn queue_settings(queue: &QueueInfo) -> QueueSettings {
         // -1 means no limit.
         delivery_limit: limit.filter(|limit| *limit >= 0).map(|limit| u32::try_from(limit).unwrap_or(u32::MAX)),
         dead_letters: queue.arguments.get("x-dead-letter-exchange").is_some()
-            || Treatment::of(&queue.name).limits == LimitRule::UntilDue,
+            || QueueKindRules::of(&queue.name).limits == LimitRule::UntilDue,
     }
 }
 
@@ -64,8 +64,8 @@ pub(in crate::meta) struct Declarer<'a> {
     pub session: SessionId,
     /// Members that the gateway cannot reach. A new queue is placed on others if there are enough.
     pub silent: &'a [MemberId],
-    /// See [`Wish::siblings`].
-    pub siblings: Option<&'a BTreeMap<MemberId, placement::Load>>,
+    /// See [`PlacementConstraints::siblings`].
+    pub siblings: Option<&'a BTreeMap<MemberId, member_selection::Load>>,
 }
 
 impl MetaMachine {
@@ -92,7 +92,7 @@ impl MetaMachine {
     }
 
     /// The largest number of queue replicas that any member holds or should hold.
-    pub fn most_replicas(&self) -> u64 {
+    pub fn max_replicas(&self) -> u64 {
         self.loads.values().map(|load| load.replicas).max().unwrap_or_default()
     }
 
@@ -142,7 +142,7 @@ impl MetaMachine {
             Err(refusal) if refusal.code != 404 => return Err(refusal),
             Err(_) => {}
         }
-        if !Treatment::of(&asked.name).is_declarable(self.version) {
+        if !QueueKindRules::of(&asked.name).is_declarable(self.version) {
             let text = format!("queue name '{}' contains reserved prefix 'amq.*'", asked.name);
             return Err(Refusal { code: 403, text });
         }
@@ -151,7 +151,7 @@ impl MetaMachine {
             self.check_not_locked(&asked.vhost, &asked.name)?;
         }
         self.vhost_mut(&asked.vhost)?;
-        self.check_room_for_queue(&asked)?;
+        self.check_queue_limit(&asked)?;
         let queue = QueueId(self.last_queue + 1);
         let placement = self.place_queue(meta, queue, &asked, by, changes)?;
         self.last_queue = queue.0;
@@ -226,17 +226,17 @@ impl MetaMachine {
             return Ok(Placement::Transient { owner: Owner { member, boot: session.boot } });
         }
         let (silent, siblings) = (silent.iter().copied().collect(), siblings.cloned().unwrap_or_default());
-        let wish = Wish { silent, siblings, ..self.wish_for_new(asked, near) };
+        let wish = PlacementConstraints { silent, siblings, ..self.constraints_for_new(asked, near) };
         let Some(chosen) = self.place(&wish) else {
             return Err(Refusal { code: 541, text: "the cluster has no members".to_owned() });
         };
         invariant!(chosen.voters.contains(&chosen.leader), "the first leader of a group is one of its voters");
         self.last_group += 1;
-        let group = GroupId(self.last_group);
+        let group = RaftGroupId(self.last_group);
         let incarnation = Incarnation { counter: 1, nonce: self.nonce(meta, group) };
-        let founded = GroupInfo::founded(incarnation, &chosen.voters, chosen.leader);
-        let info = GroupInfo { queues: [queue].into(), ..founded };
-        placement::count(&mut self.loads, &info);
+        let bootstrapped = RaftGroupMetadata::bootstrapped(incarnation, &chosen.voters, chosen.leader);
+        let info = RaftGroupMetadata { queues: [queue].into(), ..bootstrapped };
+        member_selection::count(&mut self.loads, &info);
         let replaced = self.groups.insert(group, info);
         invariant!(replaced.is_none(), "a group's id is never reused");
         changes.push(Change::GroupCreated { group });
@@ -255,7 +255,7 @@ impl MetaMachine {
 
     /// A number that cannot be predicted without the log of group 0. It differs between clusters, and between
     /// recoveries of the same cluster.
-    fn nonce(&self, meta: &ApplyMeta, group: GroupId) -> u64 {
+    fn nonce(&self, meta: &ApplyMeta, group: RaftGroupId) -> u64 {
         let cluster = self.cluster.as_ref().map_or("", |cluster| cluster.cluster_id.as_str());
         let epoch = self.cluster.as_ref().map_or(0, |cluster| cluster.epoch);
         let seed = format!("{cluster}/{epoch}/{group}/{}/{}", meta.term, meta.index);
@@ -287,7 +287,7 @@ impl MetaMachine {
         changes.push(Change::QueueDeleted { queue: id, owner });
     }
 
-    fn leave_group(&mut self, queue: QueueId, id: GroupId, changes: &mut Vec<Change>) {
+    fn leave_group(&mut self, queue: QueueId, id: RaftGroupId, changes: &mut Vec<Change>) {
         let Some(group) = self.groups.get_mut(&id) else {
             impossible!("a group exists as long as its queues");
             return;
@@ -295,13 +295,13 @@ impl MetaMachine {
         let was_listed = group.queues.remove(&queue);
         invariant!(was_listed, "a group lists its queues");
         if group.queues.is_empty() {
-            invariant!(id != GroupId::META, "the metadata group is never destroyed");
+            invariant!(id != RaftGroupId::META, "the metadata group is never destroyed");
             let incarnation = group.incarnation;
-            placement::discount(&mut self.loads, group);
+            member_selection::discount(&mut self.loads, group);
             self.groups.remove(&id);
             self.unsettled.remove(&id);
             self.unsynchronised.remove(&id);
-            self.note_copies(id);
+            self.record_copies(id);
             changes.push(Change::GroupDestroyed { group: id, incarnation });
         }
     }
@@ -338,7 +338,7 @@ fn check_equivalent(present: &QueueInfo, asked: &QueueInfo, version: MachineVers
     let is_compared = |name: &&str| *name != QueueType::ARGUMENT || !as_in_rabbitmq || !has_same_type(asked, present);
     let of_streams = COMPARED_OF_STREAMS.into_iter().filter(|_| present.is_stream());
     let of_groups =
-        [Grouping::BY, Grouping::MOST_UNACKED].into_iter().filter(|_| version >= MachineVersion::MESSAGE_GROUPS);
+        [Grouping::BY, Grouping::MAX_UNACKED].into_iter().filter(|_| version >= MachineVersion::MESSAGE_GROUPS);
     inequivalent_arguments(
         &what,
         COMPARED.into_iter().filter(is_compared).chain(of_streams).chain(of_groups),
@@ -452,8 +452,8 @@ const STREAM_RULES: [(&str, Rule); 6] = [
     ("x-queue-leader-locator", Rule::OneOf(&["client-local", "balanced", "least-leaders", "random"])),
     ("x-max-age", Rule::Interval),
     ("x-initial-cluster-size", Rule::Positive),
-    ("x-stream-max-segment-size-bytes", Rule::AtMost(MOST_SEGMENT_BYTES)),
-    ("x-stream-filter-size-bytes", Rule::AtLeast(LEAST_FILTER_BYTES as i64)),
+    ("x-stream-max-segment-size-bytes", Rule::AtMost(MAX_SEGMENT_BYTES)),
+    ("x-stream-filter-size-bytes", Rule::AtLeast(MIN_FILTER_BYTES as i64)),
     ("x-stream-filter-size-bytes", Rule::AtMost(u8::MAX as i64)),
 ];
 
@@ -487,7 +487,7 @@ pub enum ArgumentType {
 const WITHOUT_RULES: [(&str, ArgumentType); 5] = [
     (QueueType::ARGUMENT, ArgumentType::Text),
     (Grouping::BY, ArgumentType::Text),
-    (Grouping::MOST_UNACKED, ArgumentType::Integer),
+    (Grouping::MAX_UNACKED, ArgumentType::Integer),
     ("x-max-in-memory-length", ArgumentType::Integer),
     ("x-max-in-memory-bytes", ArgumentType::Integer),
 ];

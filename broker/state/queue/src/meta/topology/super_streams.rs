@@ -18,9 +18,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The argument that marks the direct exchange of a super stream.
 const SUPER_STREAM: &str = "x-super-stream";
-pub const MOST_PARTITIONS: usize = 1000;
+pub const MAX_PARTITIONS: usize = 1000;
 /// Clients send names as short strings, which cannot be longer.
-const MOST_NAME_BYTES: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// A super stream as [`MetaCommand::CreateSuperStream`](crate::meta::MetaCommand::CreateSuperStream) makes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,8 +131,8 @@ impl MetaMachine {
         let Some(known) = self.vhost(vhost) else {
             return Err(Refusal { code: 404, text: format!("no vhost '{vhost}'") });
         };
-        if name.is_empty() || name.len() > MOST_NAME_BYTES || format!("{name}.").starts_with("amq.") {
-            let text = format!("the name of a super stream has 1 to {MOST_NAME_BYTES} bytes, and no prefix 'amq.'");
+        if name.is_empty() || name.len() > MAX_NAME_BYTES || format!("{name}.").starts_with("amq.") {
+            let text = format!("the name of a super stream has 1 to {MAX_NAME_BYTES} bytes, and no prefix 'amq.'");
             return Err(Refusal { code: 406, text });
         }
         let refuse =
@@ -143,12 +143,12 @@ impl MetaMachine {
         if self.is_being_restored(vhost, "") {
             return refuse("the vhost is being restored from a backup".to_owned());
         }
-        if !(1..=MOST_PARTITIONS).contains(&new.count()) {
-            return refuse(format!("it must have 1 to {MOST_PARTITIONS} partitions, not {}", new.count()));
+        if !(1..=MAX_PARTITIONS).contains(&new.count()) {
+            return refuse(format!("it must have 1 to {MAX_PARTITIONS} partitions, not {}", new.count()));
         }
-        let too_long = || refuse(format!("the name of one of its parts would have more than {MOST_NAME_BYTES} bytes"));
+        let too_long = || refuse(format!("the name of one of its parts would have more than {MAX_NAME_BYTES} bytes"));
         for (exchange, _) in new.exchanges().filter(|_| from == 0) {
-            if exchange.len() > MOST_NAME_BYTES {
+            if exchange.len() > MAX_NAME_BYTES {
                 return too_long();
             }
             self.check_not_locked(vhost, &exchange)?;
@@ -158,7 +158,7 @@ impl MetaMachine {
         }
         let mut keys = BTreeSet::new();
         for (key, stream) in new.streams().skip(from) {
-            if stream.len() > MOST_NAME_BYTES {
+            if stream.len() > MAX_NAME_BYTES {
                 return too_long();
             }
             if known.queues.contains_key(&stream) {
@@ -270,7 +270,7 @@ impl MetaMachine {
     }
 
     /// Notes that a stream's number as a partition may change, because this binding is added or removed.
-    pub(in crate::meta) fn note_partition(&self, binding: &Binding, changes: &mut Vec<Change>) {
+    pub(in crate::meta) fn record_partition_change(&self, binding: &Binding, changes: &mut Vec<Change>) {
         if self.version >= MachineVersion::STREAMS && binding.partition().is_some() {
             changes.push(Change::Replication);
         }

@@ -1,7 +1,7 @@
 //! The groups of a queue, by name and by number. There may be millions, so each takes few bytes and no allocation.
 
-use super::numbered::{GroupNumber, Numbered};
 use super::positions::Positions;
+use super::slot_map::{MessageGroupNumber, SlotMap};
 use hashbrown::HashTable;
 use siphasher::sip::SipHasher13;
 
@@ -34,7 +34,7 @@ impl Default for Name {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Group {
+pub(super) struct MessageGroup {
     name: Name,
     pub(super) waiting: Positions,
     /// How many of its messages its consumer has.
@@ -43,9 +43,9 @@ pub(super) struct Group {
     pub(super) obstacles: u32,
 }
 
-const _: () = assert!(size_of::<Group>() <= 80, "GROUP_BYTES and docs/limits.md depend on this");
+const _: () = assert!(size_of::<MessageGroup>() <= 80, "GROUP_BYTES and docs/limits.md depend on this");
 
-impl Group {
+impl MessageGroup {
     pub(super) fn name(&self) -> &[u8] {
         match &self.name {
             Name::Short { len, bytes } => &bytes[..usize::from(*len)],
@@ -66,7 +66,7 @@ impl Group {
 #[derive(Clone, Copy, Debug)]
 struct Listed {
     hash: u32,
-    number: GroupNumber,
+    number: MessageGroupNumber,
 }
 
 /// The table uses both the lowest and the highest bits.
@@ -76,7 +76,7 @@ fn widened(hash: u32) -> u64 {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Directory {
-    groups: Numbered<Group>,
+    groups: SlotMap<MessageGroup>,
     /// It is never iterated, so neither its order nor `seed` has an effect on the state.
     by_name: HashTable<Listed>,
     /// Keeps a prepared list of names from colliding in every queue.
@@ -93,29 +93,32 @@ impl Directory {
         SipHasher13::new_with_keys(self.seed, 0).hash(name) as u32
     }
 
-    pub(super) fn find_or_add(&mut self, name: &[u8]) -> GroupNumber {
+    pub(super) fn find_or_add(&mut self, name: &[u8]) -> MessageGroupNumber {
         let hash = self.hash(name);
         let is_it = |it: &Listed| it.hash == hash && self.get(it.number).is_some_and(|group| group.name() == name);
         if let Some(listed) = self.by_name.find(widened(hash), is_it) {
             return listed.number;
         }
         let number = self.groups.lowest_free();
-        self.insert(Listed { hash, number }, Group { name: Name::of(name), ..Group::default() });
+        self.insert(Listed { hash, number }, MessageGroup { name: Name::of(name), ..MessageGroup::default() });
         number
     }
 
     /// Neither the number nor the name may be in use.
-    pub(super) fn add(&mut self, number: GroupNumber, name: &[u8]) {
-        self.insert(Listed { hash: self.hash(name), number }, Group { name: Name::of(name), ..Group::default() });
+    pub(super) fn add(&mut self, number: MessageGroupNumber, name: &[u8]) {
+        self.insert(
+            Listed { hash: self.hash(name), number },
+            MessageGroup { name: Name::of(name), ..MessageGroup::default() },
+        );
     }
 
-    fn insert(&mut self, listed: Listed, group: Group) {
+    fn insert(&mut self, listed: Listed, group: MessageGroup) {
         self.bytes += group.bytes();
         self.groups.insert(listed.number, group);
         self.by_name.insert_unique(widened(listed.hash), listed, |it| widened(it.hash));
     }
 
-    pub(super) fn remove(&mut self, number: GroupNumber) {
+    pub(super) fn remove(&mut self, number: MessageGroupNumber) {
         let Some(group) = self.groups.remove(number) else { return };
         self.bytes -= group.bytes();
         if let Ok(entry) = self.by_name.find_entry(widened(self.hash(group.name())), |it| it.number == number) {
@@ -130,20 +133,20 @@ impl Directory {
     pub(super) fn purge(&mut self) {
         let before = std::mem::replace(self, Directory::new(self.seed));
         for (number, group) in before.iter().filter(|(_, group)| group.unacked > 0 || group.obstacles > 0) {
-            let emptied = Group { name: group.name.clone(), waiting: Positions::default(), ..*group };
+            let emptied = MessageGroup { name: group.name.clone(), waiting: Positions::default(), ..*group };
             self.insert(Listed { hash: self.hash(group.name()), number }, emptied);
         }
     }
 
-    pub(super) fn get(&self, number: GroupNumber) -> Option<&Group> {
+    pub(super) fn get(&self, number: MessageGroupNumber) -> Option<&MessageGroup> {
         self.groups.get(number)
     }
 
-    pub(super) fn get_mut(&mut self, number: GroupNumber) -> Option<&mut Group> {
+    pub(super) fn get_mut(&mut self, number: MessageGroupNumber) -> Option<&mut MessageGroup> {
         self.groups.get_mut(number)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (GroupNumber, &Group)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (MessageGroupNumber, &MessageGroup)> {
         self.groups.iter()
     }
 

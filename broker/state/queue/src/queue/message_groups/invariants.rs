@@ -1,7 +1,7 @@
 //! Order and exclusiveness of message groups, and their bookkeeping, for simulators and tests.
 
-use super::line::Taker;
-use super::numbered::GroupNumber;
+use super::ready_messages::Taker;
+use super::slot_map::MessageGroupNumber;
 use crate::ids::{ConsumerId, MessageRef};
 use crate::invariant::Inconsistency;
 use crate::queue::state::Queue;
@@ -17,8 +17,8 @@ struct Found {
 }
 
 impl Queue {
-    fn find_groups(&self) -> BTreeMap<GroupNumber, Found> {
-        let mut all: BTreeMap<GroupNumber, Found> = BTreeMap::new();
+    fn find_groups(&self) -> BTreeMap<MessageGroupNumber, Found> {
+        let mut all: BTreeMap<MessageGroupNumber, Found> = BTreeMap::new();
         for message in self.ready.iter() {
             let Some(found) = message.message_group.map(|number| all.entry(number).or_default()) else { continue };
             found.waiting.push(message.at);
@@ -48,7 +48,7 @@ impl Queue {
         {
             return broken("its message groups are not those of its messages".to_owned());
         }
-        let most = usize::from(line.grouping.most_unacked);
+        let most = usize::from(line.grouping.max_unacked);
         for ((number, group), found) in line.directory.iter().zip(all.values()) {
             let (holder, next) = (found.consumers.first(), found.waiting.first());
             let has_turn = line.turns.contains(number) || holder.is_some_and(|id| line.owed.contains(&(*id, number)));

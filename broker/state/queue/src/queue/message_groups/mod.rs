@@ -7,28 +7,28 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `naming` | the group that a message belongs to |
-//! | `line` | the waiting messages, and the rule for when a group may deliver |
+//! | `group_key` | the group that a message belongs to |
+//! | `ready_messages` | the waiting messages, and the rule for when a group may deliver |
 //! | `dispatch` | which consumer gets the next message |
-//! | `directory`, `numbered` | the groups, by name and by number |
+//! | `directory`, `slot_map` | the groups, by name and by number |
 //! | `positions` | the waiting messages of one group |
-//! | `turns` | the order in which groups deliver |
+//! | `round_robin` | the order in which groups deliver |
 //! | `snapshots`, `invariants`, `reports` | what is stored, checked and shown |
 
 mod directory;
 mod dispatch;
+mod group_key;
 mod invariants;
-mod line;
-mod naming;
-mod numbered;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
 mod positions;
+mod ready_messages;
 mod reports;
+mod round_robin;
+mod slot_map;
 mod snapshots;
-mod turns;
 
-pub(super) use line::{GroupedLine, Taker};
-pub use naming::{GroupBy, Grouping, with_original_key};
-pub(super) use numbered::GroupNumber;
-pub use reports::{GroupSummary, GroupsReport};
+pub use group_key::{GroupBy, Grouping, with_original_key};
+pub(super) use ready_messages::{GroupedMessages, Taker};
+pub use reports::{MessageGroupSummary, MessageGroupsReport};
+pub(super) use slot_map::MessageGroupNumber;

@@ -1,12 +1,12 @@
 //! The actions of the bugs that the simulator plants in message groups.
 
-use super::line::GroupedLine;
-use super::numbered::GroupNumber;
+use super::ready_messages::GroupedMessages;
+use super::slot_map::MessageGroupNumber;
 use crate::ids::MessageRef;
 
-impl GroupedLine {
+impl GroupedMessages {
     /// The message group's first message at or after `from` that is not a redelivery.
-    pub(super) fn first_undelivered(&self, number: GroupNumber, from: MessageRef) -> Option<MessageRef> {
+    pub(super) fn first_undelivered(&self, number: MessageGroupNumber, from: MessageRef) -> Option<MessageRef> {
         self.messages.from(from).find(|it| it.message_group == Some(number) && !it.redelivered).map(|it| it.at)
     }
 }

@@ -1,10 +1,10 @@
 //! The positions of one group's waiting messages, in ascending order. Most groups have one, and some have millions.
 
 use crate::ids::MessageRef;
-use crate::packed::{Packed, PackedMap, Record, difference, follow, put_varint};
+use crate::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};
 use std::collections::VecDeque;
 
-const MOST_UNPACKED: usize = 512;
+const MAX_UNPACKED: usize = 512;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Position(MessageRef);
@@ -59,7 +59,7 @@ impl Positions {
         match self {
             Self::None => *self = Self::One(at),
             Self::One(other) => *self = Self::Few([at.min(*other), at.max(*other)].into()),
-            Self::Few(few) if few.len() >= MOST_UNPACKED => {
+            Self::Few(few) if few.len() >= MAX_UNPACKED => {
                 *self = Self::Many(Box::new(few.iter().copied().chain([at]).map(Position).collect()));
             }
             Self::Few(few) if few.back() < Some(&at) => few.push_back(at),
@@ -82,7 +82,7 @@ impl Positions {
             }
             Self::Many(many) => {
                 many.remove(&at);
-                if many.len() < MOST_UNPACKED / 2 {
+                if many.len() < MAX_UNPACKED / 2 {
                     *self = Self::Few(many.iter().map(|it| it.0).collect());
                 }
             }

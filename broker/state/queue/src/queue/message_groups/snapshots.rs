@@ -1,10 +1,10 @@
 //! Message groups in snapshots. Each message has the number of its group, from which the groups' lists are derived.
 
-use super::line::GroupedLine;
-use super::numbered::GroupNumber;
+use super::ready_messages::GroupedMessages;
+use super::slot_map::MessageGroupNumber;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
-use crate::packed::PackedMap;
-use crate::queue::held::Held;
+use crate::packed_map::PackedMap;
+use crate::queue::message_record::MessageRecord;
 use crate::queue::state::Queue;
 
 impl Queue {
@@ -28,15 +28,15 @@ impl Queue {
         if !bool::decode(input)? {
             return Ok(());
         }
-        let mut line = GroupedLine::new(Codec::decode(input)?, seed);
+        let mut line = GroupedMessages::new(Codec::decode(input)?, seed);
         for _ in 0..input.length()? {
-            let number = GroupNumber::decode(input)?;
+            let number = MessageGroupNumber::decode(input)?;
             if line.directory.get(number).is_some() {
                 return Err(DecodeError::Invalid("two message groups have the same number"));
             }
             line.directory.add(number, &input.bytes()?);
         }
-        let messages = PackedMap::<Held>::decode(input)?;
+        let messages = PackedMap::<MessageRecord>::decode(input)?;
         for message in messages.iter() {
             if message.message_group.and_then(|number| line.directory.get(number)).is_none() {
                 return Err(DecodeError::Invalid("a message belongs to no message group"));

@@ -1,6 +1,6 @@
 //! Makes the commands that move the survivors of sparse entries into a new one.
 
-use super::survey::SurveyedEntry;
+use super::live_scan::ScannedEntry;
 use crate::codec::{DecodeError, Message, entry_time_ms, message_at};
 use crate::ids::MessageRef;
 use crate::planted_bug;
@@ -24,7 +24,7 @@ impl Repack {
     ///
     /// # Errors
     /// The payload is not that of this entry.
-    pub fn of(entry: &SurveyedEntry, payload: &Bytes, machine: &QueueMachine) -> Result<Repack, DecodeError> {
+    pub fn of(entry: &ScannedEntry, payload: &Bytes, machine: &QueueMachine) -> Result<Repack, DecodeError> {
         let own_time_ms = entry_time_ms(payload).ok_or(DecodeError::Invalid("the payload is not an entry"))?;
         let mut repack = Repack::default();
         for &id in &entry.messages {

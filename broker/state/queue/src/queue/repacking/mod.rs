@@ -6,18 +6,18 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `survey` | finds the survivors of each entry, in slices |
+//! | `live_scan` | finds the survivors of each entry, in slices |
 //! | `builder` | makes the commands |
-//! | `places` | where repacked contents are |
+//! | `locations` | where repacked contents are |
 
 mod builder;
-mod places;
-mod survey;
+mod live_scan;
+mod locations;
 
 pub use builder::{Repack, SURVIVOR_OVERHEAD_BYTES};
-pub(super) use places::{Place, Repacked};
-pub(super) use survey::ToSurvey;
-pub use survey::{Survey, SurveyedEntry};
+pub(super) use live_scan::ToScan;
+pub use live_scan::{LiveScan, ScannedEntry};
+pub(super) use locations::{Place, Repacked};
 
 use super::machine::QueueMachine;
 use crate::ids::MessageRef;
@@ -46,7 +46,7 @@ impl QueueMachine {
             // The other messages of these entries had left. They are only back because settlements are lost.
             let survivors: BTreeSet<MessageRef> = places.iter().map(|place| place.message).collect();
             self.remove_messages(&|at| times_ms.contains_key(&at.index) && !survivors.contains(&at));
-            Vec::from_iter(self.queues.keys().copied()).into_iter().for_each(|id| self.note_deadline(id));
+            Vec::from_iter(self.queues.keys().copied()).into_iter().for_each(|id| self.update_deadline(id));
         }
         for of_entry in places.chunk_by(|one, next| one.message.index == next.message.index) {
             let index = of_entry[0].message.index;
@@ -57,7 +57,7 @@ impl QueueMachine {
             let has_all = (1..=of_entry.len()).contains(&(count as usize));
             let Some(&time_ms) = times_ms.get(&index).filter(|_| has_all) else { continue };
             (0..count).for_each(|_| self.live.add(holder));
-            self.repacked.insert(places::Origin { index, holder, count, time_ms }, of_entry);
+            self.repacked.insert(locations::Origin { index, holder, count, time_ms }, of_entry);
             self.release_contents(&vec![old; count as usize]);
         }
     }

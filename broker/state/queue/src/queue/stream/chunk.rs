@@ -1,7 +1,7 @@
 //! Chunks: the pieces in which a stream is packed, filtered, checked and dropped.
 
-use super::aborted::Aborted;
-use super::filter::Filter;
+use super::aborted_transactions::AbortedIndex;
+use super::bloom_filter::Filter;
 use super::payload::Payload;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 
@@ -33,7 +33,7 @@ pub(super) struct Chunk {
     /// The highest timestamp of its records, if any has one of its own. It is in the last part of a snapshot.
     pub(super) max_timestamp: Option<i64>,
     /// Also in the last part of a snapshot.
-    pub(super) aborted: Aborted,
+    pub(super) aborted: AbortedIndex,
     /// Group time before which retention keeps it, because readers had to wait for a transaction. Also in that part.
     pub(super) kept_until_ms: u64,
     /// Derived: the number of messages in earlier chunks, plus a number that is the same for all chunks.

@@ -3,13 +3,13 @@
 //! A stream is a queue with a [`Stream`] in place of ready messages. So it is created and deleted like any queue, and
 //! takes publishes, transactions, dead letters and forwarded messages by the same commands, each of them once.
 
-use super::packing::Pack;
+use super::chunk_packing::Pack;
 use super::payload::carries_messages;
 use super::state::{Arrival, Stream};
 use crate::codec::{Codec, DecodeError, Entry, Message, Reader, Writer};
 use crate::ids::{ConsumerId, MessageRef, QueueId};
 use crate::meta::StreamRules;
-use crate::queue::incarnations::NUMBERS_PER_INCARNATION;
+use crate::queue::incarnation_numbering::NUMBERS_PER_INCARNATION;
 use crate::queue::{QueueCommand, QueueEffect, QueueMachine, QueueReply};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -43,7 +43,7 @@ impl QueueMachine {
 
     /// A number that is 0 in a group that has never lost anything, and grows with each recovery. The numbers of dead
     /// letters show this: they skip a range with each incarnation, and half a range after lost entries.
-    fn setbacks(&self) -> u64 {
+    fn recovery_counter(&self) -> u64 {
         self.dead_letters.last() / (NUMBERS_PER_INCARNATION / 2)
     }
 
@@ -55,7 +55,7 @@ impl QueueMachine {
         }
         self.carriers = commands().filter(|one| carries_messages(&one.command)).map(|one| one.sub).collect();
         // The empty entry that ends a drift has only the time of that drift.
-        let ends_drift = entry.batches.is_empty() && self.adrift_since.is_some();
+        let ends_drift = entry.batches.is_empty() && self.no_cluster_time_since.is_some();
         if ends_drift || !self.streams().any(|(_, stream)| stream.must_jump()) {
             return;
         }
@@ -63,7 +63,7 @@ impl QueueMachine {
             QueueCommand::LeadersClock { now_ms } => Some(now_ms),
             _ => None,
         });
-        let (now_ms, setbacks) = (clocks.fold(self.time_ms, u64::max), self.setbacks());
+        let (now_ms, setbacks) = (clocks.fold(self.time_ms, u64::max), self.recovery_counter());
         self.streams_mut().for_each(|(_, stream)| stream.jump(now_ms, setbacks));
     }
 
@@ -73,7 +73,7 @@ impl QueueMachine {
             index: at.index,
             position,
             now_ms: self.time_ms,
-            is_adrift: self.adrift_since.is_some(),
+            lacks_cluster_time: self.no_cluster_time_since.is_some(),
             version: self.version,
         }
     }
@@ -106,7 +106,7 @@ impl QueueMachine {
         rules: StreamRules,
         effects: &mut Vec<QueueEffect>,
     ) {
-        let (now_ms, setbacks) = (self.time_ms, self.setbacks());
+        let (now_ms, setbacks) = (self.time_ms, self.recovery_counter());
         let Some(queue) = self.touch(id) else { return };
         if let Some(stream) = &mut queue.stream {
             stream.rules = rules;
@@ -143,7 +143,7 @@ impl QueueMachine {
             }
             QueueCommand::ResumeName { queue, consumer, name } => Some(match stream.stored_offset(&name) {
                 Some(stored) => stream.join(queue, consumer, &name, stored, effects),
-                None => QueueReply::NoRoomForName,
+                None => QueueReply::NoCapacityForName,
             }),
             QueueCommand::StoreOffset { queue, consumer, turn, offset, release } => {
                 stream.store_offset(queue, consumer, turn, offset, release, effects);
@@ -167,8 +167,8 @@ impl QueueMachine {
         self.streams_mut().for_each(|(id, stream)| stream.leave(id, range.clone(), effects));
     }
 
-    pub(in crate::queue) fn stream_turns(&self) -> impl Iterator<Item = QueueEffect> {
-        self.streams().flat_map(|(id, stream)| stream.turns(id))
+    pub(in crate::queue) fn stream_consumer_epochs(&self) -> impl Iterator<Item = QueueEffect> {
+        self.streams().flat_map(|(id, stream)| stream.consumer_epochs(id))
     }
 
     pub(in crate::queue) fn encode_streams(&self, out: &mut Writer) {
@@ -183,7 +183,7 @@ impl QueueMachine {
         for (id, stream) in BTreeMap::<QueueId, Box<Stream>>::decode(input)? {
             self.queues.get_mut(&id).ok_or(DecodeError::Invalid("a stream belongs to no queue"))?.stream = Some(stream);
             self.has_streams = true;
-            self.note_deadline(id);
+            self.update_deadline(id);
         }
         Ok(())
     }

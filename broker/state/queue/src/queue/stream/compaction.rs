@@ -2,13 +2,13 @@
 //! of chunks. They cover the same offsets, since a batch may cover offsets for which it has no records.
 
 use super::chunk::Chunk;
-use super::packing::Pack;
+use super::chunk_packing::Pack;
 use super::payload::Payload;
 use super::state::{Arrival, Stream};
 use crate::codec::codec_struct;
 use crate::invariant;
 
-const MOST_PASSES: usize = 64;
+const MAX_PASSES: usize = 64;
 
 /// A closed chunk, as the cleaner sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ impl Cleaned {
         self.passes.iter().rfind(|pass| pass.at_ms <= time_ms).map_or(0, |pass| pass.end)
     }
 
-    pub(super) fn note(&mut self, end: u64, first_tombstone: Option<u64>, at_ms: u64) {
+    pub(super) fn record(&mut self, end: u64, first_tombstone: Option<u64>, at_ms: u64) {
         self.first_tombstone = first_tombstone;
         if end > self.end_at(u64::MAX) {
             self.passes.push(Pass { end, at_ms });
@@ -64,8 +64,8 @@ impl Cleaned {
             .drain(..self.passes.partition_point(|it| it.end <= first_tombstone.unwrap_or(end)).saturating_sub(1));
         // Forgetting a pass only keeps its tombstones longer. Choose the one whose neighbours are closest.
         let span = |at: &usize| self.passes[at + 1].at_ms.saturating_sub(self.passes[at - 1].at_ms);
-        if self.passes.len() > MOST_PASSES
-            && let Some(at) = (1..MOST_PASSES).min_by_key(span)
+        if self.passes.len() > MAX_PASSES
+            && let Some(at) = (1..MAX_PASSES).min_by_key(span)
         {
             self.passes.remove(at);
         }

@@ -1,12 +1,12 @@
 //! The commands for Kafka clients, and their part of a snapshot.
 
 use super::compaction::Cleaned;
-use super::producers::{BatchSender, ProducerState, Producers};
+use super::idempotent_producers::{BatchSender, ProducerState, Producers};
 use super::state::Stream;
 use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer};
 use crate::ids::{MessageRef, QueueId};
-use crate::queue::group_store::GroupStore;
+use crate::queue::consumer_group_store::ConsumerGroupStore;
 use crate::queue::{QueueCommand, QueueEffect, QueueMachine, QueueReply};
 
 impl Stream {
@@ -117,7 +117,7 @@ impl QueueMachine {
                 effects.push(QueueEffect::PackDue { queue });
             }
             QueueCommand::EndPass { queue, end, first_tombstone } => {
-                self.touch_stream(queue)?.cleaned.note(end, first_tombstone, arrival.now_ms);
+                self.touch_stream(queue)?.cleaned.record(end, first_tombstone, arrival.now_ms);
             }
             _ => {}
         }
@@ -176,7 +176,7 @@ impl QueueMachine {
         let version = self.version;
         for queue in self.queues.values_mut() {
             queue.groups =
-                bool::decode(input)?.then(|| GroupStore::decode(version, input).map(Box::new)).transpose()?;
+                bool::decode(input)?.then(|| ConsumerGroupStore::decode(version, input).map(Box::new)).transpose()?;
         }
         for (_, stream) in self.streams_mut() {
             (stream.producers, stream.cleaned) = (Producers::decode(version, input)?, Codec::decode(input)?);
@@ -198,7 +198,7 @@ impl QueueMachine {
             stream.derive();
         }
         // Retention depends on this part.
-        self.streams().map(|(id, _)| id).collect::<Vec<_>>().into_iter().for_each(|id| self.note_deadline(id));
+        self.streams().map(|(id, _)| id).collect::<Vec<_>>().into_iter().for_each(|id| self.update_deadline(id));
         Ok(())
     }
 }

@@ -7,53 +7,53 @@
 //! |---|---|
 //! | `state` | a stream, and how messages are added to it |
 //! | `chunk`, `payload` | its two kinds of records; the messages in the bytes of a payload |
-//! | `reading` | from an offset or a time to the payloads; the summary |
-//! | `filter` | the filter values of messages, and what a chunk knows of them |
-//! | `packing` | replaces the many small payloads of a chunk by one |
+//! | `offset_lookup` | from an offset or a time to the payloads; the summary |
+//! | `bloom_filter` | the filter values of messages, and what a chunk knows of them |
+//! | `chunk_packing` | replaces the many small payloads of a chunk by one |
 //! | `retention` | drops chunks by age, by size and on request |
 //! | `recovery` | the jump of offsets, and lost payloads |
-//! | `in_place` | copies a stream into a running cluster |
-//! | `named` | named consumers: their stored offsets, and whose turn it is |
+//! | `in_place_restore` | copies a stream into a running cluster |
+//! | `named_consumers` | named consumers: their stored offsets, and whose turn it is |
 //! | `commands` | what the machine of the group does with its streams |
-//! | `batch`, `producer`, `producers` | Kafka's record batches; the last batches of idempotent producers |
-//! | `transactions`, `aborted` | Kafka's open transactions; the records of aborted ones |
-//! | `tail` | the last committed records, and the lag up to them |
+//! | `record_batch`, `producer_state`, `idempotent_producers` | Kafka's record batches; the last batches of idempotent producers |
+//! | `transactions`, `aborted_transactions` | Kafka's open transactions; the records of aborted ones |
+//! | `committed_tail` | the last committed records, and the lag up to them |
 //! | `compaction` | replaces a run of chunks by the records that survive |
 //! | `kafka` | the commands for Kafka clients |
-//! | `checks` | invariants, and the comparison of payloads with checksums |
+//! | `integrity_checks` | invariants, and the comparison of payloads with checksums |
 
-mod aborted;
-mod batch;
-mod checks;
+mod aborted_transactions;
+mod bloom_filter;
 mod chunk;
+mod chunk_packing;
 mod commands;
+mod committed_tail;
 mod compaction;
-mod filter;
-mod in_place;
+mod idempotent_producers;
+mod in_place_restore;
+mod integrity_checks;
 mod kafka;
-mod named;
-mod packing;
+mod named_consumers;
+mod offset_lookup;
 mod payload;
-mod producer;
-mod producers;
-mod reading;
+mod producer_state;
+mod record_batch;
 mod recovery;
 mod retention;
 mod state;
-mod tail;
 mod transactions;
 
-pub use aborted::Hidden;
-pub use batch::{BatchHeader, RECORD_TIMESTAMP};
-pub use checks::StreamDamage;
+pub use aborted_transactions::HiddenBatches;
+pub use bloom_filter::filter_value;
+pub use chunk_packing::{Pack, Packer};
 pub use compaction::{Cleaned, ClosedChunk};
-pub use filter::filter_value;
-pub use in_place::{RestoredChunk, StreamOutline};
-pub use named::{MOST_NAMES, NamedConsumer};
-pub use packing::{Pack, Packer};
+pub use idempotent_producers::{BatchSender, ProducerState, Producers};
+pub use in_place_restore::{RestoredChunk, StreamOutline};
+pub use integrity_checks::StreamDamage;
+pub use named_consumers::{MAX_NAMES, NamedConsumer};
+pub use offset_lookup::{StreamStart, StreamSummary};
 pub use payload::{Payload, StreamMessage, stored_size};
-pub use producer::UseTime;
-pub use producers::{BatchSender, ProducerState, Producers};
-pub use reading::{StreamStart, StreamSummary};
+pub use producer_state::UseTime;
+pub use record_batch::{BatchHeader, RECORD_TIMESTAMP};
 pub use state::Stream;
 pub use transactions::{Decision, OpenTransaction, TransactionId, TransactionalSender};

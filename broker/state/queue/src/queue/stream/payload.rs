@@ -1,7 +1,7 @@
 //! Where the messages of a stream are in the log, and how they are read from there.
 
 use crate::codec::{DecodeError, Entry, Message};
-use crate::packed::{Packed, Record, difference, follow, put_varint};
+use crate::packed_map::{Packed, Record, difference, follow, put_varint};
 use crate::planted_bug;
 use crate::queue::QueueCommand;
 use bytes::Bytes;

@@ -5,7 +5,7 @@
 
 use super::chunk::Chunk;
 use super::state::Stream;
-use crate::packed::PackedMap;
+use crate::packed_map::PackedMap;
 use crate::{invariant, planted_bug};
 
 /// The least jump.
@@ -19,7 +19,7 @@ const LATEST_MS: u64 = 1 << 46;
 
 impl Stream {
     /// Lets the next entry skip offsets. Only an entry has a time on which all replicas agree.
-    pub(in crate::queue) fn leave_out_offsets(&mut self) {
+    pub(in crate::queue) fn skip_offsets(&mut self) {
         self.must_jump = true;
     }
 

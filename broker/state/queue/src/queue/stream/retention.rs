@@ -10,7 +10,7 @@
 //! A chunk that is due gives its queue a deadline, as a message with a time to live does.
 
 use super::chunk::Chunk;
-use super::reading::StreamStart;
+use super::offset_lookup::StreamStart;
 use super::state::Stream;
 use crate::invariant;
 use crate::{MachineVersion, planted_bug};
@@ -100,7 +100,7 @@ impl Stream {
     /// Called when the group's time has jumped at the end of a drift. The jump does not count towards the age of the
     /// messages that arrived adrift.
     pub(in crate::queue) fn postpone(&mut self, by_ms: u64) {
-        let Some(from) = self.adrift_from.take() else { return };
+        let Some(from) = self.no_cluster_time_from.take() else { return };
         for chunk in self.chunks.iter_mut().rev().take_while(|chunk| chunk.end() > from) {
             chunk.last_ms = chunk.last_ms.saturating_add(by_ms);
         }

@@ -1,15 +1,15 @@
 //! A stream, and how messages are added to it.
 
 use super::chunk::{CHUNK_BYTES, CHUNK_MS, CHUNK_PAYLOADS, CHUNKS_PER_LIMIT, Chunk};
+use super::committed_tail::Tail;
 use super::compaction::Cleaned;
-use super::named::Names;
+use super::idempotent_producers::Producers;
+use super::named_consumers::NamedConsumers;
 use super::payload::{Payload, crc_with, stored_size};
-use super::producers::Producers;
-use super::tail::Tail;
 use super::transactions::Transactions;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_struct};
 use crate::meta::StreamRules;
-use crate::packed::PackedMap;
+use crate::packed_map::PackedMap;
 use crate::version::MachineVersion;
 use crate::{impossible, invariant};
 use std::collections::{BTreeSet, VecDeque};
@@ -34,12 +34,12 @@ pub struct Stream {
     /// The arrival of the first message of the last chunk, while that chunk takes more.
     pub(super) open_since_ms: Option<u64>,
     /// The first message that arrived while the group was adrift.
-    pub(super) adrift_from: Option<u64>,
+    pub(super) no_cluster_time_from: Option<u64>,
     /// Offsets from `next` on may have named other messages. The next entry skips them.
     pub(super) must_jump: bool,
     /// When its restore in place was completed, or 0. No age counts from an earlier time.
     pub(super) restored_ms: u64,
-    pub(super) names: Names,
+    pub(super) names: NamedConsumers,
     pub(super) producers: Producers,
     pub(super) transactions: Transactions,
     pub(super) tail: Tail,
@@ -61,7 +61,7 @@ pub(super) struct Arrival {
     /// As [`Payload::skip`].
     pub(super) position: u32,
     pub(super) now_ms: u64,
-    pub(super) is_adrift: bool,
+    pub(super) lacks_cluster_time: bool,
     pub(super) version: MachineVersion,
 }
 
@@ -81,10 +81,10 @@ impl Stream {
             floor: 0,
             last_entry: (0, 0),
             open_since_ms: None,
-            adrift_from: None,
+            no_cluster_time_from: None,
             must_jump: false,
             restored_ms: 0,
-            names: Names::default(),
+            names: NamedConsumers::default(),
             producers: Producers::default(),
             transactions: Transactions::default(),
             tail: Tail::default(),
@@ -98,12 +98,12 @@ impl Stream {
 
     /// Gives a message the next offset. True if it begins a new [`Payload`].
     pub(super) fn append(&mut self, message: &Message, arrival: Arrival) -> bool {
-        let Arrival { index, position, now_ms, is_adrift, version } = arrival;
+        let Arrival { index, position, now_ms, lacks_cluster_time: is_adrift, version } = arrival;
         let (offset, bytes) = (self.next, stored_size(message));
         invariant!(offset >= self.floor, "a new message is above all trimmed ones");
         let (timestamp, count) = (message.indexed_timestamp(version), message.offsets());
         let timestamp = if message.awaits_append_time() { Some(now_ms as i64) } else { timestamp };
-        if !self.has_room(bytes, count, arrival) {
+        if !self.has_capacity(bytes, count, arrival) {
             self.close_chunk();
             invariant!(self.chunks.back().is_none_or(|last| last.end() <= offset), "chunks do not overlap");
             let before = self.chunks.back().map_or(0, |last| last.before + u64::from(last.count));
@@ -144,14 +144,14 @@ impl Stream {
         }
         self.tail.committed = None;
         if is_adrift {
-            self.adrift_from.get_or_insert(offset);
+            self.no_cluster_time_from.get_or_insert(offset);
         }
         is_new
     }
 
     /// Whether the last chunk takes a message of this size. A small limit does not split an entry, because readers
     /// decode the whole entry for each of its pieces.
-    fn has_room(&self, bytes: u32, count: u32, Arrival { index, now_ms, .. }: Arrival) -> bool {
+    fn has_capacity(&self, bytes: u32, count: u32, Arrival { index, now_ms, .. }: Arrival) -> bool {
         let Some((chunk, since_ms)) = self.chunks.back().zip(self.open_since_ms) else { return false };
         let most = |limit: Option<u64>, most: u64| limit.map_or(most, |limit| most.min(limit / CHUNKS_PER_LIMIT));
         let max_bytes = self.rules.max_bytes.filter(|_| index != self.last_entry.0);
@@ -206,7 +206,7 @@ impl Codec for Stream {
         self.payloads.encode(out);
         (self.next, self.floor).encode(out);
         self.last_entry.encode(out);
-        (self.open_since_ms, self.adrift_from).encode(out);
+        (self.open_since_ms, self.no_cluster_time_from).encode(out);
         self.must_jump.encode(out);
         self.names.encode(out);
     }
@@ -217,7 +217,7 @@ impl Codec for Stream {
         stream.payloads = Codec::decode(input)?;
         (stream.next, stream.floor) = Codec::decode(input)?;
         stream.last_entry = Codec::decode(input)?;
-        (stream.open_since_ms, stream.adrift_from) = Codec::decode(input)?;
+        (stream.open_since_ms, stream.no_cluster_time_from) = Codec::decode(input)?;
         stream.must_jump = Codec::decode(input)?;
         stream.names = Codec::decode(input)?;
         stream.derive();

@@ -1,9 +1,9 @@
 //! Kafka's transactions, as one partition sees them. A batch that the coordinator has verified opens one, and a marker
 //! ends it. Both name it by its number, so neither affects another one, however late it comes.
 
-use super::aborted::{Aborted, Run};
-use super::batch::BatchHeader;
-use super::producers::BatchSender;
+use super::aborted_transactions::{AbortedIndex, Run};
+use super::idempotent_producers::BatchSender;
+use super::record_batch::BatchHeader;
 use super::state::Stream;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::{MessageRef, QueueId};
@@ -76,7 +76,7 @@ pub(super) struct Transactions {
 
 impl Transactions {
     /// Called for each chunk that is dropped or compacted.
-    pub(super) fn release(&mut self, aborted: &Aborted) {
+    pub(super) fn release(&mut self, aborted: &AbortedIndex) {
         for (user, bytes) in aborted.users() {
             match self.aborted_bytes.get_mut(user) {
                 Some(total) if *total > bytes => *total -= bytes,
@@ -130,7 +130,7 @@ impl Stream {
             return Err(QueueReply::NotInTransaction);
         }
         let has_aborted_many = self.transactions.aborted_bytes.get(&from.sender.user) >= Some(&MANY_ABORTED_BYTES);
-        if from.sender.must_be_known && has_aborted_many { Err(QueueReply::NoRoomForProducer) } else { Ok(()) }
+        if from.sender.must_be_known && has_aborted_many { Err(QueueReply::NoCapacityForProducer) } else { Ok(()) }
     }
 
     /// Notes the batch that was just appended at `first`.
@@ -160,7 +160,7 @@ impl Stream {
         if self.tail.has_open_transaction() {
             self.keep_released(held_from, now_ms);
         }
-        self.tail.note_decision(&open, decision);
+        self.tail.record_decision(&open, decision);
         planted_bug!(AbortedRead => return);
         if decision == Decision::Commit {
             return;
@@ -222,7 +222,7 @@ impl QueueMachine {
             stream.tail.committed = has_tail.then_some(committed);
             stream.extend_transaction(&batch, first, from, now_ms);
             if has_tail {
-                stream.tail.note_batch(batch.producer, stream.last_entry.1, now_ms);
+                stream.tail.record_batch(batch.producer, stream.last_entry.1, now_ms);
             }
         }
         Ok(reply)

@@ -81,11 +81,11 @@ impl<M: Machine> Group<M> {
 
 /// A cluster `c` with `members` members, as `member` describes them. The first member has founded the cluster. All
 /// members are in the cluster's list of expected members.
-pub fn founded(members: u64, replication_factor: u32, member: impl Fn(u64) -> NewMember) -> Group<MetaMachine> {
-    founded_in(MetaMachine::new(), members, replication_factor, member)
+pub fn bootstrapped(members: u64, replication_factor: u32, member: impl Fn(u64) -> NewMember) -> Group<MetaMachine> {
+    bootstrapped_in(MetaMachine::new(), members, replication_factor, member)
 }
 
-pub fn founded_in(
+pub fn bootstrapped_in(
     machine: MetaMachine,
     members: u64,
     replication_factor: u32,

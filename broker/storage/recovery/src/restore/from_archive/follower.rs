@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_archive::{LogPosition, Piece};
-use holdfast_journal::{EntryReader, GroupKey, Location, Op, RecoveredEntry, RecoveredGroup};
+use holdfast_journal::{EntryReader, Location, Op, RaftGroupKey, RecoveredEntry, RecoveredGroup};
 use holdfast_queue::codec::{Codec, DecodeError};
 use holdfast_queue::ids::Incarnation;
 use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
@@ -108,7 +108,7 @@ impl Follower {
     }
 
     /// Returns the size of a piece, and its record. For an entry also its term: call [`Follower::written`] then.
-    pub fn take(&mut self, key: GroupKey, piece: Piece) -> (usize, Option<(Op, Option<u64>)>) {
+    pub fn take(&mut self, key: RaftGroupKey, piece: Piece) -> (usize, Option<(Op, Option<u64>)>) {
         let (index, term, payload) = match piece {
             Piece::Machine { index, term, snapshot } => {
                 let bytes = snapshot.len();
@@ -131,7 +131,12 @@ impl Follower {
     }
 
     /// Applies what has come, and adds the records that commit it.
-    pub fn commit(&mut self, key: GroupKey, reader: &impl EntryReader, ops: &mut Vec<Op>) -> Result<(), SourceError> {
+    pub fn commit(
+        &mut self,
+        key: RaftGroupKey,
+        reader: &impl EntryReader,
+        ops: &mut Vec<Op>,
+    ) -> Result<(), SourceError> {
         let state = self.state.take();
         match &state {
             Some((at, snapshot)) => self.applied = Some(Applied::restore(key.group, *at, snapshot)?),
@@ -154,7 +159,7 @@ impl Follower {
     }
 
     /// Applies the written entries. Returns the indexes of the payloads that they have ended.
-    fn apply(&mut self, key: GroupKey, reader: &impl EntryReader) -> Result<Vec<u64>, SourceError> {
+    fn apply(&mut self, key: RaftGroupKey, reader: &impl EntryReader) -> Result<Vec<u64>, SourceError> {
         let mut entries = std::mem::take(&mut self.entries);
         let Some(applied) = &mut self.applied else { return Ok(Vec::new()) };
         // A state replaces the entries before it.
@@ -169,7 +174,7 @@ impl Follower {
     }
 
     /// Adds the records that take a checkpoint of the committed state, and compact the log up to it.
-    pub fn checkpoint(&mut self, key: GroupKey, ops: &mut Vec<Op>) {
+    pub fn checkpoint(&mut self, key: RaftGroupKey, ops: &mut Vec<Op>) {
         let Some(Applied { machine, at: ApplyMeta { index, term } }) = &self.applied else { return };
         let (index, term, live, machine) = (*index, *term, machine.live_indexes(), machine.snapshot());
         (self.prefix, self.checkpoint_bytes, self.bytes_since_checkpoint) = (index, machine.len() as u64, 0);

@@ -7,14 +7,16 @@ use bytes::Bytes;
 use holdfast_archive::{Archive, Plan};
 use holdfast_journal::{EntryReader, FileSystem, Journal, JournalReader};
 use holdfast_queue::codec::{Message, entry_time_ms, message_at};
-use holdfast_queue::ids::{GroupId, MessageRef, QueueId};
+use holdfast_queue::ids::{MessageRef, QueueId, RaftGroupId};
 use holdfast_queue::meta::{MetaMachine, Placement, QueueInfo};
-use holdfast_queue::queue::{Hidden, LostRecord, QueueMachine, Stream, StreamMessage};
+use holdfast_queue::queue::{HiddenBatches, LostRecord, QueueMachine, Stream, StreamMessage};
 use sha2::{Digest, Sha256};
 
 use super::SourceError;
-use super::lost_queue::{Content, Entries, LostKind, LostMessage, LostQueue, Selected, Selection, unreadable};
-use super::some_groups::{ArchivedGroup, commits_at, into_groups, metadata_at, read_groups, restore_of};
+use super::lost_message_batches::{
+    Content, Entries, LostKind, LostMessage, LostQueue, Selected, Selection, unreadable,
+};
+use super::selective_read::{ArchivedGroup, commits_at, into_groups, metadata_at, read_groups, restore_of};
 
 /// A failover, as the former primary's archive shows it.
 pub struct Failover<'a> {
@@ -31,7 +33,7 @@ pub struct Failover<'a> {
 struct Inherited {
     end: u64,
     /// The successor has aborted these batches. The former primary may have committed them.
-    undecided: Hidden,
+    undecided: HiddenBatches,
 }
 
 impl<R: EntryReader> Entries<R> {
@@ -40,7 +42,7 @@ impl<R: EntryReader> Entries<R> {
         &self,
         stream: &Stream,
         inherited: &Inherited,
-        hidden: &Hidden,
+        hidden: &HiddenBatches,
     ) -> Result<Vec<LostMessage>, SourceError> {
         let from = inherited.undecided.first_offset().unwrap_or(inherited.end).max(stream.first_offset());
         let is_lost = |one: &StreamMessage| {
@@ -92,7 +94,7 @@ impl<'a, R: EntryReader> Publishes<'a, R> {
 
 impl Failover<'_> {
     /// The durable queues at the last point, by virtual host and name.
-    pub fn queues(&self) -> impl Iterator<Item = (QueueId, &QueueInfo, GroupId)> {
+    pub fn queues(&self) -> impl Iterator<Item = (QueueId, &QueueInfo, RaftGroupId)> {
         let all = self.meta.user_vhosts().flat_map(|(_, vhost)| vhost.queues.values().copied());
         all.filter(|id| !self.meta.awaits_routes(*id)).filter_map(|id| {
             let info = self.meta.queue(id)?;
@@ -106,7 +108,7 @@ impl Failover<'_> {
     }
 
     /// Whether a forced recovery lies between the two points. The group may then have used indexes again.
-    fn was_recovered(&self, group: GroupId) -> bool {
+    fn was_recovered(&self, group: RaftGroupId) -> bool {
         let places = self.promoted.places.get(&group).zip(self.last.places.get(&group));
         self.has_new_epoch() || places.is_some_and(|(before, after)| before.incarnation != after.incarnation)
     }

@@ -5,11 +5,11 @@
 //! |---|---|
 //! | here | [`ArchiveRestore`]: from point to point |
 //! | `follower` | one group: its machine, and what is written but not applied |
-//! | `note` | how far the reader has come, as the journal keeps it |
-//! | `upkeep` | the journal's background work, which frees the space of consumed messages |
-//! | `founding` | the last step, and its check |
+//! | `progress` | how far the reader has come, as the journal keeps it |
+//! | `journal_maintenance` | the journal's background work, which frees the space of consumed messages |
+//! | `bootstrap` | the last step, and its check |
 //! | `standby` | a reader that follows the archive, and its claim |
-//! | `some_groups` | the metadata, or some groups, for a restore into a running cluster |
+//! | `selective_read` | the metadata, or some groups, for a restore into a running cluster |
 //!
 //! Invariants:
 //! - Once the journal has a point, it always has one. What leads to the next point is first written, and then applied
@@ -17,31 +17,31 @@
 //! - Groups are written under the keys of their restored incarnations, so the last step copies no message.
 //! - Before that step no member can use the journal: no checkpoint has a membership.
 
+mod bootstrap;
 mod follower;
-mod founding;
+mod journal_maintenance;
+mod lost_message_batches;
 mod lost_messages;
-mod lost_queue;
-mod note;
-mod some_groups;
+mod progress;
+mod selective_read;
 mod standby;
-mod upkeep;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_archive::{Archive, Bookmark, Item, Mark, Plan, Reader};
-use holdfast_journal::{Batch, FileSystem, GroupKey, Journal, JournalError, Op, Recovered};
+use holdfast_archive::{Archive, Bookmark, Item, Plan, PointRef, Reader};
+use holdfast_journal::{Batch, FileSystem, Journal, JournalError, Op, RaftGroupKey, Recovered};
 use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{MetaMachine, restored_incarnation};
 use holdfast_replica::group_key;
 
+pub use bootstrap::{check_bootstrap_member, is_finished};
 use follower::Follower;
-pub use founding::{check_founder, is_finished};
+pub use lost_message_batches::{LostKind, LostQueue, Selection};
 pub use lost_messages::Failover;
-pub use lost_queue::{LostKind, LostQueue, Selection};
-use note::{NOTE, Note};
-pub use some_groups::{ArchivedGroup, metadata_at, queue_names, read_groups};
-pub use standby::{Claiming, Standby};
+use progress::{PROGRESS_KEY, ProgressRecord};
+pub use selective_read::{ArchivedGroup, metadata_at, queue_names, read_groups};
+pub use standby::{ClaimOutcome, Standby};
 
 /// The approximate size of a batch.
 const BATCH_BYTES: usize = 8 << 20;
@@ -64,7 +64,7 @@ pub enum SourceError {
     #[error("what was read so far cannot be used: {0}")]
     Outdated(String),
     #[error("the disk is nearly full")]
-    NoRoom,
+    NoSpace,
     #[error(transparent)]
     Journal(#[from] JournalError),
 }
@@ -86,9 +86,9 @@ pub struct ArchiveRestore<F: FileSystem> {
 /// Takes what the reader gives.
 struct Groups<F: FileSystem> {
     journal: Journal<F>,
-    note: Note,
+    note: ProgressRecord,
     /// On the way to the next point, a group may be here in two incarnations.
-    followers: BTreeMap<GroupKey, Follower>,
+    followers: BTreeMap<RaftGroupKey, Follower>,
     /// The records of the next batch. For each that is an entry, `terms` has its term.
     batch: Vec<Op>,
     terms: Vec<Option<u64>>,
@@ -110,9 +110,9 @@ impl<F: FileSystem> ArchiveRestore<F> {
         if let Some(why) = damage.or(recovered.forgetful.then(|| "records are lost".into())) {
             return Err(SourceError::Outdated(format!("the disk is damaged: {why}")));
         }
-        let note = Note::find(&recovered)?.unwrap_or(Note { nonce, ..Note::default() });
+        let note = ProgressRecord::find(&recovered)?.unwrap_or(ProgressRecord { nonce, ..ProgressRecord::default() });
         let (mut followers, mut useless) = (BTreeMap::new(), Vec::new());
-        for group in recovered.groups.into_iter().filter(|group| group.key != NOTE) {
+        for group in recovered.groups.into_iter().filter(|group| group.key != PROGRESS_KEY) {
             let key = group.key;
             match Follower::resume(group, &journal.reader())? {
                 Some(follower) => drop(followers.insert(key, follower)),
@@ -120,7 +120,7 @@ impl<F: FileSystem> ArchiveRestore<F> {
             }
         }
         journal.write(&Batch { ops: useless, ..Batch::default() })?;
-        let places = followers.iter().map(|(key, follower)| (GroupId(key.group), follower.place())).collect();
+        let places = followers.iter().map(|(key, follower)| (RaftGroupId(key.group), follower.place())).collect();
         let reader = note.bookmark.clone().map_or_else(Reader::all, |bookmark| Reader::resume(bookmark, places));
         let groups = Groups {
             journal,
@@ -171,18 +171,21 @@ impl<F: FileSystem> ArchiveRestore<F> {
         }
         outcome?;
         let (bookmark, nonce) = (self.reader.bookmark().cloned(), groups.note.nonce);
-        groups.commit(plan, Some(Note { nonce, bookmark, point: Some(plan.point), behind: plan.behind.clone() }))
+        groups.commit(
+            plan,
+            Some(ProgressRecord { nonce, bookmark, point: Some(plan.point), behind: plan.behind.clone() }),
+        )
     }
 
     /// Lets the journal free space. A standby calls this about once a second.
     ///
     /// # Errors
     /// The restore [is broken](Self::is_broken).
-    pub fn keep_up(&mut self) -> Result<(), SourceError> {
-        self.groups.carefully(Groups::keep_up)
+    pub fn run_maintenance(&mut self) -> Result<(), SourceError> {
+        self.groups.carefully(Groups::run_maintenance)
     }
 
-    /// Makes the next calls of [`Self::keep_up`] look for damage in all that the journal has.
+    /// Makes the next calls of [`Self::run_maintenance`] look for damage in all that the journal has.
     pub fn begin_scrub(&mut self) {
         self.groups.journal.begin_scrub();
     }
@@ -193,12 +196,12 @@ impl<F: FileSystem> ArchiveRestore<F> {
     }
 
     /// The point that the journal has.
-    pub fn point(&self) -> Option<Mark> {
+    pub fn point(&self) -> Option<PointRef> {
         self.groups.note.point
     }
 
     /// The groups that are behind in that point.
-    pub fn behind(&self) -> &BTreeSet<GroupId> {
+    pub fn behind(&self) -> &BTreeSet<RaftGroupId> {
         &self.groups.note.behind
     }
 
@@ -212,8 +215,8 @@ impl<F: FileSystem> ArchiveRestore<F> {
     }
 
     /// The source's machines, as they were at [`Self::point`].
-    pub fn machines(&self) -> impl Iterator<Item = (GroupId, &holdfast_queue::AnyMachine)> {
-        self.groups.followers.iter().filter_map(|(key, follower)| Some((GroupId(key.group), follower.machine()?)))
+    pub fn machines(&self) -> impl Iterator<Item = (RaftGroupId, &holdfast_queue::AnyMachine)> {
+        self.groups.followers.iter().filter_map(|(key, follower)| Some((RaftGroupId(key.group), follower.machine()?)))
     }
 
     pub fn metadata(&self) -> Option<&MetaMachine> {
@@ -228,7 +231,7 @@ impl<F: FileSystem> ArchiveRestore<F> {
 
     /// Whether retention has given up pages that the reader needs. `first_page` is that of the oldest base.
     fn is_overtaken(&self, first_page: u64) -> bool {
-        let Note { bookmark, point, .. } = &self.groups.note;
+        let ProgressRecord { bookmark, point, .. } = &self.groups.note;
         bookmark.iter().map(Bookmark::first_page).chain(point.map(|point| point.page)).any(|page| page < first_page)
     }
 }
@@ -267,16 +270,16 @@ impl<F: FileSystem> Groups<F> {
     fn take(&mut self, Item { group, incarnation, piece }: Item, plan: &Plan) -> Result<(), SourceError> {
         if self.batch_bytes >= BATCH_BYTES {
             match self.note.point {
-                Some(_) => self.carefully(|groups| groups.write_batch().and_then(|()| groups.keep_up()))?,
+                Some(_) => self.carefully(|groups| groups.write_batch().and_then(|()| groups.run_maintenance()))?,
                 // There is no point to keep yet, and the history since the base may be far larger than the disk.
                 None => self.commit(plan, None)?,
             }
         }
         if self.is_low_on_space {
-            self.carefully(Self::keep_up)?;
+            self.carefully(Self::run_maintenance)?;
         }
         if self.is_low_on_space {
-            return Err(SourceError::NoRoom);
+            return Err(SourceError::NoSpace);
         }
         let key = group_key(group, restored_incarnation(incarnation, self.note.nonce));
         let follower = self.followers.entry(key).or_insert_with(|| Follower::new(incarnation));
@@ -308,11 +311,11 @@ impl<F: FileSystem> Groups<F> {
 
     /// Applies all that was taken, and drops the groups that `plan` does not have. A crash keeps all of that, with the
     /// `note`, or nothing.
-    fn commit(&mut self, plan: &Plan, note: Option<Note>) -> Result<(), SourceError> {
+    fn commit(&mut self, plan: &Plan, note: Option<ProgressRecord>) -> Result<(), SourceError> {
         self.carefully(|groups| {
             groups.write_batch()?;
-            let is_gone = |key: &GroupKey, follower: &mut Follower| {
-                plan.places.get(&GroupId(key.group)).map(|it| it.incarnation) != Some(follower.place().incarnation)
+            let is_gone = |key: &RaftGroupKey, follower: &mut Follower| {
+                plan.places.get(&RaftGroupId(key.group)).map(|it| it.incarnation) != Some(follower.place().incarnation)
             };
             let gone = groups.followers.extract_if(.., is_gone);
             let mut ops: Vec<Op> = gone.map(|(key, _)| Op::Destroy { key }).collect();
@@ -320,12 +323,12 @@ impl<F: FileSystem> Groups<F> {
             for (key, follower) in &mut groups.followers {
                 follower.commit(*key, &reader, &mut ops)?;
             }
-            ops.extend(note.as_ref().map(Note::op));
+            ops.extend(note.as_ref().map(ProgressRecord::op));
             groups.write(ops)?;
             if let Some(note) = note {
                 groups.note = note;
             }
-            groups.keep_up()
+            groups.run_maintenance()
         })
     }
 }

@@ -1,6 +1,6 @@
 //! A reader that follows every point of an archive, and claims it in the end.
 
-use holdfast_archive::{Archive, Claim, Commit, Error, Head, Promotion, Salt, Standing, Target};
+use holdfast_archive::{Archive, ArchiveOwnership, Commit, Error, FencingRecord, Head, Promotion, Salt, Target};
 use holdfast_journal::FileSystem;
 
 use super::{ArchiveRestore, SourceError};
@@ -16,15 +16,15 @@ pub struct Standby<F: FileSystem> {
 
 /// The outcome of [`Standby::claim`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Claiming {
+pub enum ClaimOutcome {
     /// The archive has this standby's claim, now or from an earlier attempt, and the journal has its point.
-    Claimed(Claim),
+    Claimed(FencingRecord),
     /// There were new pages. Try again at once.
     NotYet,
     WaitsForHandOver,
     /// Groups are [behind](ArchiveRestore::behind) in the last point.
     NeedsAllowPartial,
-    ByAnother(Claim),
+    ByAnother(FencingRecord),
 }
 
 impl<F: FileSystem> Standby<F> {
@@ -33,9 +33,9 @@ impl<F: FileSystem> Standby<F> {
     }
 
     /// The archive's standing at the journal's point. `None` while that is not known.
-    pub fn standing(&self) -> Option<&Standing> {
+    pub fn ownership(&self) -> Option<&ArchiveOwnership> {
         let is_reached = |head: &&Head| head.last().map(|it| it.point) <= self.restore.point().map(|it| it.point);
-        self.head.as_ref().filter(is_reached).map(|head| &head.standing)
+        self.head.as_ref().filter(is_reached).map(|head| &head.ownership)
     }
 
     /// Takes one step towards the archive's last point. Returns false if there was nothing new. `going` is that of
@@ -49,7 +49,7 @@ impl<F: FileSystem> Standby<F> {
         archive: &Archive,
         going: impl FnMut(u64) -> Result<(), SourceError>,
     ) -> Result<bool, SourceError> {
-        let has_news = self.glance(archive, going)?;
+        let has_news = self.follow_cheaply(archive, going)?;
         let outcome = match &self.head {
             Some(head) if !has_news => archive.is_newest(head).map(|is_newest| !is_newest).map_err(Into::into),
             _ => Ok(true),
@@ -61,7 +61,7 @@ impl<F: FileSystem> Standby<F> {
     ///
     /// # Errors
     /// As [`Standby::follow`].
-    pub fn glance(
+    pub fn follow_cheaply(
         &mut self,
         archive: &Archive,
         going: impl FnMut(u64) -> Result<(), SourceError>,
@@ -89,7 +89,7 @@ impl<F: FileSystem> Standby<F> {
         going: impl FnMut(u64) -> Result<(), SourceError>,
     ) -> Result<bool, SourceError> {
         let point = self.restore.point();
-        let is_reached = self.standing().is_some();
+        let is_reached = self.ownership().is_some();
         let (head, has_news) = match (&mut self.head, point) {
             (head, None) => (head.insert(archive.head()?), true),
             (head @ None, Some(point)) => (head.insert(archive.head_at(point.page)?), true),
@@ -122,25 +122,25 @@ impl<F: FileSystem> Standby<F> {
         promotion: Promotion,
         allow_partial: bool,
         salt: Salt,
-    ) -> Result<Claiming, SourceError> {
-        let (Some(standing), Some(point)) = (self.standing().cloned(), self.restore.point()) else {
-            return Ok(Claiming::NotYet);
+    ) -> Result<ClaimOutcome, SourceError> {
+        let (Some(standing), Some(point)) = (self.ownership().cloned(), self.restore.point()) else {
+            return Ok(ClaimOutcome::NotYet);
         };
-        let claim = Claim { successor: successor.into(), name: name.into(), promotion, point };
+        let claim = FencingRecord { successor: successor.into(), name: name.into(), promotion, point };
         Ok(match (standing, &mut self.head) {
-            (Standing::Claimed { claim: found, .. }, _)
+            (ArchiveOwnership::Claimed { claim: found, .. }, _)
                 if (&found.successor, found.point) == (&claim.successor, point) =>
             {
-                Claiming::Claimed(found)
+                ClaimOutcome::Claimed(found)
             }
-            (Standing::Claimed { claim, .. }, _) => Claiming::ByAnother(claim),
-            (Standing::Open, _) if promotion == Promotion::Switchover => Claiming::WaitsForHandOver,
-            _ if !allow_partial && !self.restore.behind().is_empty() => Claiming::NeedsAllowPartial,
+            (ArchiveOwnership::Claimed { claim, .. }, _) => ClaimOutcome::ByAnother(claim),
+            (ArchiveOwnership::Open, _) if promotion == Promotion::Switchover => ClaimOutcome::WaitsForHandOver,
+            _ if !allow_partial && !self.restore.behind().is_empty() => ClaimOutcome::NeedsAllowPartial,
             (_, Some(head)) => match archive.claim(head, claim.clone(), salt)? {
-                Commit::Stored => Claiming::Claimed(claim),
-                Commit::Lost => Claiming::NotYet,
+                Commit::Stored => ClaimOutcome::Claimed(claim),
+                Commit::Lost => ClaimOutcome::NotYet,
             },
-            (_, None) => Claiming::NotYet,
+            (_, None) => ClaimOutcome::NotYet,
         })
     }
 }

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::protocol::Response;
 
-const MOST_BYTES: usize = 8 << 20;
+const MAX_BYTES: usize = 8 << 20;
 /// About what an entry takes besides its tags.
 const ENTRY_BYTES: usize = 160;
 
@@ -39,9 +39,8 @@ impl Cache {
     }
 
     pub fn insert(&mut self, key: Key, new: Cached, now: Instant) {
-        while let Some(oldest) = self
-            .oldest_first
-            .pop_front_if(|key| self.bytes + new.bytes() > MOST_BYTES || self.entries[key].until <= now)
+        while let Some(oldest) =
+            self.oldest_first.pop_front_if(|key| self.bytes + new.bytes() > MAX_BYTES || self.entries[key].until <= now)
         {
             self.bytes -= self.entries.remove(&oldest).map_or(0, |it| it.bytes());
         }
@@ -65,7 +64,7 @@ mod tests {
         let key = |number: usize| -> Key { format!("{number:032}").into_bytes().try_into().unwrap() };
         let denial = |at: Instant| Cached { response: Response::Deny, until: at + Duration::from_secs(1) };
         let (mut cache, now) = (Cache::default(), Instant::now());
-        (0..=MOST_BYTES / ENTRY_BYTES).for_each(|number| cache.insert(key(number), denial(now), now));
+        (0..=MAX_BYTES / ENTRY_BYTES).for_each(|number| cache.insert(key(number), denial(now), now));
         assert!(cache.get(&key(0), now).is_none() && cache.get(&key(1), now).is_some());
         let later = denial(now).until;
         assert!(cache.get(&key(1), later).is_none());

@@ -16,9 +16,10 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use holdfast_access::{
-    Asker, Decision, Identity, IdentityError, Inquiry, LoginAttempt, MAX_TOKEN_BYTES, Question, Ruling, Source,
+    AccessDecision, AccessQuery, AccessSubject, AuthorizationRequest, Decision, Identity, IdentityError, LoginAttempt,
+    MAX_TOKEN_BYTES, Source,
 };
-use holdfast_admin::authentication::HttpBackend as Settings;
+use holdfast_admin::authentication_config::HttpBackend as Settings;
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -50,7 +51,7 @@ pub(super) struct HttpBackend {
     backlog: Semaphore,
     lanes: Vec<Semaphore>,
     lane_hasher: RandomState,
-    turns: Semaphore,
+    permits: Semaphore,
     failures: Mutex<BTreeMap<Endpoint, LastFailure>>,
     secret: u128,
     status: ProviderStatus,
@@ -90,8 +91,8 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(super) fn undecided(question: Question) -> Ruling {
-    Ruling { question, decision: Decision::Undecided, valid_for: Duration::ZERO }
+pub(super) fn undecided(question: AccessQuery) -> AccessDecision {
+    AccessDecision { query: question, decision: Decision::Undecided, valid_for: Duration::ZERO }
 }
 
 impl HttpBackend {
@@ -103,7 +104,7 @@ impl HttpBackend {
             backlog: Semaphore::new(BACKLOG_BYTES),
             lanes: (0..LANES).map(|_| Semaphore::new(AT_A_TIME_IN_LANE)).collect(),
             lane_hasher: RandomState::new(),
-            turns: Semaphore::new(AT_A_TIME),
+            permits: Semaphore::new(AT_A_TIME),
             failures: Mutex::default(),
             secret,
             status,
@@ -150,29 +151,39 @@ impl HttpBackend {
             Response::Deny => Err(BackendError::Denied),
             Response::Allow { .. } if self.settings.vhost_url.is_none() => Ok(with_stored_rights),
             Response::Allow { tags } => {
-                Ok(Identity::delegated(Asker { user: attempt.name, tags, origin: attempt.origin })?)
+                Ok(Identity::delegated(AccessSubject { user: attempt.name, tags, origin: attempt.origin })?)
             }
         }
     }
 
     /// After a timeout, the remaining questions are not asked.
-    pub async fn authorize(&self, Inquiry { of, questions }: Inquiry) -> Vec<Ruling> {
+    pub async fn authorize(
+        &self,
+        AuthorizationRequest { of, queries: questions }: AuthorizationRequest,
+    ) -> Vec<AccessDecision> {
         let has_timed_out = AtomicBool::new(false);
-        let rulings = futures::stream::iter(questions).map(|question| self.decide(&of.asker, question, &has_timed_out));
+        let rulings =
+            futures::stream::iter(questions).map(|question| self.decide(&of.subject, question, &has_timed_out));
         rulings.buffer_unordered(AT_A_TIME_FOR_CLIENT).collect().await
     }
 
     /// Retries with backoff, and gives up only once the timeout has passed. So the caller can ask again at once.
-    async fn decide(&self, asker: &Asker, question: Question, has_timed_out: &AtomicBool) -> Ruling {
+    async fn decide(&self, asker: &AccessSubject, question: AccessQuery, has_timed_out: &AtomicBool) -> AccessDecision {
         let (deadline, mut backoff) = (Instant::now() + self.settings.timeout(), FIRST_BACKOFF);
         while Instant::now() < deadline && !has_timed_out.load(Ordering::Relaxed) {
             match self.ask(&asker.user, Query::of_question(asker, &question)).await {
                 Ok(Cached { response, until }) => {
                     let decision = if response == Response::Deny { Decision::Deny } else { Decision::Allow };
-                    return Ruling { question, decision, valid_for: until.saturating_duration_since(Instant::now()) };
+                    return AccessDecision {
+                        query: question,
+                        decision,
+                        valid_for: until.saturating_duration_since(Instant::now()),
+                    };
                 }
                 Err(error) if error.is_outage() => sleep_until(deadline.min(Instant::now() + backoff)).await,
-                Err(_) => return Ruling { question, decision: Decision::Deny, valid_for: Duration::ZERO },
+                Err(_) => {
+                    return AccessDecision { query: question, decision: Decision::Deny, valid_for: Duration::ZERO };
+                }
             }
             backoff *= 2;
         }
@@ -191,7 +202,7 @@ impl HttpBackend {
         let _room = self.backlog.try_acquire_many(bytes).map_err(|_| BackendError::Busy)?;
         let exchange = async {
             let _in_lane = self.lanes[self.lane_hasher.hash_one(user) as usize % LANES].acquire().await;
-            let _turn = self.turns.acquire().await;
+            let _turn = self.permits.acquire().await;
             if let Some(cached) = recall() {
                 return Ok(cached);
             }

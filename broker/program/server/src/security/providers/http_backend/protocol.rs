@@ -1,7 +1,7 @@
 //! The forms that RabbitMQ sends to the service, and what the service responds.
 
-use holdfast_access::{Asker, LoginAttempt, Question, Wish};
-use holdfast_admin::authentication::HttpBackend as Settings;
+use holdfast_access::{AccessQuery, AccessSubject, LoginAttempt, RequestedAccess};
+use holdfast_admin::authentication_config::HttpBackend as Settings;
 use url::form_urlencoded::byte_serialize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,19 +61,22 @@ impl Query {
             .with_optional("client_id", origin.client_id.as_ref())
     }
 
-    pub fn of_question(Asker { user, tags, origin }: &Asker, Question { vhost, wish }: &Question) -> Self {
+    pub fn of_question(
+        AccessSubject { user, tags, origin }: &AccessSubject,
+        AccessQuery { vhost, access: wish }: &AccessQuery,
+    ) -> Self {
         let client_id = origin.client_id.as_ref();
         let to = |endpoint| Self::new(endpoint, user).with("vhost", vhost).with("tags", tags.join(" "));
         match wish {
-            Wish::Enter => to(Endpoint::Vhost)
+            RequestedAccess::Enter => to(Endpoint::Vhost)
                 .with("ip", origin.address.map(|ip| ip.to_canonical().to_string()).unwrap_or_default())
                 .with_optional("client_id", client_id),
-            Wish::Object { permission, kind, name } => to(Endpoint::Resource)
+            RequestedAccess::Object { permission, kind, name } => to(Endpoint::Resource)
                 .with("resource", kind.name())
                 .with("name", name)
                 .with("permission", permission.name())
                 .with_optional("client_id", client_id),
-            Wish::Topic { permission, exchange, key } => to(Endpoint::Topic)
+            RequestedAccess::Topic { permission, exchange, key } => to(Endpoint::Topic)
                 .with("resource", "topic")
                 .with("name", exchange)
                 .with("permission", permission.name())

@@ -4,7 +4,7 @@ use std::error::Error;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use holdfast_admin::authentication::{HttpBackend as Settings, HttpMethod};
+use holdfast_admin::authentication_config::{HttpBackend as Settings, HttpMethod};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
 use http::{Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Limited};
@@ -15,23 +15,23 @@ use hyper_util::rt::TokioExecutor;
 use tower::ServiceExt;
 
 use super::protocol::{Query, Response};
-use crate::security::providers::{TimedOut, files};
+use crate::security::providers::{TimedOut, secret_files};
 
-const MOST_RESPONSE_BYTES: usize = 4 << 10;
+const MAX_RESPONSE_BYTES: usize = 4 << 10;
 /// The service may close an idle connection just when a request is sent on it.
-const MOST_REPEATS: usize = 2;
+const MAX_REPEATS: usize = 2;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TransportError {
     #[error(transparent)]
-    File(#[from] files::FileError),
+    File(#[from] secret_files::FileError),
     #[error("cannot make the request: {0}")]
     Request(#[from] http::Error),
     #[error("{}", root_cause(&**.0))]
     Connection(Box<dyn Error + Send + Sync>),
     #[error("status {0}")]
     Status(StatusCode),
-    #[error("the response is incomplete, or larger than {MOST_RESPONSE_BYTES} bytes")]
+    #[error("the response is incomplete, or larger than {MAX_RESPONSE_BYTES} bytes")]
     Body,
     #[error("the response is neither `allow` nor `deny`")]
     NoDecision,
@@ -66,13 +66,14 @@ pub(super) struct Transport {
 impl Transport {
     pub fn new(settings: &Settings) -> Result<Self, TransportError> {
         let tls = match (&settings.client_cert_file, &settings.client_key_file) {
-            (Some(chain), Some(key)) => files::mutual_tls(settings.ca_file.as_deref(), chain, key)?,
-            _ => files::trusting(settings.ca_file.as_deref())?.with_no_client_auth(),
+            (Some(chain), Some(key)) => secret_files::mutual_tls(settings.ca_file.as_deref(), chain, key)?,
+            _ => secret_files::trusting(settings.ca_file.as_deref())?.with_no_client_auth(),
         };
         let authorization = match (&settings.username_file, &settings.password_file) {
-            (Some(name), Some(password)) => {
-                Some(format!("Basic {}", STANDARD.encode([files::line(name)?, files::line(password)?].join(":"))))
-            }
+            (Some(name), Some(password)) => Some(format!(
+                "Basic {}",
+                STANDARD.encode([secret_files::line(name)?, secret_files::line(password)?].join(":"))
+            )),
             _ => None,
         };
         let mut tcp = HttpConnector::new();
@@ -90,7 +91,7 @@ impl Transport {
     }
 
     pub async fn send(&self, url: &str, query: &Query) -> Result<Response, TransportError> {
-        let mut repeats = 0..MOST_REPEATS;
+        let mut repeats = 0..MAX_REPEATS;
         let response = loop {
             match self.client.request(self.request(url, query)?).await {
                 Ok(response) => break response,
@@ -99,7 +100,7 @@ impl Transport {
             }
         };
         let status = response.status();
-        let body = Limited::new(response.into_body(), MOST_RESPONSE_BYTES).collect().await;
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
         match body.map(|body| Response::parse(&body.to_bytes())) {
             // Many services deny with 401 or 403.
             Ok(Some(Response::Deny)) if status.is_client_error() => Ok(Response::Deny),

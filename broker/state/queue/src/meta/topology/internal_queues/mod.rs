@@ -1,15 +1,15 @@
 //! The queues that the broker keeps for its own features, and the one table of what may be done with each.
 //!
-//! `names` derives the kind from a name, and is the only code that reads such names. `treatment` is the table.
+//! `names` derives the kind from a name, and is the only code that reads such names. `rules` is the table.
 //!
 //! Two things are outside the table, because they hold for every queue. Anybody in its virtual host may count its
 //! messages. The admin API may delete it, which is the last resort after its replicas are lost.
 
 pub(crate) mod names;
-mod treatment;
+mod rules;
 
-pub(crate) use treatment::LimitRule;
-pub use treatment::{RestoreRule, Treatment};
+pub(crate) use rules::LimitRule;
+pub use rules::{QueueKindRules, RestoreRule};
 
 use crate::meta::access::users::Permission;
 use crate::meta::effect::Refusal;
@@ -66,7 +66,7 @@ pub enum QueueRule {
 impl QueueOperation {
     /// The rule for the queue of this name, which need not be an internal one.
     pub fn rule_for(self, queue: &str) -> QueueRule {
-        Treatment::of(queue).rule(self)
+        QueueKindRules::of(queue).rule(self)
     }
 
     pub fn is_refused_for(self, queue: &str) -> bool {
@@ -79,7 +79,7 @@ impl QueueOperation {
         if !self.is_refused_for(queue) {
             return Ok(());
         }
-        let content = Treatment::of(queue).content;
+        let content = QueueKindRules::of(queue).content;
         let owner = names::delayed_exchange(queue).map(|name| format!(" of exchange '{name}'")).unwrap_or_default();
         Err(Refusal { code: 403, text: format!("queue '{queue}' in vhost '{vhost}' holds {content}{owner}") })
     }

@@ -1,16 +1,16 @@
 //! The names of internal queues: how each is built, and what it tells. They are in logs and snapshots, so they never
 //! change.
 
-use super::{InternalQueue, RestoreRule, Treatment};
+use super::{InternalQueue, QueueKindRules, RestoreRule};
 use crate::ids::QueueId;
 use crate::meta::state::Vhost;
 
 /// The queue with the retained messages of a virtual host.
 pub const RETAINED_QUEUE: &str = "amq.mqtt.retained";
 /// The queue in which a virtual host keeps its consumer groups. It has no messages.
-pub const GROUPS_QUEUE: &str = "amq.kafka.groups";
+pub const CONSUMER_GROUPS_QUEUE: &str = "amq.kafka.groups";
 /// The kinds of which a virtual host has at most one queue.
-pub(crate) const SINGLETONS: [&str; 2] = [RETAINED_QUEUE, GROUPS_QUEUE];
+pub(crate) const SINGLETONS: [&str; 2] = [RETAINED_QUEUE, CONSUMER_GROUPS_QUEUE];
 /// The name of the exchange follows.
 const DELAYS_PREFIX: &str = "amq.delayed.";
 /// RabbitMQ's name for the queue of a session has the client id between these.
@@ -26,7 +26,7 @@ impl InternalQueue {
         let is_session = [SESSION_PREFIX, SHARED_SUBSCRIPTION_PREFIX].iter().any(|prefix| queue.starts_with(prefix));
         match queue {
             RETAINED_QUEUE => Some(InternalQueue::Retained),
-            GROUPS_QUEUE => Some(InternalQueue::KafkaGroups),
+            CONSUMER_GROUPS_QUEUE => Some(InternalQueue::KafkaGroups),
             _ if queue.starts_with(BACKLOG_PREFIX) => Some(InternalQueue::ShovelBacklog),
             _ if is_session => Some(InternalQueue::MqttSession),
             _ => delayed_exchange(queue).map(|_| InternalQueue::Delays),
@@ -84,7 +84,7 @@ pub(crate) fn backlogs_in(vhost: &Vhost) -> impl Iterator<Item = QueueId> {
 
 /// The name of a queue in a restored virtual host.
 pub fn name_in_restored_vhost(queue: &str) -> String {
-    match Treatment::of(queue).restore {
+    match QueueKindRules::of(queue).restore {
         RestoreRule::Renamed if !queue.ends_with(RESTORED_SUFFIX) => format!("{queue}{RESTORED_SUFFIX}"),
         _ => queue.to_owned(),
     }

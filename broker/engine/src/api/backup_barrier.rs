@@ -1,0 +1,15 @@
+//! The request for the cut of a backup, and its result.
+
+use crate::peer_protocol::backup_barrier::RaftGroupCut;
+pub use holdfast_admin_types::BarrierRequest;
+use holdfast_manifests::manifest::Manifest;
+
+/// The result of a barrier, for the admin API.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BarrierReport {
+    /// Sorted by group.
+    pub places: Vec<RaftGroupCut>,
+    /// SHA-256 of the manifest's file, which is in the hold of every member that it lists.
+    pub manifest_sha256: String,
+    pub manifest: Manifest,
+}

@@ -1,0 +1,323 @@
+//! The steps of a restore into a running cluster. The program that reads the backup sends them. Each step is answered
+//! once it is durable on a majority.
+//!
+//! A step can be repeated at any member if its answer was lost. The group accepts a message only at the next free
+//! position, and clients cannot use the queue before the restore is complete.
+
+use holdfast_admin_types::LostProgress;
+use holdfast_queue::ids::{QueueId, RaftGroupId};
+use holdfast_queue::meta::{
+    LinkCommand, MetaCommand, MetaMachine, ParameterName, Placement, QueueType, TopicPermission,
+};
+use holdfast_queue::queue::{LostBatch, QueueCommand, QueueReply, RestoredChunk};
+use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_queue::{Machine, MachineVersion};
+
+use super::in_place_stream_restore as streams;
+use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
+use crate::cluster::Cluster;
+use crate::cluster::disk_alarm_scope::Destination;
+use crate::cluster::gateway_trait::Gateway;
+use crate::cluster::pending_admin_requests::{check_quotas, link_command, need_metadata};
+use crate::command_waiters::{RestoreContinuation, Waiter};
+use crate::cx::Cx;
+use crate::io::AdminRequestId;
+use crate::peer_protocol::raft_group_ids::group_of;
+
+pub(super) type StepResult = Result<Option<AdminReply>, AdminError>;
+
+pub(crate) fn restore_id(vhost: &str, name: &str, metadata: Option<&MetaMachine>) -> StepResult {
+    need_metadata(metadata)?;
+    match metadata.and_then(|meta| meta.restore_named(vhost, name)) {
+        Some(mark) => Ok(Some(AdminReply::RestoreId(mark.id))),
+        None => Err(refused(AdminErrorKind::NotFound, "this member knows of no restore of that name", "")),
+    }
+}
+
+/// Returns the group and the queue of a restore's target, or `None` if the restore is complete.
+fn target_of(
+    target: &RestoreTarget,
+    metadata: Option<&MetaMachine>,
+) -> Result<Option<(RaftGroupId, QueueId)>, AdminError> {
+    let RestoreTarget { vhost, name, id } = target;
+    let meta = metadata;
+    let mark = meta.and_then(|meta| meta.restoring(vhost, name));
+    let what = format!("queue '{name}' in vhost '{vhost}'");
+    let absent = || {
+        let hint = "begin with it, or wait until this member has heard of it";
+        refused(AdminErrorKind::NotFound, format!("no restore of {what} has begun"), hint)
+    };
+    let (Some(meta), Some(mark)) = (meta, mark) else { return Err(absent()) };
+    if mark.id != *id {
+        let error = format!("{what} exists already, and not by this restore");
+        return Err(refused(AdminErrorKind::Conflict, error, "choose another name"));
+    }
+    if mark.complete {
+        return Ok(None);
+    }
+    let queue = meta.vhost(vhost).and_then(|vhost| vhost.queues.get(name)).copied();
+    let place = queue.and_then(|queue| Some((group_of(meta, queue)?, queue)));
+    place.map(Some).ok_or_else(absent)
+}
+
+/// The metadata, unless the restore of this virtual host is complete. A repeated step must not undo later changes.
+fn incomplete<'a>(cluster: &'a Cluster, target: &RestoreTarget) -> Result<Option<&'a MetaMachine>, AdminError> {
+    let marked = cluster.metadata().and_then(|meta| Some((meta, meta.restoring(&target.vhost, &target.name)?)));
+    match marked.filter(|(_, mark)| mark.id == target.id) {
+        Some((meta, mark)) => Ok((!mark.complete).then_some(meta)),
+        None => {
+            let error = format!("this restore of vhost '{}' has not begun", target.vhost);
+            Err(refused(AdminErrorKind::NotFound, error, "begin with it, or wait until this member has heard of it"))
+        }
+    }
+}
+
+/// A topic permission that was set during the restore is kept, as other permissions are.
+fn is_missing(TopicPermission { vhost, user, exchange, .. }: &TopicPermission, meta: &MetaMachine) -> bool {
+    meta.topic_permissions_of(user, vhost).iter().all(|it| it.exchange != *exchange)
+}
+
+/// What the steps of a restore need. All their state is in the metadata and in the queues' groups.
+pub(crate) struct InPlaceRestore<'a> {
+    pub(crate) gateway: &'a mut dyn Gateway,
+    pub(crate) cluster: &'a mut Cluster,
+    pub(crate) cx: &'a mut Cx,
+}
+
+impl InPlaceRestore<'_> {
+    pub(crate) fn restore_answered(&mut self, request: AdminRequestId, then: RestoreContinuation, reply: QueueReply) {
+        if !self.cluster.admin_requests.is_expected(request) {
+            return; // The request was already answered with a time-out error.
+        }
+        let gone = || refused(AdminErrorKind::NotFound, "the queue is not there any more", "begin again");
+        let reply = match (then, reply) {
+            (RestoreContinuation::Count, QueueReply::Stats { stats }) => {
+                Ok(AdminReply::InPlace { messages: stats.ready, complete: false })
+            }
+            (
+                RestoreContinuation::Complete { target: RestoreTarget { vhost, name, id }, .. },
+                QueueReply::RestoreEnded,
+            ) => {
+                let command = MetaCommand::CompleteQueueRestore { vhost, name, id };
+                return self.cluster.ask_metadata(command, Waiter::Admin(request));
+            }
+            (RestoreContinuation::Complete { messages, .. }, QueueReply::Stats { stats }) => {
+                let error = format!("the queue holds {} messages, and should hold {messages}", stats.ready);
+                Err(refused(AdminErrorKind::Conflict, error, "send those that lack"))
+            }
+            (RestoreContinuation::LostProgress, QueueReply::LostProgress { position, room }) => {
+                let progress = LostProgress {
+                    exists: true,
+                    position: *position,
+                    room_messages: room.messages,
+                    room_bytes: room.bytes,
+                };
+                Ok(AdminReply::LostProgress(Box::new(progress)))
+            }
+            (RestoreContinuation::Offsets, QueueReply::Taken) => Ok(AdminReply::Done),
+            (RestoreContinuation::LostProgress, _) => Ok(AdminReply::LostProgress(Box::default())),
+            _ => Err(gone()),
+        };
+        self.cluster.admin_requests.reply(request, reply, self.cx);
+    }
+
+    /// Returns the answer to a step, or `None` if the answer is sent later.
+    pub(crate) fn restore_step(&mut self, request: AdminRequestId, step: RestoreStep) -> StepResult {
+        need_metadata(self.cluster.metadata())?;
+        let command = match step {
+            RestoreStep::Streams { target, command } => streams::command(target, command, self.cluster, self.cx)?,
+            RestoreStep::StreamsProgress { target } => return streams::progress(&target, self.cluster),
+            RestoreStep::Offsets { target, offsets } => {
+                return match streams::offsets(&target, offsets, self.cluster, self.cx)? {
+                    Some((group, command)) => self.ask(request, group, command, RestoreContinuation::Offsets),
+                    None => Ok(Some(AdminReply::Done)),
+                };
+            }
+            RestoreStep::Chunks { target, chunks } => return self.fill_stream(request, &target, chunks),
+            RestoreStep::CompleteStream { target, outline } => {
+                let Some((group, queue)) = target_of(&target, Some(streams::metadata(self.cluster)?))? else {
+                    return Ok(Some(COMPLETE));
+                };
+                let then = RestoreContinuation::Complete { target, messages: outline.messages };
+                return self.ask(
+                    request,
+                    group,
+                    QueueCommand::EndStreamRestore { queue, outline: outline.into() },
+                    then,
+                );
+            }
+            RestoreStep::BeginVhost { target: RestoreTarget { vhost, id, .. }, content } => {
+                MetaCommand::BeginVhostRestore { vhost, id, content }
+            }
+            RestoreStep::BeginQueue { target, arguments, .. } if QueueType::of(&arguments) == QueueType::Stream => {
+                let error = format!("'{}' is a stream, which this step cannot restore", target.name);
+                return Err(refused(AdminErrorKind::Conflict, error, "use the command of this release"));
+            }
+            RestoreStep::BeginQueue { target: RestoreTarget { vhost, name, id }, auto_delete, arguments } => {
+                MetaCommand::BeginQueueRestore { vhost, name, id, auto_delete, arguments }
+            }
+            RestoreStep::CompleteVhost { target: RestoreTarget { vhost, id, .. }, content } => {
+                MetaCommand::CompleteVhostRestore { vhost, id, content }
+            }
+            RestoreStep::Abandon { target: RestoreTarget { vhost, name, id } } => {
+                MetaCommand::AbandonRestore { vhost, name, id }
+            }
+            RestoreStep::Link { target: RestoreTarget { vhost, id, .. }, component, name, parameter } => {
+                let name = ParameterName { vhost, component, name };
+                link_command(self.cluster.metadata(), LinkCommand::Restore { id, name, parameter })?
+            }
+            RestoreStep::TopicPermission { target, permission } => {
+                let permission = TopicPermission { vhost: target.vhost.clone(), ..permission };
+                match incomplete(self.cluster, &target)? {
+                    // The loader then leaves out the user's permissions too, in case it is created meanwhile.
+                    Some(meta) if meta.user(&permission.user).is_none() => {
+                        return Ok(Some(AdminReply::InPlace { messages: 0, complete: false }));
+                    }
+                    Some(meta) if is_missing(&permission, meta) => MetaCommand::SetTopicPermission { permission },
+                    _ => return Ok(Some(AdminReply::Done)),
+                }
+            }
+            RestoreStep::Limits { target, limits } => match incomplete(self.cluster, &target)? {
+                Some(meta) => {
+                    check_quotas(&limits, meta.version())?;
+                    MetaCommand::SetVhostLimits { vhost: target.vhost, limits }
+                }
+                None => return Ok(Some(AdminReply::Done)),
+            },
+            RestoreStep::Progress { target } => return self.fill(request, &target, 0, Vec::new()),
+            RestoreStep::Messages { target, first, messages } => return self.fill(request, &target, first, messages),
+            RestoreStep::Pause { target } => {
+                if self.cluster.metadata().is_some_and(|meta| meta.version() < MachineVersion::MESSAGE_OPERATIONS) {
+                    let error = "queues can be paused once all members run this release";
+                    return Err(refused(AdminErrorKind::Conflict, error, "finish the upgrade first"));
+                }
+                let Some((group, queue)) = target_of(&target, self.cluster.metadata())? else {
+                    return Ok(Some(COMPLETE));
+                };
+                return self.ask(
+                    request,
+                    group,
+                    QueueCommand::SetPaused { queue, is_paused: true },
+                    RestoreContinuation::Count,
+                );
+            }
+            RestoreStep::CompleteQueue { target, messages } => {
+                let Some((group, queue)) = target_of(&target, self.cluster.metadata())? else {
+                    return Ok(Some(COMPLETE));
+                };
+                let then = RestoreContinuation::Complete { target, messages };
+                return self.ask(request, group, QueueCommand::EndRestore { queue, messages }, then);
+            }
+        };
+        self.cluster.ask_for_admin(request, Some(request), command, self.cx)?;
+        Ok(None)
+    }
+
+    /// Sends a request to a queue's group, whose reply leads to the answer.
+    fn ask(
+        &mut self,
+        request: AdminRequestId,
+        group: RaftGroupId,
+        command: QueueCommand,
+        then: RestoreContinuation,
+    ) -> StepResult {
+        self.cluster.admin_requests.expect_response(request, self.cx);
+        self.gateway.ask(group, command, Waiter::InPlace { request, then }, self.cluster);
+        Ok(None)
+    }
+
+    /// A restore stops during an alarm, as every publisher does.
+    fn need_no_alarm(&self, queue: QueueId) -> Result<(), AdminError> {
+        if !self.cluster.alarms.cluster.memory && !self.cluster.full_disks().block(Destination::Queue(queue)) {
+            return Ok(());
+        }
+        let hint = "GET /v1/health names it; go on when it is over";
+        Err(refused(AdminErrorKind::Unavailable, "a member is short of memory or disk", hint))
+    }
+
+    /// Offers messages that a failover has lost to their queue, and then asks how far it has taken them.
+    pub(crate) fn append_lost(&mut self, request: AdminRequestId, batch: LostBatch) -> StepResult {
+        let LostBatch { vhost, queue: name, source, messages } = batch;
+        let later = |error: &str| Err(refused(AdminErrorKind::Unavailable, error, "repeat the request"));
+        // With stale metadata, a queue would be reported as missing.
+        let Some(meta) = self.cluster.metadata().filter(|_| self.cluster.lease_fresh(self.cx)) else {
+            return later("this member has no quorum");
+        };
+        if meta.version() < MachineVersion::LOST_MESSAGES {
+            let error = "lost messages can be appended once all members run this release";
+            return Err(refused(AdminErrorKind::Conflict, error, "finish the upgrade first"));
+        }
+        let queue = meta.vhost(&vhost).and_then(|vhost| vhost.queues.get(&name)).copied();
+        let Some((queue, &Placement::Replicated { group })) =
+            queue.and_then(|id| Some((id, &meta.queue(id)?.placement)))
+        else {
+            return Ok(Some(AdminReply::LostProgress(Box::default())));
+        };
+        if meta.awaits_routes(queue) {
+            return later(&format!("another restore is still creating queue '{name}' in vhost '{vhost}'"));
+        }
+        if !messages.is_empty() {
+            self.need_no_alarm(queue)?;
+        }
+        for (record, message) in messages {
+            let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
+            let command = QueueCommand::AppendLost { queue, source, record: Box::new(record), message };
+            self.gateway.notify_sized(group, command, size, self.cluster);
+        }
+        self.cluster.admin_requests.expect_response(request, self.cx);
+        let waiter = Waiter::InPlace { request, then: RestoreContinuation::LostProgress };
+        self.gateway.ask(group, QueueCommand::LostProgress { queue, source }, waiter, self.cluster);
+        Ok(None)
+    }
+
+    /// Stores the messages, and then asks how many messages the queue has.
+    fn fill(
+        &mut self,
+        request: AdminRequestId,
+        target: &RestoreTarget,
+        first: u64,
+        messages: Vec<RestoredMessage>,
+    ) -> StepResult {
+        let Some((group, queue)) = target_of(target, self.cluster.metadata())? else { return Ok(Some(COMPLETE)) };
+        if !messages.is_empty() {
+            self.need_no_alarm(queue)?;
+        }
+        for (position, RestoredMessage { returns, message }) in (first..).zip(messages) {
+            let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
+            self.gateway.notify_sized(
+                group,
+                QueueCommand::Restore { queue, position, returns, message },
+                size,
+                self.cluster,
+            );
+        }
+        // The group answers this request only after it has applied the messages above.
+        self.ask(request, group, QueueCommand::Stat { queue }, RestoreContinuation::Count)
+    }
+
+    fn fill_stream(
+        &mut self,
+        request: AdminRequestId,
+        target: &RestoreTarget,
+        chunks: Vec<RestoredChunk>,
+    ) -> StepResult {
+        let Some((group, queue)) = target_of(target, Some(streams::metadata(self.cluster)?))? else {
+            return Ok(Some(COMPLETE));
+        };
+        self.need_no_alarm(queue)?;
+        for chunk in chunks {
+            let size = chunk.pack.contents.len() + OVERHEAD_BYTES;
+            self.gateway.notify_sized(
+                group,
+                QueueCommand::RestoreChunk { queue, chunk: chunk.into() },
+                size,
+                self.cluster,
+            );
+        }
+        self.ask(request, group, QueueCommand::Stat { queue }, RestoreContinuation::Count)
+    }
+}
+
+/// The answer to any step of a restore that is already complete.
+const COMPLETE: AdminReply = AdminReply::InPlace { messages: 0, complete: true };

@@ -1,0 +1,93 @@
+//! The steps of a restore in place that concern a whole topic, or all streams of a virtual host.
+
+use std::collections::BTreeMap;
+
+use holdfast_admin_types::StreamsProgress;
+use holdfast_kafka::groups::restored_record;
+use holdfast_queue::ids::{QueueId, RaftGroupId};
+use holdfast_queue::meta::{MetaCommand, MetaMachine, StreamRestore, StreamRestoreCommand, TopicCommand};
+use holdfast_queue::queue::QueueCommand;
+use holdfast_queue::restore_steps::{RestoreTarget, RestoredOffset};
+use holdfast_queue::{Machine, MachineVersion};
+
+use super::in_place_restore::StepResult;
+use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::peer_protocol::raft_group_ids::group_of;
+
+pub(super) fn metadata(cluster: &Cluster) -> Result<&MetaMachine, AdminError> {
+    cluster.metadata().filter(|meta| meta.version() >= MachineVersion::RESTORED_STREAMS).ok_or_else(|| {
+        let error = "streams can be restored in place once all members run this release";
+        refused(AdminErrorKind::Conflict, error, "finish the upgrade first")
+    })
+}
+
+fn not_yet(RestoreTarget { vhost, .. }: &RestoreTarget) -> AdminError {
+    let error = format!("this restore has not begun with its streams in vhost '{vhost}'");
+    refused(AdminErrorKind::NotFound, error, "begin with it, or wait until this member has heard of it")
+}
+
+fn begun<'a>(target: &RestoreTarget, meta: &'a MetaMachine) -> Result<&'a StreamRestore, AdminError> {
+    meta.stream_restore(&target.vhost, &target.name).filter(|it| it.id == target.id).ok_or_else(|| not_yet(target))
+}
+
+pub(super) fn command(
+    target: RestoreTarget,
+    command: StreamRestoreCommand,
+    cluster: &Cluster,
+    cx: &Cx,
+) -> Result<MetaCommand, AdminError> {
+    let meta = metadata(cluster)?;
+    if let StreamRestoreCommand::Begin { layout } = &command {
+        let new = layout.streams.iter().filter(|it| meta.restoring(&target.vhost, &it.name).is_none()).count() as u64;
+        if let Some(why) = new.checked_sub(1).and_then(|others| cx.config.budgets.queues.reached_after(meta, others)) {
+            return Err(refused(AdminErrorKind::Conflict, format!("there is no room for {new} more streams"), &why));
+        }
+    }
+    let command = TopicCommand::Restore { target: target.into(), command };
+    Ok(MetaCommand::Topics { command, silent: cluster.member_view().silent_members() })
+}
+
+pub(super) fn progress(target: &RestoreTarget, cluster: &Cluster) -> StepResult {
+    let meta = metadata(cluster)?;
+    let is_over = meta.restore_named(&target.vhost, &target.name).is_some_and(|it| it.id == target.id && it.complete);
+    let progress = match begun(target, meta) {
+        Ok(restore) => StreamsProgress {
+            complete: restore.complete,
+            streams: restore.streams.iter().map(|(name, original)| (name.clone(), original.0)).collect(),
+            is_super_stream: !restore.exchanges.is_empty(),
+            former_topic: restore.former_topic.clone(),
+            decisions: restore.decisions.as_deref().map(<[u8]>::to_vec),
+            has_offsets: restore.has_offsets,
+        },
+        // A restored virtual host whose streams were all deleted since.
+        Err(_) if is_over => StreamsProgress { complete: true, ..StreamsProgress::default() },
+        Err(error) => return Err(error),
+    };
+    Ok(Some(AdminReply::StreamsProgress(progress.into())))
+}
+
+/// The command that stores the offsets, and its group. `None` if the restore is complete.
+pub(super) fn offsets(
+    target: &RestoreTarget,
+    offsets: Vec<RestoredOffset>,
+    cluster: &Cluster,
+    cx: &Cx,
+) -> Result<Option<(RaftGroupId, QueueCommand)>, AdminError> {
+    let meta = metadata(cluster)?;
+    let restore = begun(target, meta)?;
+    if restore.complete {
+        return Ok(None);
+    }
+    let names: BTreeMap<QueueId, &String> = restore.streams.iter().map(|(name, original)| (*original, name)).collect();
+    let record = |offset: RestoredOffset| {
+        let stream = *meta.vhost(&target.vhost)?.queues.get(*names.get(&offset.original)?)?;
+        Some(restored_record(offset, stream, cluster.time.best_time_ms(cx)))
+    };
+    let command = meta.consumer_groups_queue(&target.vhost).and_then(|queue| {
+        let records = offsets.into_iter().map(record).collect::<Option<_>>()?;
+        Some((group_of(meta, queue)?, QueueCommand::RestoreOffsets { queue, records }))
+    });
+    command.map(Some).ok_or_else(|| not_yet(target))
+}

@@ -1,0 +1,43 @@
+//! What keeps data when replication is not enough: backups, restores and forced recovery. What needs no running member
+//! is in `holdfast-recovery`.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `archive` | writes the cluster's archive |
+//! | `backup` | makes backups |
+//! | `in_place_restore` | restores a virtual host, a queue or a failover's lost messages into a running cluster |
+//! | `in_place_stream_restore` | the steps of that for a topic or for streams |
+//! | `queue_recovery` | forced recovery of single queues |
+//! | `quorum_loss_restart` | continues a recovered group from a single copy |
+
+pub(crate) mod archive;
+pub mod backup;
+pub(crate) mod in_place_restore;
+mod in_place_stream_restore;
+pub mod queue_recovery;
+pub(crate) mod quorum_loss_restart;
+
+use holdfast_queue::ids::BootId;
+
+use archive::Archiver;
+use backup::Backup;
+use queue_recovery::QueueRecovery;
+use quorum_loss_restart::NextIncarnations;
+
+pub(crate) struct BackupRecovery {
+    pub(crate) archive: Archiver,
+    pub(crate) backup: Backup,
+    pub(crate) queue_recovery: QueueRecovery,
+    pub(crate) next_incarnations: NextIncarnations,
+}
+
+impl BackupRecovery {
+    pub(crate) fn of(boot: BootId) -> Self {
+        Self {
+            archive: Archiver::default(),
+            backup: Backup::default(),
+            queue_recovery: QueueRecovery::of(boot),
+            next_incarnations: NextIncarnations::default(),
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Limits the pages of retained messages that are on their way to this member. Each subscriber gets its own copy, so a
+//! fleet that subscribes to one large message at once would take more memory than any connection is charged for yet.
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_queue::queue::mqtt::Search;
+use holdfast_queue::time::{Duration, Instant};
+
+use super::memory_limits::own_replica;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::io::ConnId;
+
+/// What a page counts if this member has no replica to measure it.
+const UNKNOWN_BYTES: u64 = 256 << 10;
+/// A page counts after its connection has ended, too. Its reply may never come.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
+
+struct Page {
+    vhost: String,
+    bytes: u64,
+    asked: Instant,
+}
+
+/// A connection reads one page at a time.
+#[derive(Default)]
+pub(super) struct RetainedReadBudget {
+    pages: BTreeMap<ConnId, Page>,
+    accounts: MemoryAccounts,
+}
+
+impl RetainedReadBudget {
+    /// Counts the page, or returns false if the search must wait. A virtual host may always have one under way.
+    pub(super) fn begin(&mut self, conn: ConnId, vhost: &str, search: &Search, cluster: &Cluster, cx: &Cx) -> bool {
+        let owner = Owner { vhost, user: "" };
+        let held = self.accounts.shares(owner);
+        if held.of_vhost > 0 && !held.admit(1, cx.config.budgets.backlog_bytes / 4) {
+            return false;
+        }
+        let bytes = own_replica(search.queue, cluster).map_or(UNKNOWN_BYTES, |replica| replica.page_bytes(search));
+        self.end(conn);
+        self.accounts.charge(owner, bytes);
+        self.pages.insert(conn, Page { vhost: vhost.to_owned(), bytes, asked: cx.now });
+        true
+    }
+
+    pub(super) fn end(&mut self, conn: ConnId) {
+        if let Some(page) = self.pages.remove(&conn) {
+            self.accounts.release(Owner { vhost: &page.vhost, user: "" }, page.bytes);
+        }
+    }
+
+    pub(super) fn tick(&mut self, now: Instant) {
+        for (_, page) in self.pages.extract_if(.., |_, page| now.since(page.asked) >= FORGOTTEN_AFTER) {
+            self.accounts.release(Owner { vhost: &page.vhost, user: "" }, page.bytes);
+        }
+    }
+}

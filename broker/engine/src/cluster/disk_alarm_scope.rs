@@ -1,0 +1,72 @@
+//! Which messages wait for a disk alarm: those that the full disk would have to store.
+
+use holdfast_queue::ids::{MemberId, QueueId, RaftGroupId};
+use holdfast_queue::meta::Placement;
+use holdfast_queue::planted_bug;
+
+use crate::api::alarms::Alarms;
+use crate::cluster::Cluster;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Destination {
+    /// The message is unroutable, or a direct reply.
+    Nowhere,
+    Queue(QueueId),
+    /// It cannot be routed yet, and may reach any disk.
+    Unknown,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct FullDisks<'a> {
+    cluster: &'a Cluster,
+}
+
+impl Cluster {
+    pub(crate) fn full_disks(&self) -> FullDisks<'_> {
+        FullDisks { cluster: self }
+    }
+}
+
+impl FullDisks<'_> {
+    fn has_replica_on(self, group: RaftGroupId, member: MemberId) -> bool {
+        let info = self.cluster.metadata().and_then(|meta| meta.group(group));
+        planted_bug!(FullFollowerIgnored => let info = info.filter(|it| it.target.preferred_leader == member));
+        info.is_some_and(|info| info.replicas().any(|replica| replica.member == member))
+    }
+
+    fn reaches_disk_of(self, queue: QueueId, member: MemberId) -> bool {
+        self.cluster.metadata().is_some_and(|meta| match meta.queue(queue).map(|info| &info.placement) {
+            Some(Placement::Replicated { group }) => self.has_replica_on(*group, member),
+            // Its dead letters may go anywhere, and have no disk to wait on.
+            Some(Placement::Transient { .. }) => meta.dead_letter_target(queue).is_some(),
+            None => false,
+        })
+    }
+
+    pub(crate) fn block(self, destination: Destination) -> bool {
+        self.cluster.alarms.full_disks().any(|member| match destination {
+            // Leaders of earlier releases do not hold dead letters back, so any message may reach that disk.
+            _ if !self.cluster.reports_volumes() => true,
+            Destination::Nowhere => false,
+            Destination::Queue(queue) => self.reaches_disk_of(queue, member),
+            Destination::Unknown => true,
+        })
+    }
+
+    /// Whether a group's dead letters and delayed messages wait for a disk of this queue. They do not if that disk
+    /// blocks the group's own publishers: no more of them come then, and consuming them may be what frees the disk.
+    pub(crate) fn block_dead_letters(self, from: RaftGroupId, to: QueueId) -> bool {
+        self.cluster
+            .alarms
+            .full_disks()
+            .any(|member| self.reaches_disk_of(to, member) && !self.has_replica_on(from, member))
+            && from != self.cluster.local.transient_group()
+            && self.cluster.reports_volumes()
+    }
+}
+
+/// Why a publish must wait, for a memory alarm or a disk alarm.
+pub(crate) fn alarm_for(vhost: &str, destination: Destination, cluster: &Cluster) -> Option<&'static str> {
+    let (memory, disk) = (cluster.alarms.waits_for_memory(vhost), cluster.full_disks().block(destination));
+    Alarms { memory, disk, transient: false }.reason()
+}

@@ -1,0 +1,68 @@
+//! How fast some of the member's counters grow. They are compared at each tick, so that counting stays a plain
+//! addition.
+
+use holdfast_queue::queue::Meter;
+
+use crate::cx::Cx;
+use crate::cx::metrics::Metrics;
+use crate::stats::{MemberCounters, Rate};
+
+const COUNTERS: usize = 11;
+
+#[derive(Default)]
+pub(crate) struct CounterRates([Meter; COUNTERS]);
+
+fn totals(metrics: &Metrics) -> [u64; COUNTERS] {
+    [
+        metrics.connections_opened,
+        metrics.connections_closed,
+        metrics.channels_opened,
+        metrics.channels_closed,
+        metrics.queues_declared,
+        metrics.queues_created,
+        metrics.queues_deleted,
+        metrics.confirmed,
+        metrics.returned,
+        metrics.dropped,
+        metrics.deliveries.got_empty,
+    ]
+}
+
+impl Cx {
+    pub(crate) fn tick_rates(&mut self) {
+        for (meter, total) in self.rates.0.iter_mut().zip(totals(&self.metrics)) {
+            meter.add(total.saturating_sub(meter.total), self.wall_ms);
+        }
+    }
+
+    pub(crate) fn counters(&mut self) -> MemberCounters {
+        self.tick_rates();
+        let [
+            connections_opened,
+            connections_closed,
+            channels_opened,
+            channels_closed,
+            queues_declared,
+            queues_created,
+            queues_deleted,
+            confirmed,
+            returned,
+            dropped,
+            got_empty,
+        ] = self.rates.0.map(|meter| Rate::of(&meter, self.wall_ms));
+        MemberCounters {
+            uptime_ms: self.now.since(self.started).as_millis() as u64,
+            connections_opened,
+            connections_closed,
+            channels_opened,
+            channels_closed,
+            queues_declared,
+            queues_created,
+            queues_deleted,
+            confirmed,
+            returned,
+            dropped,
+            got_empty,
+        }
+    }
+}

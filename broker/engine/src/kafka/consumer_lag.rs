@@ -1,0 +1,70 @@
+//! The lag of consumer groups. A coordinator tells each partition's leader the offsets in it, without replicating that.
+//! The leader lists them beside the stream's named consumers.
+
+use std::collections::BTreeMap;
+
+use holdfast_kafka::groups::Coordinator;
+use holdfast_queue::ids::{ConsumerId, MemberId, QueueId, RaftGroupId};
+use holdfast_queue::queue::{MAX_NAMES, NamedConsumer, Stream};
+use holdfast_queue::time::{Duration, Instant};
+
+use super::pending_queries::leader_of;
+use crate::cluster::Cluster;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cx::Cx;
+use crate::peer_protocol::kafka::{ConsumerGroupPosition, KafkaMessage, Positions};
+use crate::peer_protocol::raft_group_ids::group_of;
+
+/// Marks the names of groups.
+const PREFIX: &str = "kafka:";
+pub(super) const REPORT_EVERY: Duration = Duration::from_secs(5);
+const KEPT_FOR: Duration = Duration::from_secs(12);
+
+struct Report {
+    positions: Positions,
+    until: Instant,
+}
+
+/// The last report of each coordinator.
+#[derive(Default)]
+pub(crate) struct ConsumerGroupLags(BTreeMap<RaftGroupId, Report>);
+
+pub(super) fn report(of: RaftGroupId, coordinator: &Coordinator, cluster: &mut Cluster, cx: &mut Cx) {
+    let mut reports: BTreeMap<MemberId, Positions> = BTreeMap::new();
+    for it in coordinator.positions() {
+        let Some(leader) = cluster.metadata().and_then(|meta| leader_of(group_of(meta, it.stream)?, cluster)) else {
+            continue;
+        };
+        let position =
+            ConsumerGroupPosition { group: it.group.to_owned(), offset: it.offset, has_members: it.members > 0 };
+        reports.entry(leader.member).or_default().entry(it.stream).or_default().push(position);
+    }
+    for (member, positions) in reports {
+        cluster.network.send_or_take(member, PeerMessage::Kafka(KafkaMessage::Positions { of, positions }.into()), cx);
+    }
+}
+
+impl ConsumerGroupLags {
+    pub(super) fn reported(&mut self, of: RaftGroupId, positions: Positions, now: Instant) {
+        self.0.insert(of, Report { positions, until: now + KEPT_FOR });
+    }
+
+    pub(super) fn tick(&mut self, now: Instant) {
+        self.0.retain(|_, report| now < report.until);
+    }
+
+    /// The named consumers of a stream that is led here, and then its groups.
+    pub(crate) fn consumers_of(&self, queue: QueueId, stream: &Stream) -> impl Iterator<Item = NamedConsumer> {
+        let positions =
+            self.0.values().filter_map(move |report| report.positions.get(&queue)).flatten().take(MAX_NAMES);
+        let groups = positions.map(|it| NamedConsumer {
+            name: format!("{PREFIX}{}", it.group),
+            offset: it.offset,
+            lag: stream.lag_from(it.offset),
+            active: it.has_members.then(ConsumerId::default),
+            waiting: 0,
+        });
+        // Two metrics must not have the same labels.
+        stream.named_consumers().chain(groups.filter(|group| stream.stored_offset(&group.name).is_none()))
+    }
+}

@@ -1,0 +1,260 @@
+//! Produce and DeleteRecords: one command for each partition. Every `acks` waits for a synced majority.
+
+use std::collections::BTreeMap;
+
+use holdfast_access::{Operation, Permitted};
+use holdfast_kafka::api::Response;
+use holdfast_kafka::messages::{
+    DeleteRecordsRequest, DeleteRecordsResponse, OfTopic, ProduceResponse, Produced, Trimmed, map_partitions,
+};
+use holdfast_kafka::records::{Checked, CheckedProduce, append_time};
+use holdfast_kafka::topics::settings::{has_append_time, max_message_bytes};
+use holdfast_kafka::{Code, Failure, audit};
+use holdfast_queue::codec::Message;
+use holdfast_queue::queue::{BatchSender, QueueCommand, QueueReply, TransactionalSender};
+use holdfast_queue::time::{Duration, Instant};
+
+use super::close_reason::CloseReason;
+use super::idempotent_ordering::RefusedBatches;
+use super::in_flight_commands::{Sender, target_of};
+use super::limit_warnings::Warning;
+use super::request_context::RequestContext;
+use super::transaction_verification::transaction_of;
+use crate::clients::commands::min_in_sync_replicas::PublishTarget;
+use crate::cluster::disk_alarm_scope::{Destination, alarm_for};
+use crate::peer_protocol::stream_reads::StreamId;
+
+/// Clients that ask for no acknowledgement of replicas may send a timeout of 0.
+const MIN_TIMEOUT_MS: i32 = 1_000;
+
+pub(super) struct Write {
+    pub number: u64,
+    target: PublishTarget,
+    records: u64,
+}
+
+struct Part {
+    index: i32,
+    write: Result<Write, Failure>,
+}
+
+pub(super) struct Writes {
+    topics: Vec<OfTopic<Part>>,
+    /// By the numbers of the commands.
+    replies: BTreeMap<u64, Option<QueueReply>>,
+    until: Instant,
+    /// For each command that has deleted records: the questions that tell the other gateways, until they respond.
+    announcements: BTreeMap<u64, Vec<u64>>,
+    /// The client expects no response.
+    pub is_silent: bool,
+    throttle_ms: i32,
+}
+
+fn why_unavailable(target: PublishTarget, serving: &RequestContext<'_>) -> Option<String> {
+    let RequestContext { shared, clients, cluster, cx, .. } = serving;
+    let leaderless =
+        shared.in_flight.is_leaderless(target.group, cx.now).then(|| "the partition has no leader".to_owned());
+    leaderless
+        .or_else(|| clients.publishers.closed_target(&[target], cluster, cx))
+        .or_else(|| clients.commands.too_few_replicas(&[target], cluster, cx))
+}
+
+fn send(
+    target: PublishTarget,
+    command: QueueCommand,
+    bytes: usize,
+    serving: &mut RequestContext<'_>,
+) -> Result<Write, Failure> {
+    if let Some(why) = why_unavailable(target, serving) {
+        return Err(Code::NOT_ENOUGH_REPLICAS.because(why));
+    }
+    // Above the budget, each connection has only one request under way. This bounds many connections, and timeouts.
+    let (holder, most) = (serving.user.holder.clone(), 2 * serving.cx.config.budgets.unconfirmed_bytes as u64);
+    if !serving.shared.in_flight.unstored.admits(holder.owner(), most) {
+        serving.warn(&Warning::Unstored);
+        return Err(Code::NOT_ENOUGH_REPLICAS.because(Warning::Unstored.to_string()));
+    }
+    let RequestContext { conn, shared, clients, cluster, .. } = serving;
+    let number = shared.in_flight.send(Sender::Client(*conn, holder), target, command, bytes, clients, cluster);
+    Ok(Write { number, target, records: 0 })
+}
+
+pub(super) fn produce(
+    partition: Permitted<StreamId>,
+    checked: Checked,
+    sender: Option<BatchSender>,
+    serving: &mut RequestContext<'_>,
+) -> Result<Write, Failure> {
+    let stream = partition.for_operation(Operation::Publish);
+    let transaction = transaction_of(&checked, stream.queue)?;
+    let mut message = Message::of_batch(checked.batch?);
+    let (bytes, records) = (message.body.len(), u64::from(message.offsets()));
+    let meta = serving.cluster.metadata().ok_or(Code::LEADER_NOT_AVAILABLE)?;
+    let settings = meta.topic_settings(stream.queue);
+    let most = serving.cx.config.max_message_bytes.min(max_message_bytes(meta, stream.queue));
+    if bytes as u64 > most {
+        return Err(
+            Code::MESSAGE_TOO_LARGE.because(format!("the batch has {bytes} bytes, and max.message.bytes is {most}"))
+        );
+    }
+    if checked.lacks_a_key && settings.compacts() {
+        return Err(Code::INVALID_RECORD.because("a compacted topic accepts no record without a key"));
+    }
+    if has_append_time(settings) {
+        append_time::mark(&mut message);
+    }
+    if let Some(alarm) = alarm_for(&serving.user.vhost, Destination::Queue(stream.queue), serving.cluster) {
+        return Err(Code::NOT_ENOUGH_REPLICAS.because(format!("the cluster has an alarm: {alarm}")));
+    }
+    if let Some(why) = serving.clients.publishers.quotas.rejection(&serving.user.vhost, serving.cx) {
+        return Err(Code::NOT_ENOUGH_REPLICAS.because(why));
+    }
+    let command = match (sender, transaction) {
+        (Some(sender), Some(number)) => QueueCommand::ProduceIn {
+            queue: stream.queue,
+            from: TransactionalSender { sender, number }.into(),
+            message,
+        },
+        (Some(sender), None) => QueueCommand::ProduceAs { queue: stream.queue, sender: sender.into(), message },
+        (None, _) => QueueCommand::Produce { queue: stream.queue, message },
+    };
+    let write = send(target_of(stream, serving.cluster), command, bytes, serving)?;
+    serving.clients.connections.count_published(bytes, serving.cx);
+    let metrics = &mut serving.cx.metrics;
+    for counter in [&mut metrics.published, &mut metrics.published_with_confirm, &mut metrics.routed] {
+        *counter += records;
+    }
+    Ok(Write { records, ..write })
+}
+
+impl Writes {
+    fn of(topics: Vec<OfTopic<Part>>, timeout_ms: i32, now: Instant) -> Writes {
+        let sent = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|part| &part.write);
+        let replies = sent.map(|write| (write.number, None)).collect();
+        let until = now + Duration::from_millis(timeout_ms.max(MIN_TIMEOUT_MS) as u64);
+        Writes { topics, replies, until, announcements: BTreeMap::new(), is_silent: false, throttle_ms: 0 }
+    }
+
+    pub(super) fn produce(
+        request: CheckedProduce,
+        throttle_ms: i32,
+        refused: &mut RefusedBatches,
+        serving: &mut RequestContext<'_>,
+    ) -> Writes {
+        let topics = map_partitions(request.topics, |topic, batch| Part {
+            index: batch.index,
+            write: refused.in_order(topic, batch, serving),
+        });
+        Writes { is_silent: request.acks == 0, throttle_ms, ..Writes::of(topics, request.timeout_ms, serving.cx.now) }
+    }
+
+    pub(super) fn trim(request: DeleteRecordsRequest, serving: &mut RequestContext<'_>) -> Writes {
+        let mut trim = |topic: &str, index: i32, offset: i64| {
+            let stream = serving.partition::<DeleteRecordsRequest>(topic, index)?.into_inner();
+            if serving.cluster.metadata().is_some_and(|meta| !meta.topic_settings(stream.queue).deletes()) {
+                return Err(Code::POLICY_VIOLATION.into());
+            }
+            // Other negative offsets become too high.
+            let command =
+                QueueCommand::DeleteRecords { queue: stream.queue, before: (offset != -1).then_some(offset as u64) };
+            send(target_of(stream, serving.cluster), command, 0, serving)
+        };
+        let topics = map_partitions(request.topics, |topic, it| Part {
+            index: it.index,
+            write: trim(topic, it.index, it.offset),
+        });
+        Writes::of(topics, request.timeout_ms, serving.cx.now)
+    }
+
+    /// Returns false if the command is not one of this request.
+    pub(super) fn replied(&mut self, number: u64, reply: &QueueReply) -> bool {
+        self.replies.get_mut(&number).map(|slot| *slot = Some(reply.clone())).is_some()
+    }
+
+    fn offset_of(&mut self, write: Write, serving: &mut RequestContext<'_>) -> Result<u64, Failure> {
+        // The operator may have counted the stream's messages before this batch arrived.
+        let is_closed =
+            serving.clients.publishers.closed_target(&[write.target], serving.cluster, serving.cx).is_some();
+        let offset = match self.replies.remove(&write.number).flatten().filter(|_| !is_closed) {
+            Some(
+                QueueReply::Produced { offset } | QueueReply::ProducedAt { offset, .. } | QueueReply::Floor { offset },
+            ) => Ok(offset),
+            Some(QueueReply::StaleEpoch) => Err(Code::INVALID_PRODUCER_EPOCH),
+            Some(QueueReply::NotInTransaction) => Err(Code::INVALID_TXN_STATE),
+            Some(QueueReply::OutOfSequence) => Err(Code::OUT_OF_ORDER_SEQUENCE_NUMBER),
+            // After a final error, clients would start a new epoch, and repeat their open batches in other partitions.
+            Some(QueueReply::NoCapacityForProducer) => {
+                serving.warn(&Warning::Producers);
+                return Err(Code::NOT_ENOUGH_REPLICAS.because(Warning::Producers.to_string()));
+            }
+            Some(QueueReply::OutOfRange) => Err(Code::OFFSET_OUT_OF_RANGE),
+            Some(_) => Err(Code::UNKNOWN_TOPIC_OR_PARTITION),
+            None => Err(Code::REQUEST_TIMED_OUT),
+        }?;
+        serving.cx.metrics.confirmed += write.records;
+        if let Some(endpoint) = serving.clients.connections.endpoint_mut(serving.conn) {
+            endpoint.traffic.published.add(write.records, serving.cx.wall_ms);
+        }
+        Ok(offset)
+    }
+
+    fn poll(&mut self, serving: &mut RequestContext<'_>) -> Option<Vec<OfTopic<Produced>>> {
+        let now = serving.cx.now;
+        let is_awaited = |it: &Write| {
+            self.replies[&it.number].is_none() && !serving.shared.in_flight.is_leaderless(it.target.group, now)
+        };
+        if now < self.until && self.topics.iter().flat_map(|it| &it.partitions).flat_map(|it| &it.write).any(is_awaited)
+        {
+            return None;
+        }
+        Some(map_partitions(std::mem::take(&mut self.topics), |_, Part { index, write }| {
+            let append_time = match write.as_ref().ok().and_then(|write| self.replies.get(&write.number)) {
+                Some(Some(QueueReply::ProducedAt { at_ms, .. })) => *at_ms as i64,
+                _ => -1,
+            };
+            match write.and_then(|write| self.offset_of(write, serving)) {
+                Ok(offset) => Produced { index, offset: offset as i64, append_time, ..Default::default() },
+                Err(Failure { code, text }) => Produced { index, code, text, ..Default::default() },
+            }
+        }))
+    }
+
+    pub(super) fn poll_produce(&mut self, serving: &mut RequestContext<'_>) -> Option<Response> {
+        Some(Response::Produce(ProduceResponse { topics: self.poll(serving)?, throttle_ms: self.throttle_ms }))
+    }
+
+    /// Whether the request is done. As in Kafka, a producer with `acks=0` learns of an error by losing its connection.
+    pub(super) fn poll_silently(&mut self, serving: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
+        let Some(topics) = self.poll(serving) else { return Ok(false) };
+        let failed = topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.code).find(|it| *it != Code::NONE);
+        serving.audit_all(|| audit::of_response(&Response::Produce(ProduceResponse { topics, throttle_ms: 0 })));
+        match failed {
+            Some(code) => Err(CloseReason::SilentBatchFailed(code)),
+            None => Ok(true),
+        }
+    }
+
+    /// Whether all gateways know of the records that are deleted so far. Their replicas and caches may still have them.
+    fn announce_deletions(&mut self, serving: &mut RequestContext<'_>) -> bool {
+        for Write { number, target, .. } in self.topics.iter().flat_map(|it| &it.partitions).flat_map(|it| &it.write) {
+            if let Some(QueueReply::Floor { offset }) = self.replies[number] {
+                let of = StreamId { group: target.group, queue: target.queue };
+                let open = self.announcements.entry(*number).or_insert_with(|| serving.announce_floor(of, offset));
+                open.retain(|question| serving.shared.queries.poll(*question).is_pending());
+            }
+        }
+        self.announcements.values().all(Vec::is_empty)
+    }
+
+    pub(super) fn poll_trim(&mut self, serving: &mut RequestContext<'_>) -> Option<Response> {
+        if !self.announce_deletions(serving) {
+            return None;
+        }
+        let topics = map_partitions(self.poll(serving)?, |_, it| Trimmed {
+            index: it.index,
+            log_start: it.offset,
+            code: it.code,
+        });
+        Some(Response::DeleteRecords(DeleteRecordsResponse { throttle_ms: 0, topics }))
+    }
+}

@@ -1,0 +1,107 @@
+//! The requests that read or change the metadata.
+
+use holdfast_kafka::Code;
+use holdfast_kafka::api::{Header, Request, Response};
+use holdfast_kafka::audit::{CREATE, Event};
+use holdfast_kafka::topics::{Address, Changes, Pending};
+use holdfast_queue::meta::{MetaCommand, MetaReply, TopicCommand};
+
+use super::request_context::RequestContext;
+use crate::clients::topology::declare_limits::{charged, check_capacity_for_queue};
+use crate::command_waiters::Waiter;
+
+/// About what a command takes. It may list a thousand partitions.
+const COMMAND_BYTES: usize = 2 << 10;
+/// What a command counts as, in elements of a request. Every member stores and applies it.
+const COMMAND_WORK: usize = 250;
+
+pub(super) struct PendingTopicRequest {
+    pub request: Request,
+    changes: Changes,
+    /// The topics that a Metadata request creates, by their positions in it.
+    created: Vec<(usize, String)>,
+    /// The number of commands without a reply.
+    awaited: usize,
+}
+
+/// Checks that the cluster has room for a command's partitions, besides the `planned` ones of the same request.
+fn check_capacity(command: &TopicCommand, planned: &mut u64, serving: &mut RequestContext<'_>) -> Result<(), String> {
+    let (new, from) = match command {
+        TopicCommand::Create { new, .. } => (new, 0),
+        TopicCommand::Grow { to, from, .. } => (to, *from as usize),
+        _ => return Ok(()),
+    };
+    let RequestContext { cluster, cx, .. } = serving;
+    let total = *planned + (new.count() - from) as u64;
+    if let Some(why) = cluster.metadata().and_then(|meta| cx.config.budgets.queues.reached_after(meta, total - 1)) {
+        return Err(why);
+    }
+    for (_, name) in new.streams().skip(from) {
+        check_capacity_for_queue(&new.vhost, &name, true, cluster.replicas.metadata(), &mut cluster.alarms, cx)
+            .map_err(|refusal| refusal.text)?;
+    }
+    *planned = total;
+    Ok(())
+}
+
+impl PendingTopicRequest {
+    pub(super) fn new(request: Request) -> Self {
+        Self { request, changes: Changes::default(), created: Vec::new(), awaited: 0 }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.awaited * COMMAND_BYTES
+    }
+
+    pub(super) fn replied(&mut self, item: usize, reply: MetaReply) {
+        self.awaited = self.awaited.saturating_sub(1);
+        self.changes.replied(item, reply);
+    }
+
+    pub(super) fn poll(
+        &mut self,
+        header: &Header,
+        own: &Address,
+        serving: &mut RequestContext<'_>,
+    ) -> Option<Response> {
+        if matches!(&self.request, Request::Metadata(it) if it.topics.as_ref().is_none_or(|it| it.is_empty() && header.version == 0))
+        {
+            serving.count_listing();
+        }
+        let mut planned = 0;
+        while self.awaited == 0 {
+            let response = serving.viewing(|view| view.respond(&self.request, header, own, &mut self.changes))?;
+            if self.changes.pending.is_empty() {
+                for (item, name) in &self.created {
+                    serving.audit(Event::new(CREATE, name, self.changes.code_of(*item)));
+                }
+                for name in &self.changes.denied_creations {
+                    serving.audit(Event::new(CREATE, name, Code::TOPIC_AUTHORIZATION_FAILED));
+                }
+                return response;
+            }
+            for Pending { item, mut command } in std::mem::take(&mut self.changes.pending) {
+                if let MetaCommand::Topics { command, silent } = &mut command {
+                    *silent = serving.cluster.member_view().silent_members();
+                    if let (Request::Metadata(_), TopicCommand::Create { new, .. }) = (&self.request, &*command) {
+                        self.created.push((item, new.name.clone()));
+                    }
+                    if let Err(why) = check_capacity(command, &mut planned, serving) {
+                        self.changes.refuse(item, why);
+                        continue;
+                    }
+                }
+                serving.count_work(COMMAND_WORK);
+                let RequestContext { conn, user, cluster, cx, .. } = serving;
+                match charged(command, Some(&user.identity), cluster.replicas.metadata(), &mut cluster.alarms, cx) {
+                    Ok(command) => {
+                        cluster.ask_metadata(command, Waiter::Topic { conn: *conn, item });
+                        self.awaited += 1;
+                    }
+                    Err(refusal) => self.changes.refuse(item, refusal.text),
+                }
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,38 @@
+//! Publishes messages that a delayed exchange has kept for their `x-delay`. They leave the exchange's queue as dead
+//! letters do, and are routed by the exchange's present bindings.
+
+use holdfast_amqp_codec::{FieldTable, FieldValue, Properties};
+use holdfast_queue::codec::Message;
+use holdfast_queue::ids::QueueId;
+use holdfast_queue::meta::MetaMachine;
+
+use super::routes_of;
+use crate::amqp::messages::{CcRoutingKeys, detached};
+
+/// Returns the message for its target queues, and these queues.
+pub(super) fn routed(
+    meta: &MetaMachine,
+    vhost: &str,
+    exchange: &str,
+    message: Message,
+    draw: u64,
+) -> (Message, Vec<QueueId>) {
+    let properties = Properties::parse(message.properties.clone()).unwrap_or_default();
+    let headers = without_delay(properties.headers().ok().flatten().unwrap_or_default());
+    let copies = CcRoutingKeys::of(&headers).unwrap_or_default();
+    let found = routes_of(meta, vhost, exchange, &message, &headers, &copies, draw);
+    let properties = properties.with_headers(Some(copies.rest.as_ref().unwrap_or(&headers))).into_bytes();
+    (detached(Message { properties, ..message }), found)
+}
+
+/// Makes the delay negative, as RabbitMQ's plugin does, so that no other exchange delays the message again. Consumers
+/// can still read how long the message has waited.
+fn without_delay(headers: FieldTable) -> FieldTable {
+    let Some(value) = headers.get("x-delay") else { return headers };
+    let delay = value.as_i64().or_else(|| value.as_text()?.parse().ok()).unwrap_or_default();
+    let waited = match i32::try_from(-delay.abs()) {
+        Ok(waited) => FieldValue::I32(waited),
+        Err(_) => FieldValue::I64(-delay.abs()),
+    };
+    headers.with("x-delay", waited).unwrap_or_default()
+}

@@ -1,0 +1,92 @@
+//! The batches for a group's next entry. They are encoded only when the entry is proposed. Its size is known then, so
+//! each message is copied once.
+
+use bytes::Bytes;
+use holdfast_queue::codec::{Batch, CheckedBatch, DecodeError, EntryBuilder};
+use holdfast_queue::queue::{Outcome, QueueCommand};
+
+enum Part {
+    Plain(Batch<QueueCommand>),
+    Encoded(CheckedBatch),
+}
+
+#[derive(Default)]
+pub(super) struct PendingEntry {
+    parts: Vec<Part>,
+    bytes: usize,
+    kinds: CommandKinds,
+}
+
+/// The kinds of commands in an entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct CommandKinds {
+    /// Acknowledgements or credit, which make room for deliveries.
+    pub(super) acks: bool,
+    pub(super) publishes: u32,
+    pub(super) others: bool,
+}
+
+impl CommandKinds {
+    fn add(&mut self, command: &QueueCommand) {
+        match command {
+            QueueCommand::Settle { outcome: Outcome::Ack, .. } | QueueCommand::Credit { up_to: 1.., .. } => {
+                self.acks = true;
+            }
+            QueueCommand::Publish { .. }
+            | QueueCommand::Produce { .. }
+            | QueueCommand::ProduceAs { .. }
+            | QueueCommand::ProduceIn { .. } => self.publishes += 1,
+            _ => self.others = true,
+        }
+    }
+}
+
+impl PendingEntry {
+    pub(super) fn push(&mut self, batch: Batch<QueueCommand>) {
+        batch.commands.iter().for_each(|command| self.kinds.add(command));
+        self.bytes += batch.estimated_bytes();
+        self.parts.push(Part::Plain(batch));
+    }
+
+    /// Adds a batch of another member, unless it is malformed.
+    pub(super) fn push_encoded(&mut self, batch: &Bytes) -> Result<(), DecodeError> {
+        let batch = CheckedBatch::of(batch, |command| self.kinds.add(command))?;
+        self.push_checked(batch);
+        Ok(())
+    }
+
+    pub(super) fn push_for_metadata(&mut self, batch: CheckedBatch) {
+        self.kinds.others = true;
+        self.push_checked(batch);
+    }
+
+    fn push_checked(&mut self, batch: CheckedBatch) {
+        self.bytes += batch.as_ref().len();
+        self.parts.push(Part::Encoded(batch));
+    }
+
+    pub(super) fn kinds(&self) -> CommandKinds {
+        self.kinds
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// About how many bytes the entry will have.
+    pub(super) fn len(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the payload with this time.
+    pub(super) fn finish(self, time_ms: u64) -> Bytes {
+        let mut entry = EntryBuilder::with_capacity(self.bytes);
+        for part in self.parts {
+            match part {
+                Part::Plain(batch) => entry.push(&batch),
+                Part::Encoded(batch) => entry.push_checked(&batch),
+            }
+        }
+        entry.finish(time_ms)
+    }
+}

@@ -1,0 +1,164 @@
+//! Keeps the queues and the machine versions of the groups led here in line with the metadata.
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::ids::{QueueId, RaftGroupId};
+use holdfast_queue::meta::{MetaMachine, Placement, StreamRules, queue_settings};
+use holdfast_queue::queue::{QueueCommand, QueueLimits};
+use holdfast_queue::{Machine, MachineVersion};
+
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::leaders::Leaders;
+
+/// The most groups that are brought in line with the metadata in one tick. A member may lead thousands of idle groups,
+/// and must not wake all of them at once.
+const FOLLOW_AT_ONCE: usize = 50;
+
+pub(crate) fn commands_to_create(meta: &MetaMachine, queue: QueueId) -> Vec<QueueCommand> {
+    let Some(info) = meta.queue(queue) else { return Vec::new() };
+    let (vhost, name, declared) = (info.vhost.clone(), info.name.clone(), queue_settings(info));
+    let created = QueueCommand::CreateQueue { queue, vhost, name, settings: declared };
+    let rules = meta.settings_of(queue).filter(|rules| *rules != (declared, QueueLimits::default()));
+    let configured = rules.map(|(settings, limits)| QueueCommand::Configure { queue, settings, limits });
+    // A stream that a forced recovery has found has no rules until it is declared again.
+    let unlimited = StreamRules { max_age_ms: None, max_bytes: None, filter_bytes: 0, partition: None };
+    let rules = meta.stream_rules(queue).or(info.is_stream().then_some(unlimited));
+    let as_stream = rules.map(|rules| QueueCommand::ConfigureStream { queue, rules });
+    let is_paused: bool = meta.version() >= MachineVersion::PAUSED_TIMERS && meta.awaits_routes(queue);
+    let paused = is_paused.then_some(QueueCommand::PauseTimers { queue });
+    std::iter::once(created)
+        .chain(paused)
+        .chain(configured)
+        .chain(command_to_group(meta, queue))
+        .chain(as_stream)
+        .collect()
+}
+
+fn command_to_group(meta: &MetaMachine, queue: QueueId) -> Option<QueueCommand> {
+    meta.grouping_of(queue).map(|grouping| QueueCommand::GroupMessages { queue, grouping })
+}
+
+impl Leaders {
+    pub(crate) fn queue_created(&mut self, queue: QueueId, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some(info) = cluster.metadata().and_then(|meta| meta.queue(queue)) else { return };
+        match info.placement {
+            Placement::Replicated { group } => {
+                self.create_missing_queues(group, cluster, cx);
+                self.watch_copies(group, cluster, cx);
+            }
+            Placement::Transient { owner } if owner.boot == cluster.local.boot() => {
+                let commands = cluster.metadata().map(|meta| commands_to_create(meta, queue)).unwrap_or_default();
+                commands.into_iter().for_each(|command| self.transient_command(command));
+            }
+            Placement::Transient { .. } => {}
+        }
+    }
+
+    /// The commands that create queues that the group has in the metadata, but not in its own state.
+    pub(crate) fn queues_to_create(&self, group: RaftGroupId, cluster: &Cluster) -> Vec<QueueCommand> {
+        let (Some(meta), Some(machine)) = (cluster.metadata(), self.queue_machine(group, cluster)) else {
+            return Vec::new();
+        };
+        let Some(info) = meta.group(group) else { return Vec::new() };
+        let missing = info.queues.iter().filter(|queue| machine.stats(**queue).is_none());
+        missing.flat_map(|queue| commands_to_create(meta, *queue)).collect()
+    }
+
+    /// The commands that give a group's queues their settings and limits from the metadata. The settings and limits are
+    /// recorded as proposed. They also start the timers of queues whose restore is complete.
+    fn queues_to_configure(&mut self, group: RaftGroupId, cluster: &Cluster) -> Vec<QueueCommand> {
+        let (Some(meta), Some(machine)) = (cluster.metadata(), self.queue_machine(group, cluster)) else {
+            return Vec::new();
+        };
+        if meta.version() < MachineVersion::QUEUE_LIMITS {
+            return Vec::new();
+        }
+        let restored =
+            machine.paused_queues().filter(|queue| meta.queue(*queue).is_some() && !meta.awaits_routes(*queue));
+        let started: Vec<QueueCommand> = restored.map(|queue| QueueCommand::StartTimers { queue }).collect();
+        // A member of an earlier release may have accepted the argument.
+        let ungrouped = machine.queues().filter(|(queue, _)| machine.grouping(*queue).is_none());
+        let grouped: Vec<QueueCommand> = ungrouped.filter_map(|(queue, _)| command_to_group(meta, queue)).collect();
+        let proposed = self.leaderships.led.get(&group).map(|leading| &leading.configured);
+        let changed = machine.queues().filter_map(|(queue, _)| {
+            let wanted = meta.settings_of(queue)?;
+            let applied = || machine.queue_settings(queue).zip(machine.queue_limits(queue));
+            let last = proposed.and_then(|proposed| proposed.get(&queue).copied()).or_else(applied);
+            (last != Some(wanted)).then_some((queue, wanted))
+        });
+        let changed: BTreeMap<_, _> = changed.collect();
+        if let Some(leading) = self.leaderships.led.get_mut(&group) {
+            leading.configured.extend(&changed);
+        }
+        let command = |(queue, (settings, limits))| QueueCommand::Configure { queue, settings, limits };
+        changed
+            .into_iter()
+            .map(command)
+            .chain(started)
+            .chain(grouped)
+            .chain(self.streams_to_configure(group, cluster))
+            .collect()
+    }
+
+    /// The first commands of a new leader bring the group in line with the metadata. They also restart the time after
+    /// which unused queues are deleted, because nobody could use the queues without a leader.
+    pub(super) fn commands_of_new_leader(&mut self, group: RaftGroupId, cluster: &Cluster) -> Vec<QueueCommand> {
+        let mut commands: Vec<QueueCommand> = self.version_to_follow(group, cluster).into_iter().collect();
+        commands.extend(self.queues_to_create(group, cluster));
+        commands.extend(self.queues_to_configure(group, cluster));
+        let has_leases = self.queue_machine(group, cluster).is_some_and(|machine| machine.has_leases());
+        commands.extend(has_leases.then_some(QueueCommand::RenewLeases));
+        commands
+    }
+
+    /// Gives this member's transient queues the settings and limits of the metadata.
+    pub(crate) fn configure_transient_queues(&mut self, cluster: &Cluster) {
+        let commands = self.queues_to_configure(cluster.local.transient_group(), cluster);
+        commands.into_iter().for_each(|command| self.transient_command(command));
+    }
+
+    fn create_missing_queues(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
+        let commands = self.queues_to_create(group, cluster);
+        self.propose_own(group, commands, cluster, cx);
+    }
+
+    /// Called when a gateway has sent a command for a queue that its group does not have. If the queue is in the
+    /// metadata, the leader creates it, and the gateway repeats the command. This member's metadata may also be too
+    /// old. The gateway then repeats the command until the metadata have caught up. If the queue was already deleted
+    /// again, the group is told so.
+    pub(crate) fn queue_unknown(&mut self, group: RaftGroupId, queue: QueueId, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some(meta) = cluster.metadata() else { return };
+        let (is_there, was_declared) = (meta.queue(queue).is_some(), meta.was_declared(queue));
+        let is_transient = group == cluster.local.transient_group();
+        let never_comes = || QueueCommand::DeleteQueue { queue, if_unused: false, if_empty: false };
+        match (is_there, is_transient) {
+            (true, true) => self.adopt_transient_queues(cluster),
+            (true, false) => self.create_missing_queues(group, cluster, cx),
+            (false, true) if was_declared => self.transient_command(never_comes()),
+            (false, false) if was_declared => self.propose_own(group, vec![never_comes()], cluster, cx),
+            (false, _) => {}
+        }
+    }
+
+    /// The command that raises a group led here to the version of the metadata, if it is behind.
+    pub(crate) fn version_to_follow(&self, group: RaftGroupId, cluster: &Cluster) -> Option<QueueCommand> {
+        let version = cluster.metadata()?.version();
+        (self.queue_machine(group, cluster)?.version() < version).then_some(QueueCommand::RaiseVersion { version })
+    }
+
+    /// Brings the next groups that may be behind in line with the metadata.
+    pub(crate) fn tick_versions(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        for _ in 0..FOLLOW_AT_ONCE {
+            let Some(group) = self.behind.pop_first() else { return };
+            let mut commands: Vec<QueueCommand> = self.version_to_follow(group, cluster).into_iter().collect();
+            commands.extend(self.queues_to_configure(group, cluster));
+            self.propose_own(group, commands, cluster, cx);
+        }
+    }
+
+    /// Called after a change of the metadata: a new version, or new settings of queues. The groups led here follow it.
+    pub(crate) fn follow_metadata(&mut self, cluster: &Cluster) {
+        self.behind = cluster.leaders.led_here().filter(|group| *group != RaftGroupId::META).collect();
+    }
+}

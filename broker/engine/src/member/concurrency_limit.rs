@@ -1,0 +1,21 @@
+//! Sizes the window of work that comes by the thousand and takes turns (docs/decisions.md, "Overload").
+
+use holdfast_queue::time::Duration;
+
+use crate::member::Member;
+
+impl Member {
+    /// `late` is how late this tick is. Ticks stay on time while envelopes pile up, here or on a peer, so those count too.
+    /// Once a round trip takes longer than a leader's lease, no group can finish its work or quiesce.
+    pub(super) fn tick_concurrency_limit(&mut self, late: Duration) {
+        let (now, turns) = (self.cx.now, &mut self.cx.concurrency);
+        if self.cluster.replicas.hosts().is_some_and(|hosts| hosts.outpaces_peers(now)) {
+            turns.halve();
+        } else {
+            turns.tick(late.max(self.cluster.network.backlog.longest_wait(now)));
+        }
+        if !self.clients.waits_for_slots() && !self.leaders.has_pending_boot_ends() {
+            turns.mark_idle();
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Passes what concerns clients of other protocols to the parts that speak them.
+
+use crate::clients::connections::caller_kind::Caller;
+use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::logins::mqtt_login::LoginOrigin;
+use crate::io::ConnId;
+use crate::io::kafka_jobs::{JobOutcome, KafkaJobResult};
+use crate::io::listeners::{ListenerClient, Protocol};
+use crate::io::protocol_adapters::{AdapterKind, ListenerSettings};
+use crate::leaders::topic_compaction::clean;
+use crate::member::Member;
+
+pub(super) fn connected(member: &mut Member, conn: ConnId, client: ListenerClient) {
+    match client.listener.protocol {
+        Protocol::Kafka => member.kafka.connected(conn, client, &mut member.clients, &mut member.cx),
+        Protocol::Stomp | Protocol::WebStomp => speaks(member, conn, AdapterKind::Stomp, client),
+        Protocol::Mqtt | Protocol::WebMqtt => {
+            let limits = holdfast_mqtt::Limits {
+                max_expiry_s: client.listener.max_session_expiry_s,
+                max_backlog_bytes: client.listener.max_clean_session_bytes,
+                offline: client.listener.offline,
+            };
+            speaks(member, conn, AdapterKind::Mqtt(limits), client)
+        }
+    }
+    close_if_stopping(member, conn);
+}
+
+pub(super) fn close_if_stopping(member: &mut Member, conn: ConnId) {
+    if member.stopping() {
+        member.clients.connections.close_client(conn, "broker shutting down", &member.cx);
+    }
+}
+
+fn speaks(
+    Member { clients, cluster, cx, .. }: &mut Member,
+    conn: ConnId,
+    adapter: AdapterKind,
+    client: ListenerClient,
+) {
+    let ListenerClient { peer, tls_subject, plain_port, listener, .. } = client;
+    let entrance = ListenerSettings {
+        default_vhost: listener.default_vhost.clone(),
+        anonymous_user: listener.anonymous_user.clone(),
+        anonymous_password: listener.anonymous_password.clone(),
+        is_websocket: matches!(listener.protocol, Protocol::WebStomp | Protocol::WebMqtt),
+        allowed_origins: listener.allowed_origins.clone(),
+    };
+    let mut endpoint = Endpoint::new(Caller::Network, peer, plain_port, cx);
+    endpoint.login_origin = Some(LoginOrigin::new(listener, tls_subject.as_ref()).into());
+    clients.connections.client_connected(conn, endpoint, tls_subject, cluster, cx);
+    clients.connections.attach_adapter(conn, adapter, entrance, cx);
+}
+
+pub(super) fn kafka_job_done(
+    Member { kafka, leaders, cluster, cx, .. }: &mut Member,
+    KafkaJobResult(done): KafkaJobResult,
+) {
+    match done {
+        JobOutcome::OfClient { conn, number, work } => kafka.work_done(conn, number, *work),
+        JobOutcome::Cleaned(result) => {
+            leaders.cleaner.taken(result, cx);
+            clean(leaders, cluster, cx);
+        }
+    }
+}

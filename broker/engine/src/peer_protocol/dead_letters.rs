@@ -1,0 +1,44 @@
+//! What the leaders of queues tell each other, and gateways, about dead letters.
+
+use bytes::Bytes;
+use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
+use holdfast_queue::ids::{QueueId, RaftGroupId};
+
+/// The group `from` has a dead letter with a body of `bytes` for `queue` in `group`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CapacityRequest {
+    pub(crate) group: RaftGroupId,
+    pub(crate) queue: QueueId,
+    pub(crate) from: RaftGroupId,
+    pub(crate) bytes: u64,
+}
+
+impl Codec for CapacityRequest {
+    fn encode(&self, out: &mut Writer) {
+        self.group.encode(out);
+        self.queue.encode(out);
+        self.from.encode(out);
+        self.bytes.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        Ok(Self {
+            group: Codec::decode(input)?,
+            queue: Codec::decode(input)?,
+            from: Codec::decode(input)?,
+            bytes: Codec::decode(input)?,
+        })
+    }
+}
+
+/// Reads the answer of `Leaders::pending_dead_letters`. Returns how many dead letters a delete of their queue must
+/// wait for. The delete does not wait if all letters were unroutable at the index `metadata` or a later one.
+pub(crate) fn count_of(told: Option<&Message>, metadata: u64) -> u64 {
+    let number = |bytes: &Bytes| bytes.as_ref().try_into().map_or(0, u64::from_be_bytes);
+    told.filter(|told| number(&told.routing_key) < metadata).map_or(0, |told| number(&told.body))
+}
+
+/// Reads the answer of `Leaders::pending_dead_letters`. Tells whether dead letters wait for room in a full queue.
+pub(crate) fn wait_for_capacity(told: Option<&Message>) -> bool {
+    told.is_some_and(|told| !told.exchange.is_empty())
+}

@@ -1,0 +1,35 @@
+//! What members tell each other: the contents of the messages in `cluster/network/peer_message.rs` that a part writes
+//! and reads, and the ids and numbers that all members must understand alike.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `raft_group_ids` | the group that has a queue; the incarnation of a term |
+//! | `backup_barrier`, `replica_report` | the messages about a backup's barrier; the reports for the recovery of queues |
+//! | `dead_letters` | the question for room in a full queue; how many letters are on their way |
+//! | `stats_reports`, `shovel_status` | the questions and reports for the management API; those about shovels and federation |
+//! | `queue_browsing` | pages of messages for clients that browse a queue |
+//! | `stream_reads` | what the gateways of readers ask the leader and the replicas of a stream |
+//! | `payload_references` | deliveries and packs whose bytes the receiver has in its own replica |
+//! | `quotas` | what each member wants and uses of the quotas |
+//! | `health_samples` | how fast each member is, and whether it has found itself slow |
+//! | `volume_report` | each member's free space, and the sizes of its replicas |
+//! | `recovery_points` | the attempts at the points of an archive, and what members note for them |
+//! | `archive_status` | what the coordinator of an archive tells all members, and their answers |
+//! | `archive_shipping` | the orders to ship logs to the archive, their reports, and what is archived |
+
+pub(crate) mod archive_shipping;
+pub(crate) mod archive_status;
+pub(crate) mod backup_barrier;
+pub(crate) mod dead_letters;
+pub(crate) mod health_samples;
+pub(crate) mod kafka;
+pub(crate) mod payload_references;
+pub(crate) mod queue_browsing;
+pub(crate) mod quotas;
+pub(crate) mod raft_group_ids;
+pub(crate) mod recovery_points;
+pub(crate) mod replica_report;
+mod shovel_status;
+pub(crate) mod stats_reports;
+pub(crate) mod stream_reads;
+pub(crate) mod volume_report;

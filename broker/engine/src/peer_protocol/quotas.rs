@@ -1,0 +1,44 @@
+//! What members tell each other about quotas. Nothing is sent while none is set. Each message has present figures and
+//! no differences, so the next one makes up for one that is lost.
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::ids::QueueId;
+use holdfast_queue::{codec_enum, codec_struct};
+
+use crate::stats::Tenant;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Amount {
+    pub(crate) messages: u64,
+    pub(crate) bytes: u64,
+}
+
+impl Amount {
+    pub(crate) fn plus(self, other: Self) -> Self {
+        Self { messages: self.messages.saturating_add(other.messages), bytes: self.bytes.saturating_add(other.bytes) }
+    }
+}
+
+/// Tenants with nothing to tell are left out.
+pub(crate) type Amounts = BTreeMap<Tenant, Amount>;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum QuotaMessage {
+    /// The rates that would fill the sender's buckets within one tick.
+    Wanted { per_second: Amounts },
+    /// What the sender's clients have published in the last seconds.
+    Published { lately: Amounts },
+    /// The sizes of queues that the sender leads.
+    Stored { bytes: BTreeMap<QueueId, u64> },
+}
+
+codec_struct! {
+    Amount { messages, bytes }
+}
+codec_enum!(Tenant, "tenant" { 1 => Vhost { name }, 2 => User { name } });
+codec_enum!(QuotaMessage, "message about quotas" {
+    1 => Wanted { per_second },
+    2 => Published { lately },
+    3 => Stored { bytes },
+});

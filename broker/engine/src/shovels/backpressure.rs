@@ -1,0 +1,72 @@
+//! The budget for the messages that all links of a member hold. While it is used up, the links that hold more than an equal
+//! share of it are *crowded*, and read nothing from their sources. The others go on, whatever blocks those.
+
+use std::collections::BTreeSet;
+
+use holdfast_shovel::Event;
+
+use crate::cx::Cx;
+use crate::shovels::Shovels;
+use crate::shovels::runner_lifecycle::{Run, RunId};
+
+#[derive(Default)]
+pub(super) struct LinkBackpressure {
+    pub(super) held_bytes: u64,
+    over_budget: BTreeSet<RunId>,
+    /// A link that has only a part of a message can make no room. One such link at a time may read the rest.
+    read_permit: Option<RunId>,
+}
+
+/// The part of one run.
+#[derive(Default)]
+pub(super) struct BufferedBytes {
+    bytes: u64,
+}
+
+impl LinkBackpressure {
+    pub(super) fn count(&mut self, run: &mut Run) {
+        let bytes = run.runner.held_bytes();
+        self.held_bytes = self.held_bytes - std::mem::replace(&mut run.buffered.bytes, bytes) + bytes;
+    }
+
+    /// Stops or resumes the reading of one among so many `runs`.
+    pub(super) fn apply_backpressure(&mut self, id: RunId, run: &mut Run, runs: usize, cx: &Cx) {
+        self.count(run);
+        if self.read_permit == Some(id) && (run.buffered.bytes == 0 || run.runner.status().pending > 0) {
+            self.read_permit = None;
+        }
+        let is_crowded = self.is_over_budget(id, run, runs, cx);
+        let is_news = if is_crowded { self.over_budget.insert(id) } else { self.over_budget.remove(&id) };
+        if is_news {
+            run.notify(Event::OverBudget(is_crowded), cx);
+        }
+    }
+
+    fn is_over_budget(&self, id: RunId, run: &Run, runs: usize, cx: &Cx) -> bool {
+        let budget = cx.config.budgets.link_bytes;
+        let is_above = self.held_bytes > budget && run.buffered.bytes > budget / runs.max(1) as u64;
+        is_above && self.read_permit != Some(id) && !run.is_stopping()
+    }
+
+    pub(super) fn forget(&mut self, id: RunId, run: &Run) {
+        self.held_bytes -= run.buffered.bytes;
+        self.over_budget.remove(&id);
+        self.read_permit.take_if(|turn| *turn == id);
+    }
+}
+
+impl Shovels {
+    /// Lets crowded links go on that have room again, or whose turn it is.
+    pub(crate) fn tick_backpressure(&mut self, cx: &Cx) {
+        let Self { backpressure: crowding, runs, due, .. } = self;
+        let crowded = crowding.over_budget.iter().filter_map(|id| Some((*id, runs.get(id)?)));
+        if crowding.read_permit.is_none() {
+            let (parts, whole): (Vec<_>, Vec<_>) = crowded.clone().partition(|(_, it)| it.runner.status().pending == 0);
+            // Large messages that their destinations refuse must not pile up, one turn after the other.
+            let most = cx.config.budgets.link_bytes.saturating_add(cx.config.max_message_bytes);
+            let has_room = whole.iter().map(|(_, run)| run.buffered.bytes).sum::<u64>() < most;
+            crowding.read_permit = parts.first().filter(|_| has_room).map(|(id, _)| *id);
+        }
+        due.extend(crowded.filter(|(id, run)| !crowding.is_over_budget(*id, run, runs.len(), cx)).map(|(id, _)| id));
+    }
+}

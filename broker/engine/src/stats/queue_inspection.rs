@@ -1,0 +1,19 @@
+//! What a queue's leader can be asked about its deliveries. Needs [`holdfast_queue::MachineVersion::MESSAGE_OPERATIONS`].
+
+use holdfast_queue::codec_enum;
+use holdfast_queue::queue::{MessageGroupsReport, UnackedPage, UnackedPlace};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Inspection {
+    Unacked { after: UnackedPlace, count: u16 },
+    MessageGroups { count: u16 },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum InspectionResult {
+    Unacked { page: UnackedPage },
+    MessageGroups { report: MessageGroupsReport },
+}
+
+codec_enum!(Inspection, "inspection of a queue" { 1 => Unacked { after, count }, 2 => MessageGroups { count } });
+codec_enum!(InspectionResult, "findings in a queue" { 1 => Unacked { page }, 2 => MessageGroups { report } });

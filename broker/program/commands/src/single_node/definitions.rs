@@ -1,0 +1,78 @@
+//! The definitions that each start imports before it serves clients.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_admin::RawResponse;
+use holdfast_server::fatal_error::{ExitKind, Failure};
+use http::Request;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::Value as Json;
+
+use super::conf_files::{files_in, read_text};
+use crate::rabbitmqctl::CommandError;
+use crate::rabbitmqctl::api_client::Api;
+use crate::rabbitmqctl::definitions::refusal;
+
+/// Thousands of queues take minutes on a slow disk.
+const IMPORT: Duration = Duration::from_secs(1800);
+
+pub(super) struct DefinitionsFile {
+    path: PathBuf,
+    text: Bytes,
+    pub(super) has_users: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(expecting = "an object")]
+struct Outline {
+    users: Option<Vec<IgnoredAny>>,
+}
+
+impl DefinitionsFile {
+    /// Reads files, and the JSON files in directories.
+    pub(super) fn read_all(paths: &[PathBuf]) -> Result<Vec<Self>, Failure> {
+        let mut all = Vec::new();
+        for path in paths {
+            let files = if path.is_dir() { files_in(path, "json")? } else { vec![path.clone()] };
+            if files.is_empty() {
+                tracing::warn!("{} is a directory without definitions: check what is mounted there", path.display());
+            }
+            all.extend(files);
+        }
+        all.into_iter().map(Self::read).collect()
+    }
+
+    fn read(path: PathBuf) -> Result<Self, Failure> {
+        let mut text = read_text(&path)?;
+        if text.trim().is_empty() {
+            tracing::warn!("{} is empty, so it defines nothing", path.display());
+            text = "{}".into();
+        }
+        let outline: Outline = serde_json::from_str(&text).map_err(|error| {
+            // Only an error of this kind quotes the file, which has passwords.
+            let why = match error.is_data() {
+                true => format!("line {} has something else in place of an object with lists", error.line()),
+                false => error.to_string(),
+            };
+            let problem = format!("{} holds no valid definitions: {why}", path.display());
+            Failure::new(ExitKind::Config, problem, "write JSON as `rabbitmqctl export_definitions` does")
+        })?;
+        Ok(Self { path, text: text.into(), has_users: outline.users.is_some_and(|users| !users.is_empty()) })
+    }
+
+    /// Logs what the member rejects. Fails only if another attempt may succeed.
+    pub(super) async fn import(&self, api: &Api) -> Result<(), CommandError> {
+        let request = Request::post("/api/definitions?report_differences=true");
+        let RawResponse { status, body } = api.member.request_raw(request, self.text.clone(), IMPORT).await?;
+        let (file, answer): (_, Json) = (self.path.display(), serde_json::from_slice(&body).unwrap_or_default());
+        match status {
+            200..300 => tracing::info!("loaded the definitions of {file}"),
+            503 => return Err(CommandError::failed(format!("{file}: {}", refusal(&answer)))),
+            _ => tracing::error!("{file}: {}", refusal(&answer)),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,196 @@
+//! `holdfast-broker single`: one member with its console, which founds its own cluster. The image runs it when it gets
+//! no arguments, and then stands in for RabbitMQ's image.
+//!
+//! - `env_vars`: what the variables of RabbitMQ's image mean here.
+//! - `conf_files`, `settings`: its configuration files, and what their keys mean here.
+//! - `definitions`: what each start imports.
+//! - `kafka`: the listener for Kafka clients.
+//! - `volume_mounts`: where the data directory is.
+//! - `plugin_listeners`: the listeners for STOMP and MQTT.
+//! - `data_volume`: the files that this command adds to the data directory.
+//! - `startup`: what happens between the member's start and its first client.
+
+mod conf_files;
+mod data_volume;
+mod definitions;
+mod env_vars;
+mod kafka;
+mod plugin_listeners;
+mod settings;
+mod startup;
+mod volume_mounts;
+
+use std::ffi::OsString;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use clap::{Args, value_parser};
+use holdfast_server::config::audit::AuditConfig;
+use holdfast_server::config::listeners::ListenerConfig;
+use holdfast_server::config::shovels::ShovelsConfig;
+use holdfast_server::config::{
+    Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, authentication,
+};
+use holdfast_server::fatal_error::{ExitKind, Failure};
+use holdfast_server::monitoring::memory_limit_bytes;
+use holdfast_server::run::{self, StartManagement};
+
+use conf_files::Conf;
+use data_volume::Volume;
+use definitions::DefinitionsFile;
+use env_vars::Variables;
+use settings::{Listener, Settings};
+pub(crate) use startup::wait_for_first_start;
+use volume_mounts::IMAGE_VOLUME;
+pub use volume_mounts::config_in_image;
+
+/// Where Compose files for RabbitMQ mount its configuration.
+const RABBITMQ_FOLDER: &str = "/etc/rabbitmq";
+
+/// The data holds this name and address, so neither depends on the host. No other member exists to dial the address.
+const MEMBER: &str = "holdfast";
+const PEER_ADDRESS: &str = "localhost:5680";
+
+/// Small, so that reserved segments do not fill the disks of small machines and test suites.
+const SEGMENT_MIB: u64 = 16;
+/// The journal needs this much to go on while publishers are blocked.
+const MIN_DISK_FREE_BYTES: u64 = run::LOW_SPACE_SEGMENTS * (SEGMENT_MIB << 20);
+const LOCK_WAIT_SECONDS: u64 = 15;
+/// `docker stop` kills the process after ten seconds.
+const SHUTDOWN_SECONDS: u64 = 5;
+
+/// The options of `single`.
+#[derive(Clone, Debug, Args)]
+pub struct SingleArgs {
+    /// Where the member keeps its data. Default: a volume at /var/lib/rabbitmq, or else /var/lib/holdfast.
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Definitions to import at each start: a file, or a directory of them. Default: load_definitions of rabbitmq.conf.
+    #[arg(long, value_name = "PATH", env = "HOLDFAST_DEFINITIONS")]
+    definitions: Option<OsString>,
+    /// Address to listen on. Default: that of rabbitmq.conf, or every address.
+    #[arg(long, value_name = "IP")]
+    listen: Option<IpAddr>,
+    /// Port of AMQP. Default: RABBITMQ_NODE_PORT, that of rabbitmq.conf, or 5672.
+    #[arg(long, value_parser = value_parser!(u16).range(1..))]
+    port: Option<u16>,
+    /// Port of the console and the management API. Default: that of rabbitmq.conf, or 15672.
+    #[arg(long, value_name = "PORT", value_parser = value_parser!(u16).range(1..))]
+    management_port: Option<u16>,
+    /// Port of metrics and probes. Default: that of rabbitmq.conf, or 15692.
+    #[arg(long, value_name = "PORT", value_parser = value_parser!(u16).range(1..))]
+    metrics_port: Option<u16>,
+    /// Port of the admin API, which rabbitmqctl uses. It is only on 127.0.0.1.
+    #[arg(long, value_name = "PORT", default_value_t = 5690, value_parser = value_parser!(u16).range(1..))]
+    admin_port: u16,
+    #[command(flatten)]
+    kafka: kafka::KafkaArgs,
+}
+
+/// Runs the member until the process is told to stop.
+pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Failure> {
+    let environment = |name: &str| std::env::var(name).ok();
+    // Outside the image, that folder belongs to a real RabbitMQ.
+    let is_in_image = args.data_dir.as_deref().is_none_or(|dir| dir == Path::new(IMAGE_VOLUME));
+    let folder = is_in_image.then_some(Path::new(RABBITMQ_FOLDER));
+    let (variables, conf) = (Variables::read(std::env::vars_os())?, Conf::read(folder, &environment)?);
+    let settings = Settings::of(variables, conf, memory_limit_bytes())?;
+    for warning in &settings.warnings {
+        tracing::warn!("{warning}");
+    }
+    let definitions = definitions(args, &settings, folder)?;
+    let volume = Volume::check(&args.data_dir.clone().unwrap_or_else(volume_mounts::data_dir))?;
+    let mut config = Config {
+        audit: AuditConfig::of_environment(&environment)?,
+        authentication: authentication::of_environment(&environment)?,
+        shovels: ShovelsConfig::of_environment(&environment)?,
+        ..config(args, &settings, &volume)
+    };
+    args.kafka.add_to(&mut config, &settings.account);
+    if let Some(login) = settings.anonymous.clone() {
+        let clients = config.clients.get_or_insert_default();
+        (clients.anonymous_user, clients.anonymous_password) = (Some(login.user), Some(login.password));
+    }
+    for plugin in &settings.plugins {
+        let ip = args.listen.or(plugin.at.ip).or(settings.amqp.ip).unwrap_or(Ipv6Addr::UNSPECIFIED.into());
+        let listen = Some(Listen::At(SocketAddr::new(ip, plugin.at.port)));
+        config.set_listener(plugin.kind, ListenerConfig { listen, ..plugin.config.clone() });
+    }
+    config.add_clients_of(&environment)?;
+    let prepare = || {
+        volume.prepare(&config)?;
+        Ok(startup::open(config.clone(), volume.clone(), settings, definitions))
+    };
+    run::run_prepared(&config, management, prepare).map_err(|failure| match failure.kind {
+        // The usual remedy names keys of a configuration file.
+        ExitKind::Unavailable => {
+            let remedy =
+                "free the port, or choose with --listen, --port, --management-port, --metrics-port and --admin-port";
+            Failure { remedy: remedy.into(), ..failure }
+        }
+        _ => failure,
+    })
+}
+
+fn definitions(args: &SingleArgs, settings: &Settings, folder: Option<&Path>) -> Result<Vec<DefinitionsFile>, Failure> {
+    if let Some(path) = args.definitions.as_ref().filter(|path| !path.is_empty()) {
+        return DefinitionsFile::read_all(&[path.into()]);
+    }
+    // Older images of RabbitMQ load this file without a setting. Since nothing names it, it must not stop the start.
+    let implied = folder.map(|folder| folder.join("definitions.json"));
+    match implied.filter(|file| settings.definitions.is_empty() && file.exists()) {
+        Some(file) => {
+            Ok(DefinitionsFile::read_all(&[file]).inspect_err(|it| tracing::warn!("{it}")).unwrap_or_default())
+        }
+        None => DefinitionsFile::read_all(&settings.definitions),
+    }
+}
+
+fn config(args: &SingleArgs, settings: &Settings, volume: &Volume) -> Config {
+    let public = |port: Option<u16>, listener: Listener| {
+        let ip = args.listen.or(listener.ip).unwrap_or(Ipv6Addr::UNSPECIFIED.into());
+        Listen::At(SocketAddr::new(ip, port.unwrap_or(listener.port)))
+    };
+    let local = |port| Listen::At(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port));
+    Config {
+        member: MemberConfig { name: MEMBER.into(), zone: String::new() },
+        data_dir: volume.path().into(),
+        // The first start draws it.
+        cluster_id: None,
+        audit: None,
+        canary: None,
+        min_cluster_epoch: 0,
+        authentication: None,
+        recover_after_seconds: 0,
+        avoid_slow_members: None,
+        log_level: None,
+        listeners: Listeners {
+            amqp: public(args.port, settings.amqp),
+            amqps: Listen::Off,
+            // It cannot be off, so it takes any free port.
+            peer: local(0),
+            admin: local(args.admin_port),
+            http: public(args.metrics_port, settings.metrics),
+        },
+        management: Some(ManagementConfig {
+            listen: public(args.management_port, settings.management),
+            allow_remote_guest: true,
+            ..ManagementConfig::default()
+        }),
+        clients: None,
+        archive: None,
+        source: None,
+        shovels: None,
+        peer_compression: None,
+        advertise: Advertise { peer: PEER_ADDRESS.into(), ..Advertise::default() },
+        tls: volume.tls_files(),
+        limits: Limits {
+            journal_segment_mib: SEGMENT_MIB,
+            lock_wait_seconds: LOCK_WAIT_SECONDS,
+            shutdown_seconds: SHUTDOWN_SECONDS,
+            memory_high_watermark_bytes: settings.memory_high_watermark_bytes,
+            disk_free_limit_bytes: settings.disk_free_limit_bytes.map(|bytes| bytes.max(MIN_DISK_FREE_BYTES)),
+            ..Limits::default()
+        },
+    }
+}

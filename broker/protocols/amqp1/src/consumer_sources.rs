@@ -1,0 +1,256 @@
+//! The source of a consumer's link (§3.5): its queue, its subscription to a topic, and its filters.
+
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
+use holdfast_session::adapter::Session;
+use holdfast_session::adapter::amqp1_links::{Browse, LinkCall, ListedBinding, QueueAttributes};
+use holdfast_session::{Refusal, Reply};
+
+use crate::address::{Address, MANAGEMENT, encoded, of_queue, short};
+use crate::codec::{Kind, OutValue, Value};
+use crate::error::{invalid, no_queue, required, unsupported};
+use crate::link_lifecycle::{Attach, OwnedQueue, declare_temporary, delete_queue, is_topic};
+use crate::message::field_of;
+use crate::outbound_links::Feed;
+
+/// A source while its link is being attached.
+#[derive(Debug)]
+pub(crate) enum Source {
+    /// The first calls find or declare the queue.
+    Looking(RequestedSource),
+    /// The last calls begin the consumer.
+    Ready(Ready),
+}
+
+/// What the client wants to consume from.
+#[derive(Debug)]
+pub(crate) enum RequestedSource {
+    Queue(ShortStr),
+    /// A queue for this link alone: a dynamic node, or with a binding a plain subscription to a topic.
+    Temporary(Option<ListedBinding>),
+    Subscription(Subscription),
+    /// A durable subscription by its name alone, which is how JMS unsubscribes.
+    Known(ShortStr),
+}
+
+/// A named subscription of JMS, which is durable, shared, or both.
+#[derive(Debug)]
+pub(crate) struct Subscription {
+    queue: ShortStr,
+    topic: ListedBinding,
+    /// Otherwise its queue is deleted with its last consumer.
+    is_durable: bool,
+    /// Otherwise its consumer is exclusive.
+    is_shared: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Ready {
+    pub feed: Feed,
+    /// For a client that has named no address.
+    address: String,
+}
+
+pub(crate) fn consumer_tag(channel: u16) -> ShortStr {
+    ShortStr::truncated(&format!("link-{channel}"))
+}
+
+/// Qpid JMS names the link `NAME` or `NAME|SUFFIX`. Without a client id, the suffix begins with `global`.
+fn subscription_queue(link: &str, container: &str, is_durable: bool) -> Result<ShortStr, Refusal> {
+    let (name, suffix) = link.split_once('|').unwrap_or((link, ""));
+    let client = if suffix.starts_with("global") { "" } else { container };
+    // The colon separates the parts, so two clients must not get the same name by using one.
+    let client = client.replace('%', "%25").replace(':', "%3A");
+    short(&format!("jms-{}:{client}:{name}", if is_durable { "durable" } else { "shared" }))
+}
+
+/// The arguments of a stream's consumer. Any other filter is refused, since the client would get unwanted messages.
+fn stream_arguments(filters: Value) -> Result<Vec<(&'static str, FieldValue)>, Refusal> {
+    let argument = |(key, filter): (Value, Value)| {
+        // The descriptor says what a filter is, and the key is only a label (§3.5.8). It counts if there is no symbol.
+        let name = filter.descriptor().text().or(key.text()).unwrap_or_default();
+        let argument = match name {
+            "rabbitmq:stream-offset-spec" => "x-stream-offset",
+            "rabbitmq:stream-filter" => "x-stream-filter",
+            "rabbitmq:stream-match-unfiltered" => "x-stream-match-unfiltered",
+            _ if name.contains("selector") => return Err(unsupported("selectors", "use separate queues or topics")),
+            _ if name.contains("no-local") => return Err(unsupported("noLocal subscriptions", "filter in the client")),
+            _ => {
+                return Err(unsupported(
+                    &format!("filters such as {name:?}"),
+                    "streams have offsets and filter values",
+                ));
+            }
+        };
+        Ok((argument, required(name, field_of(filter))?))
+    };
+    filters.entries().filter(|(_, filter)| filter.raw.len() > 1 || !filter.is_null()).map(argument).collect()
+}
+
+/// ActiveMQ writes `>` for the remaining words of a topic.
+fn pattern_of(key: ShortStr) -> ShortStr {
+    let start = key.as_str().strip_suffix('>').filter(|start| start.is_empty() || start.ends_with('.'));
+    start.map(|start| ShortStr::truncated(&format!("{start}#"))).unwrap_or(key)
+}
+
+impl Source {
+    /// Makes no call if it fails.
+    pub fn prepare(attach: Attach, container: &str, channel: u16, session: &mut Session) -> Result<Self, Refusal> {
+        let [address, durable, expiry, _, dynamic, _, _, filters, _, _, capabilities] = attach.source.fields();
+        // Unsupported filters are refused before anything is declared.
+        stream_arguments(filters)?;
+        let (is_durable, is_shared) = (durable.uint() > Some(0) && expiry.has("never"), capabilities.has("shared"));
+        let wanted = match address.text() {
+            _ if attach.source.is_null() => RequestedSource::Known(subscription_queue(attach.name, container, true)?),
+            _ if dynamic.is_true() => RequestedSource::Temporary(None),
+            Some(MANAGEMENT) => {
+                let feed = Feed::Responses { pair: ShortStr::truncated(attach.name) };
+                return Ok(Self::Ready(Ready { feed, address: String::new() }));
+            }
+            text => match Address::parse(required("address", text)?, is_topic(capabilities))? {
+                Address::Queue { name, is_created } => {
+                    if is_created {
+                        session.call(channel, LinkCall::EnsureQueue(name.clone()));
+                    }
+                    RequestedSource::Queue(name)
+                }
+                Address::Exchange { name, key } => {
+                    let key = key.ok_or_else(|| invalid("a source needs a binding key: /exchange/NAME/KEY"))?;
+                    let topic = ListedBinding { source: name, key: pattern_of(key), arguments: FieldTable::default() };
+                    if is_durable || is_shared {
+                        let queue = subscription_queue(attach.name, container, is_durable)?;
+                        RequestedSource::Subscription(Subscription { queue, topic, is_durable, is_shared })
+                    } else {
+                        RequestedSource::Temporary(Some(topic))
+                    }
+                }
+            },
+        };
+        match &wanted {
+            RequestedSource::Temporary(_) => declare_temporary(channel, session),
+            RequestedSource::Queue(queue) => session.call(channel, LinkCall::Describe(queue.clone())),
+            RequestedSource::Subscription(Subscription { queue, .. }) | RequestedSource::Known(queue) => {
+                session.call(channel, LinkCall::Describe(queue.clone()));
+                session.call(channel, LinkCall::Bindings { destination: queue.clone(), is_queue: true });
+            }
+        }
+        Ok(Self::Looking(wanted))
+    }
+}
+
+fn bind(queue: &ShortStr, topic: &ListedBinding, channel: u16, session: &mut Session) {
+    let ListedBinding { source: exchange, key: routing_key, arguments } = topic.clone();
+    session.send(channel, Method::QueueBind { queue: queue.clone(), exchange, routing_key, no_wait: false, arguments });
+}
+
+impl Subscription {
+    /// Makes sure of its queue and its binding. `facts` and `bound` are what exists under its name.
+    fn establish(&self, facts: Option<&QueueAttributes>, bound: &[ListedBinding], channel: u16, session: &mut Session) {
+        // In JMS, another topic under the same name makes a new subscription.
+        let is_replaced = !bound.is_empty() && !bound.contains(&self.topic);
+        if is_replaced {
+            delete_queue(channel, self.queue.clone(), true, session);
+        }
+        // A queue that ends with its last consumer may have gone since it was described.
+        if is_replaced || facts.is_none() || !self.is_durable {
+            let declare = Method::QueueDeclare {
+                queue: self.queue.clone(),
+                passive: false,
+                durable: true,
+                exclusive: false,
+                auto_delete: !self.is_durable,
+                no_wait: false,
+                arguments: FieldTable::default(),
+            };
+            session.send(channel, declare);
+        }
+        bind(&self.queue, &self.topic, channel, session);
+    }
+}
+
+impl RequestedSource {
+    /// `replies` are those to the calls of [`Source::prepare`].
+    /// It sets `owned` as soon as the link has a queue of its own, so that a later failure can delete that.
+    pub fn consume(
+        &self,
+        attach: Attach,
+        replies: &[Reply],
+        owned: &mut Option<OwnedQueue>,
+        channel: u16,
+        session: &mut Session,
+    ) -> Result<Ready, Refusal> {
+        let [_, _, _, _, _, _, mode, filters] = attach.source.fields();
+        let (mut feed, mut address) = (Feed::Queue, None);
+        let queue = match (self, replies) {
+            (Self::Queue(queue), [.., Reply::Queue(Some(facts))]) => {
+                if facts.kind == "stream" {
+                    feed = Feed::Stream;
+                } else if mode.has("copy") {
+                    // The client expects the messages to stay in the queue (§3.5.2), and a consumer would remove them.
+                    session
+                        .call(channel, LinkCall::Browse(Browse { queue: queue.clone(), after: None, count: 0 }.into()));
+                    return Ok(Ready {
+                        feed: Feed::Browser { queue: queue.clone(), after: None },
+                        address: of_queue(queue),
+                    });
+                }
+                queue
+            }
+            (Self::Temporary(topic), [Reply::Declared { queue, .. }]) => {
+                *owned = Some(OwnedQueue::Temporary(queue.clone()));
+                topic.iter().for_each(|topic| bind(queue, topic, channel, session));
+                queue
+            }
+            (Self::Subscription(subscription), [Reply::Queue(facts), Reply::Bindings(bound)]) => {
+                subscription.establish(facts.as_deref(), bound, channel, session);
+                *owned = subscription.is_durable.then(|| OwnedQueue::Subscription(subscription.queue.clone()));
+                &subscription.queue
+            }
+            (Self::Known(queue), [Reply::Queue(Some(_)), Reply::Bindings(bound)]) => {
+                *owned = Some(OwnedQueue::Subscription(queue.clone()));
+                address = bound
+                    .first()
+                    .map(|it| format!("/exchanges/{}/{}", encoded(it.source.as_bytes()), encoded(it.key.as_bytes())));
+                queue
+            }
+            (Self::Queue(queue) | Self::Known(queue), _) => return Err(no_queue(queue, session.vhost())),
+            _ => return Err(Refusal::new(ReplyCode::InternalError, "the replies do not fit the source")),
+        };
+        let mut arguments = Vec::new();
+        if feed == Feed::Stream {
+            arguments = stream_arguments(filters)?;
+            // A stream's consumer must have a prefetch. The link's credit is the real limit.
+            session.set_prefetch(channel, u16::MAX);
+        } else if let Some(priority) =
+            field_of(attach.properties.get("rabbitmq:priority")).filter(|it| *it != FieldValue::Void)
+        {
+            arguments.push(("x-priority", priority));
+        }
+        let consume = Method::BasicConsume {
+            queue: queue.clone(),
+            consumer_tag: consumer_tag(channel),
+            no_local: false,
+            no_ack: false,
+            exclusive: matches!(self, Self::Subscription(Subscription { is_shared: false, .. })),
+            no_wait: false,
+            arguments: FieldTable::from_entries(arguments).unwrap_or_default(),
+        };
+        session.send(channel, consume);
+        Ok(Ready { feed, address: address.unwrap_or_else(|| of_queue(queue)) })
+    }
+}
+
+/// The client's source, with the address of a dynamic node, and without filters that are not applied.
+pub(crate) fn in_place(attach: Attach, ready: &Ready) -> Vec<u8> {
+    let given: [Value; 11] = attach.source.fields();
+    let [named, _, _, _, dynamic, ..] = given;
+    let mut fields = given.map(|it| OutValue::Raw(it.raw));
+    let [address, _, _, _, _, node_properties, _, filters, ..] = &mut fields;
+    *node_properties = OutValue::Null;
+    if named.is_null() || dynamic.is_true() {
+        *address = OutValue::Text(&ready.address);
+    }
+    if ready.feed != Feed::Stream {
+        *filters = OutValue::Null;
+    }
+    OutValue::Composite(Kind::Source, &fields).to_vec()
+}

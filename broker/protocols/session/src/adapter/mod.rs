@@ -1,0 +1,143 @@
+//! Other protocols than AMQP 0-9-1. A [`ProtocolAdapter`] translates between a protocol's bytes and the typed methods of the
+//! session's channels, which are never encoded. So confirms, permissions, limits and alarms hold for every protocol.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `driver` | runs a connection's dialect |
+//! | `session_api`, `event` | what a dialect can do, and what it is told |
+//! | `amqp1_links` | more of both, for AMQP 1.0 |
+//! | `publisher` | publishes whose results are taken in order |
+//! | `websocket` | the optional framing around a dialect's bytes |
+
+pub mod amqp1_links;
+pub(crate) mod driver;
+mod event;
+mod publisher;
+mod session_api;
+mod websocket;
+
+use bytes::{Bytes, BytesMut};
+use holdfast_amqp_codec::{Properties, ShortStr};
+
+use crate::{Needs, Refusal};
+pub use event::Event;
+pub use publisher::Publisher;
+pub use session_api::{Login, MqttLogin, Session};
+
+/// The limit for a message's headers, so that they fit into a frame of an AMQP consumer.
+pub const MAX_HEADER_BYTES: usize = 64 << 10;
+
+/// An error closes the connection. The dialect then gets [`Event::Failed`], and can tell its client.
+pub trait ProtocolAdapter: std::fmt::Debug + Send {
+    /// The protocol and its version, with the prefix `Web ` that lists show for WebSocket.
+    fn web_name(&self) -> &'static str;
+
+    /// The WebSocket subprotocols, the preferred one first.
+    fn subprotocols(&self) -> &'static [&'static str];
+
+    /// Whether frames that are valid UTF-8 go out as WebSocket text.
+    fn is_text(&self) -> bool {
+        false
+    }
+
+    fn event(&mut self, event: Event, session: &mut Session) -> Result<(), Refusal>;
+
+    /// Does the next piece of work, after all events were handled. `input` is `None` while nothing may be read.
+    fn step(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Refusal>;
+
+    /// Whether work is left that must be finished even if the client hangs up.
+    fn has_pending_writes(&self) -> bool;
+
+    /// Bytes that are held until the client sends more, such as open transactions.
+    fn assembling_bytes(&self) -> usize {
+        0
+    }
+
+    /// Bytes of deliveries that the client may not get yet.
+    fn parked_bytes(&self) -> usize {
+        0
+    }
+
+    /// When [`ProtocolAdapter::step`] has work even without input or events.
+    fn deadline_us(&self) -> Option<u64> {
+        None
+    }
+
+    /// Asked once, before the first bytes.
+    fn needs(&self) -> Needs {
+        Needs::default()
+    }
+
+    /// The part of a binding's key to which topic permissions apply.
+    fn topic_of_binding<'a>(&self, key: &'a [u8]) -> &'a [u8] {
+        key
+    }
+
+    /// Whether it has stopped a blocked client's publishes by itself, so that the socket can still be read.
+    fn restrains_publishers(&self) -> bool {
+        false
+    }
+
+    /// Whether the client would get a negative acknowledgement, and could go on, if this publish of the channel were
+    /// rejected. Without a number, that is asked of the messages in the channel's pending call.
+    fn nacks(&self, _channel: u16, _publish: Option<u64>) -> bool {
+        false
+    }
+
+    /// The response to a ping, if clients give up without one.
+    fn pong(&self) -> Option<&'static [u8]> {
+        None
+    }
+
+    /// Whether the client was promised nothing about this message, which waits in the session's own queue.
+    fn may_drop(&self, _message: Message) -> bool {
+        false
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Something was done, and there may be more.
+    Again,
+    NeedsInput,
+    /// The input stays unread until the engine has responded, or reading is resumed.
+    Waits,
+}
+
+/// What a publish asks for besides its routes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Routing {
+    Plain,
+    /// Without a route, the message causes [`amqp1_links::LinkEvent::Returned`].
+    Mandatory,
+    Once(crate::mqtt::Mark),
+}
+
+/// The settings of the listener through which a client has come.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ListenerSettings {
+    pub default_vhost: String,
+    /// The user of clients without credentials and without a certificate.
+    pub anonymous_user: Option<String>,
+    /// If it is set, they get in only while that user has this password.
+    pub anonymous_password: Option<String>,
+    pub is_websocket: bool,
+    /// The web pages that may connect. If empty, any may, but only with a password.
+    pub allowed_origins: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Message {
+    pub exchange: ShortStr,
+    pub routing_key: ShortStr,
+    pub properties: Properties,
+    pub body: Bytes,
+}
+
+impl Message {
+    /// Approximate size in memory.
+    pub fn size_bytes(&self) -> usize {
+        let names = self.exchange.as_bytes().len() + self.routing_key.as_bytes().len();
+        size_of::<Self>() + names + self.properties.as_bytes().len() + self.body.len()
+    }
+}

@@ -1,0 +1,53 @@
+//! After the answer to a declare, bind or delete, every member with a fresh lease has applied the change. Members
+//! without a fresh lease route no messages (docs/decisions.md, "Leases instead of reads through Raft").
+
+use holdfast_queue::Publication;
+use holdfast_queue::arguments::Arguments;
+use holdfast_queue::ids::RaftGroupId;
+use holdfast_queue::meta::MetaMachine;
+
+use crate::Violation;
+use crate::broker_process::Process;
+use crate::model_clients::shared_model::{RouteKey, RouteTarget, SharedModel};
+
+/// Compares the routes that clients know with a member's metadata.
+///
+/// # Errors
+/// A route that leads elsewhere, although the member's lease is fresh.
+pub fn changes_are_visible(member: usize, process: &Process, board: &SharedModel) -> Result<(), Violation> {
+    let Some(running) = &process.running else { return Ok(()) };
+    let machine = running.member.host().and_then(|host| host.machine(RaftGroupId::META));
+    let Some(meta) = machine.and_then(|machine| machine.meta()).filter(|meta| meta.cluster().is_some()) else {
+        return Ok(());
+    };
+    let differs = |(way, leads): &(&RouteKey, &RouteTarget)| is_known_otherwise(meta, way, leads);
+    match board.known().find(differs).filter(|_| running.member.health().quorum) {
+        Some((way, leads)) => Err(Violation(format!(
+            "m{member} has a fresh lease and does not know that exchange '{}' with key '{}' leads {leads:?}, of which a \
+             client was told",
+            way.0, way.1
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn is_known_otherwise(meta: &MetaMachine, (exchange, key): &RouteKey, leads: &RouteTarget) -> bool {
+    let publication = Publication {
+        vhost: "/",
+        exchange,
+        routing_keys: &[key.as_bytes()],
+        headers: &Arguments::default,
+        property: &|_| None,
+        draw: 0,
+        by_broker: false,
+    };
+    let mut queues = Vec::new();
+    let found = meta.router().route(&publication, &mut queues);
+    let names = queues.iter().filter_map(|queue| meta.queue(*queue)).map(|info| info.name.as_str());
+    let expected = match leads {
+        RouteTarget::To(queue) => Some(queue.as_str()),
+        RouteTarget::Nowhere => None,
+        RouteTarget::Changing => return false,
+    };
+    found.is_err() || !names.eq(expected)
+}

@@ -1,0 +1,76 @@
+//! Tells a user or virtual host from a deleted one of the same name. A member that lags may apply the deletion and the
+//! creation together, or get a snapshot instead of both, and must still close the old connections.
+
+use crate::codec::codec_struct;
+use crate::meta::machine::MetaMachine;
+use crate::version::MachineVersion;
+use std::collections::BTreeMap;
+
+/// A point in the history of users and virtual hosts. Each deletion of one begins the next era.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct AccessEra {
+    deletions: u64,
+}
+
+/// The era in which each name was created. Names of the first era have no entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::meta) struct CreationEras {
+    now: AccessEra,
+    users: BTreeMap<String, AccessEra>,
+    vhosts: BTreeMap<String, AccessEra>,
+}
+
+codec_struct! {
+    AccessEra { deletions }
+    CreationEras { now, users, vhosts }
+}
+
+impl CreationEras {
+    pub(in crate::meta) fn is_empty(&self) -> bool {
+        self.now == AccessEra::default()
+    }
+
+    pub(in crate::meta) fn user_created(&mut self, name: &str) {
+        if !self.is_empty() {
+            self.users.insert(name.to_owned(), self.now);
+        }
+    }
+
+    pub(in crate::meta) fn vhost_created(&mut self, name: &str) {
+        if !self.is_empty() {
+            self.vhosts.insert(name.to_owned(), self.now);
+        }
+    }
+
+    pub(in crate::meta) fn user_deleted(&mut self, name: &str, version: MachineVersion) {
+        self.users.remove(name);
+        self.begin_era(version);
+    }
+
+    pub(in crate::meta) fn vhost_deleted(&mut self, name: &str, version: MachineVersion) {
+        self.vhosts.remove(name);
+        self.begin_era(version);
+    }
+
+    fn begin_era(&mut self, version: MachineVersion) {
+        if version >= MachineVersion::CREATION_ERAS {
+            self.now.deletions += 1;
+        }
+    }
+}
+
+impl MetaMachine {
+    pub fn access_era(&self) -> AccessEra {
+        self.creation_eras.now
+    }
+
+    /// Whether the user of this name is another one than in that era.
+    pub fn is_user_newer(&self, name: &str, than: AccessEra) -> bool {
+        self.creation_eras.users.get(name).is_some_and(|created| *created > than)
+    }
+
+    /// Whether the virtual host of this name is another one than in that era.
+    pub fn is_vhost_newer(&self, name: &str, than: AccessEra) -> bool {
+        self.creation_eras.vhosts.get(name).is_some_and(|created| *created > than)
+    }
+}

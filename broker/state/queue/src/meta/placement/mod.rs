@@ -1,0 +1,26 @@
+//! Where the replicas and leaders of Raft groups are, and where they should be.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `replication_factor` | how many replicas a queue should have |
+//! | `member_selection` | chooses the members for them |
+//! | `replica_assignment` | targets, actual replicas, and the replacement of members |
+//! | `manual_sync` | replicas that do not fetch older messages |
+//! | `replica_balance` | which replicas should move |
+//! | `leader_balance` | which leaders should move |
+//! | `disk_usage` | what the members report about their volumes and replicas |
+//! | `disk_capacity`, `full_members` | which new replicas fit on their members; which members they avoid |
+//! | `disk_balance`, `partition_spread` | the moves that even out volumes, and spread topics |
+
+pub(super) mod disk_balance;
+pub(super) mod disk_capacity;
+pub(super) mod disk_usage;
+mod drained_backlogs;
+pub(super) mod full_members;
+pub(super) mod leader_balance;
+pub(super) mod manual_sync;
+pub(super) mod member_selection;
+pub(super) mod partition_spread;
+pub(super) mod replica_assignment;
+pub(super) mod replica_balance;
+pub(super) mod replication_factor;

@@ -1,0 +1,48 @@
+//! Lists the memberships of a group that may be in force. A forced recovery uses the list to decide whether the
+//! remaining voters can continue.
+
+use holdfast_journal::EntryReader;
+use holdfast_queue::Machine;
+use holdfast_queue::ids::RaftGroupId;
+
+use crate::group::Group;
+use crate::host::Host;
+use crate::membership::encoding::decode_change;
+use crate::recovery::salvage::{VoterHalves, changed, halves_of};
+
+/// The largest entry of a membership change. It is enough for about twenty replicas that change together.
+const LONGEST_CHANGE: u32 = 256;
+
+/// The voters of a group since one membership change.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Membership {
+    /// The index of the change; 0 for the founding membership.
+    pub since: u64,
+    pub halves: VoterHalves,
+}
+
+impl<M: Machine, R: EntryReader> Group<M, R> {
+    /// Returns the membership in force, and those that later entries of the log lead to, whether or not these entries
+    /// are committed. Empty for a replica that has joined and received nothing yet.
+    fn memberships(&self) -> Vec<Membership> {
+        let mut known = vec![Membership { since: self.changed_at, halves: halves_of(&self.conf()) }];
+        let log = self.log();
+        for since in log.short_above(self.applied, LONGEST_CHANGE) {
+            let Some(Ok(payload)) = log.payload(since) else { continue };
+            if let (Ok(change), Some(last)) = (decode_change(&payload), known.last()) {
+                let halves = changed(last.halves.clone(), &change);
+                known.push(Membership { since, halves });
+            }
+        }
+        known.retain(|membership| !membership.halves.is_empty());
+        known
+    }
+}
+
+impl<M: Machine, R: EntryReader> Host<M, R> {
+    /// Returns the memberships that may be in force, ascending: the present one here, and those that later entries of
+    /// the log lead to. Empty without a running replica.
+    pub fn memberships(&self, group: RaftGroupId) -> Vec<Membership> {
+        self.running(group).map(Group::memberships).unwrap_or_default()
+    }
+}

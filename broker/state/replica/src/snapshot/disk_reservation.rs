@@ -1,0 +1,214 @@
+//! Reserves room on the disk for copies of groups. A member's process ends when its disk is full, and all publishers
+//! are blocked when it is nearly full. The copy of a long queue must not cause this. Otherwise it would begin again
+//! after each restart, and fill the disk again.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use holdfast_journal::Space;
+use holdfast_queue::time::{Duration, Instant};
+
+/// Even on a nearly full disk, a copy may take a small part of the space that must stay free: that space divided by
+/// this number. A lagging replica may hold many messages that were consumed meanwhile, and can drop them only after a
+/// small snapshot.
+const LITTLE_PART: u64 = 64;
+
+/// The disk space that copies of all replica hosts of a member have reserved or taken. Without this count, several
+/// copies that would each fit alone could fill the disk together, fail, and begin again for ever.
+#[derive(Clone, Debug, Default)]
+pub struct DiskReservations(Arc<ReservedTotals>);
+
+#[derive(Debug, Default)]
+struct ReservedTotals {
+    /// The bytes that running copies may take.
+    promised: AtomicU64,
+    /// The bytes that copies have taken since the journal last reported the free space.
+    taken: AtomicU64,
+}
+
+/// The space that is reserved for one copy. Dropping this value ends the reservation.
+#[derive(Debug)]
+pub(crate) struct DiskReservation {
+    of: DiskReservations,
+    bytes: u64,
+}
+
+impl Drop for DiskReservation {
+    fn drop(&mut self) {
+        self.of.0.promised.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+/// The space on the disk as last reported by the journal, and the parts that copies have reserved and taken.
+#[derive(Default)]
+pub(crate) struct DiskBudget {
+    space: Space,
+    reservations: DiskReservations,
+    /// This host's share of `ReservedTotals::taken`.
+    taken: u64,
+}
+
+impl DiskBudget {
+    pub fn new(claims: DiskReservations) -> Self {
+        Self { reservations: claims, ..Self::default() }
+    }
+
+    pub fn set_space(&mut self, space: Space) {
+        self.space = space;
+        self.give_back(self.taken);
+    }
+
+    /// Called when a copy has written these bytes.
+    pub fn take(&mut self, bytes: u64) {
+        self.taken += bytes;
+        self.reservations.0.taken.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Called when a copy was given up. The journal reports the free space only when it changes much, so the copy's
+    /// bytes might otherwise count for ever.
+    pub fn give_back(&mut self, bytes: u64) {
+        let bytes = bytes.min(self.taken);
+        self.taken -= bytes;
+        self.reservations.0.taken.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    /// If true, publishers are blocked.
+    pub fn is_low(&self) -> bool {
+        self.space.low
+    }
+
+    pub fn reserve(&self, bytes: u64) -> DiskReservation {
+        self.reservations.0.promised.fetch_add(bytes, Ordering::Relaxed);
+        DiskReservation { of: self.reservations.clone(), bytes }
+    }
+
+    fn reserved(&self) -> u64 {
+        self.reservations.0.promised.load(Ordering::Relaxed)
+    }
+
+    fn taken(&self) -> u64 {
+        self.reservations.0.taken.load(Ordering::Relaxed)
+    }
+
+    /// Tells whether another copy of `bytes` leaves more free space than publishers need. True while nothing is known
+    /// about the disk.
+    pub fn has(&self, bytes: u64) -> bool {
+        let Space { total_bytes, free_bytes, limit_bytes, low, .. } = self.space;
+        let taken = bytes.saturating_add(self.reserved()).saturating_add(2 * limit_bytes);
+        total_bytes == 0 || (!low && free_bytes >= taken)
+    }
+
+    /// Tells whether a snapshot that has brought `before` bytes may bring `more`. On a disk that is nearly full, a
+    /// large snapshot must leave half of the space that must stay free. A small one is always accepted if it fits.
+    pub fn allows_more(&self, before: u64, more: u64) -> bool {
+        let Space { free_bytes, limit_bytes, low, .. } = self.space;
+        let kept = if self.is_small(before + more) { 0 } else { limit_bytes / 2 };
+        !low || more == 0 || free_bytes >= self.taken() + more + kept
+    }
+
+    /// Tells whether a copy is small enough to be harmless on a disk that is nearly full. The caller must check that it
+    /// fits.
+    pub fn is_small(&self, bytes: u64) -> bool {
+        bytes <= self.space.limit_bytes / LITTLE_PART
+    }
+
+    /// Tells whether another copy is small, and fits beside all others.
+    pub fn fits_small(&self, bytes: u64) -> bool {
+        self.is_small(bytes) && self.space.free_bytes >= bytes + self.reserved() + self.taken()
+    }
+}
+
+/// The longest pause between snapshots that find no room, as a multiple of the first pause. The pauses grow because
+/// each attempt fills the disk, and blocks all publishers until it is undone.
+const LONGEST_PAUSE: u32 = 64;
+/// The longest pause while publishers are blocked already, as a multiple of the first pause. Another attempt then does
+/// no harm, and may even free space.
+const LONGEST_WHILE_LOW: u32 = 5;
+
+/// Snapshots of a group were given up for lack of space. `bytes` is the size of the payloads that the last snapshot had
+/// brought.
+#[derive(Clone, Copy)]
+pub(crate) struct SpaceBackoff {
+    pub bytes: u64,
+    first_pause: Duration,
+    pause: Duration,
+    since: Instant,
+}
+
+impl SpaceBackoff {
+    /// Called when another snapshot was given up, after it had brought `bytes`.
+    pub fn again(before: Option<Self>, bytes: u64, now: Instant, first_pause: Duration) -> Self {
+        let pause = before.map_or(first_pause, |before| (before.pause * 2).min(first_pause * LONGEST_PAUSE));
+        Self { bytes, first_pause, pause, since: now }
+    }
+
+    /// Tells whether the next snapshot must wait, because it would fill the disk again or compete with another copy.
+    /// Its size is not known yet, so it is assumed to be as large as the last one.
+    pub fn must_wait(&self, room: &DiskBudget, now: Instant) -> bool {
+        let longest = if room.is_low() { self.first_pause * LONGEST_WHILE_LOW } else { self.pause };
+        let is_early = now.since(self.since) < self.pause.min(longest);
+        (is_early || room.reserved() > 0) && !room.has(self.bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MINUTE: Duration = Duration::from_secs(60);
+
+    fn told(claims: &DiskReservations, free_bytes: u64) -> DiskBudget {
+        let mut room = DiskBudget::new(claims.clone());
+        room.set_space(Space {
+            total_bytes: 1 << 20,
+            free_bytes,
+            limit_bytes: 1_000,
+            low: free_bytes < 1_000,
+            ..Space::default()
+        });
+        room
+    }
+
+    #[test]
+    fn two_hosts_cannot_take_the_same_free_space() {
+        let claims = DiskReservations::default();
+        let (mut one, mut other) = (told(&claims, 900), told(&claims, 900));
+        assert!(one.allows_more(0, 400));
+        one.take(400);
+        assert!(!other.allows_more(0, 100), "half of what must stay free is left");
+        assert!(other.allows_more(0, 10) && other.fits_small(10), "a little does no harm as long as it fits");
+        one.take(495);
+        assert!(!other.allows_more(0, 10) && !other.fits_small(10));
+        other.set_space(other.space);
+        assert!(!other.allows_more(0, 100), "the first one has still to hear what is left");
+        one.set_space(one.space);
+        assert!(other.allows_more(0, 400));
+    }
+
+    /// The pauses grow because each snapshot that finds no room blocks all publishers for a while. If they are blocked
+    /// already, another snapshot does no harm, and the pauses stay short.
+    #[test]
+    fn pauses_between_snapshots_grow_less_while_publishers_are_blocked() {
+        let (roomy, low) = (told(&DiskReservations::default(), 1_500), told(&DiskReservations::default(), 900));
+        let mut crowded = SpaceBackoff::again(None, 700, Instant(0), MINUTE);
+        let is_pause = |crowded: &SpaceBackoff, room, minutes| crowded.must_wait(room, Instant(0) + MINUTE * minutes);
+        assert!(!is_pause(&crowded, &roomy, 1) && !is_pause(&crowded, &low, 1));
+        for _ in 0..10 {
+            crowded = SpaceBackoff::again(Some(crowded), 700, Instant(0), MINUTE);
+        }
+        assert!(is_pause(&crowded, &roomy, 63) && !is_pause(&crowded, &roomy, 64));
+        assert!(is_pause(&crowded, &low, 4) && !is_pause(&crowded, &low, 5));
+        assert!(!is_pause(&crowded, &told(&DiskReservations::default(), 2_700), 0), "there is room for it now");
+    }
+
+    #[test]
+    fn a_retried_snapshot_waits_while_another_has_reserved_space() {
+        let room = told(&DiskReservations::default(), 2_700);
+        let other = SpaceBackoff::again(None, 700, Instant(0), MINUTE);
+        let later = Instant(0) + 2 * MINUTE;
+        let promise = room.reserve(700);
+        assert!(other.must_wait(&room, later));
+        drop(promise);
+        assert!(!other.must_wait(&room, later));
+    }
+}

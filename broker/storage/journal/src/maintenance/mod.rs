@@ -1,0 +1,39 @@
+//! Background work, which commits do not wait for: freeing space, checkpoints, scrubbing.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `scheduler` | chooses the next chore, and takes its outcome |
+//! | `task` | one piece of work for another thread |
+//! | `background_checkpoints` | stores checkpoints and removes files |
+//! | `accounting` | which segments are still needed |
+//! | `relocation` | moves live bodies out of old segments |
+//! | `gc_pass` | chooses the segments to empty, and where their bodies go |
+//! | `cold_segment` | builds a segment of relocated bodies beside the log |
+//! | `relocation_reports` | reports the new locations |
+//! | `read_locality` | sorts long-lived messages by group |
+//! | `disk_pressure` | frees space faster as the volume fills |
+//! | `preallocation` | prepares the next segment's file |
+//! | `segment_reuse` | uses the files of dead segments again |
+//! | `spare_file_cleanup` | slowly frees those that are not needed |
+//! | `scrub` | looks for damage in sealed segments |
+//! | `scrub_checkpoints` | looks for damage in checkpoints |
+//! | `scrub_progress` | lets a scrub resume after a restart |
+//! | `orphan_checkpoints` | checkpoint files that no record names |
+
+pub(crate) mod accounting;
+pub(crate) mod background_checkpoints;
+pub(crate) mod cold_segment;
+pub(crate) mod disk_pressure;
+pub(crate) mod gc_pass;
+pub(crate) mod orphan_checkpoints;
+pub(crate) mod preallocation;
+pub(crate) mod read_locality;
+pub(crate) mod relocation;
+pub(crate) mod relocation_reports;
+pub(crate) mod scheduler;
+pub(crate) mod scrub;
+pub(crate) mod scrub_checkpoints;
+pub(crate) mod scrub_progress;
+pub(crate) mod segment_reuse;
+pub(crate) mod spare_file_cleanup;
+pub(crate) mod task;

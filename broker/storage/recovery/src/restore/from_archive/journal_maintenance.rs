@@ -1,0 +1,50 @@
+//! The journal's background work, done on the reader's own thread.
+
+use holdfast_journal::{FileSystem, Op};
+
+use super::{Groups, SourceError};
+
+/// What the journal may move or scrub in one round.
+const GRANT_BYTES: u64 = 256 << 10;
+/// One call moves at most twice as much as a batch brings.
+const MAX_ROUNDS: usize = 64;
+/// The journal needs a few rounds without a chore to choose what it moves.
+const IDLE_ROUNDS: usize = 8;
+
+impl<F: FileSystem> Groups<F> {
+    pub(super) fn run_maintenance(&mut self) -> Result<(), SourceError> {
+        let mut idle = 0;
+        for _ in 0..MAX_ROUNDS {
+            self.journal.grant(GRANT_BYTES);
+            idle += 1;
+            while let Some(task) = self.journal.next_task() {
+                self.journal.task_done(task.run())?;
+                idle = 0;
+            }
+            let news = self.journal.maintenance_report()?.unwrap_or_default();
+            if let Some(damage) = news.damaged.first() {
+                return Err(SourceError::Outdated(format!("the disk is damaged: {}", damage.why)));
+            }
+            self.is_low_on_space = news.space.map_or(self.is_low_on_space, |space| space.low);
+            // No place of a body that can move is kept in memory.
+            let mut ops: Vec<Op> = news.moves.iter().map(|moves| Op::MovesTaken { id: moves.id }).collect();
+            for (key, is_lost) in
+                news.pinning.iter().map(|key| (key, false)).chain(news.lost_checkpoints.iter().map(|key| (key, true)))
+            {
+                match self.followers.get_mut(key) {
+                    Some(follower) if is_lost || follower.has_committed_entries() => {
+                        follower.checkpoint(*key, &mut ops)
+                    }
+                    None if *key == super::PROGRESS_KEY => ops.push(self.note.op()),
+                    _ => {}
+                }
+            }
+            if ops.is_empty() && (idle > IDLE_ROUNDS || !self.journal.has_work()) {
+                break;
+            }
+            // An empty batch carries the bodies that wait to be moved.
+            self.write(ops)?;
+        }
+        Ok(())
+    }
+}

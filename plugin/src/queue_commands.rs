@@ -1,0 +1,160 @@
+//! `pause-queue`, `resume-queue`, `unacked` and `close-connection`: steer a queue during an incident. They call the
+//! brokers and write no resource, so neither the operator nor Git undoes them.
+
+use anyhow::{Context as _, Result, anyhow};
+use clap::Args;
+use holdfast_admin::{CallError, percent_encoded};
+use http::Method;
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use crate::{
+    admin_client::{Broker, Brokers},
+    kube_client::{Connection, object_name},
+    output::{Exit, Output, table},
+    status::{is_ready, span},
+};
+
+#[derive(Args)]
+pub struct QueueArguments {
+    /// The MessageQueueCluster. Default: the only one in the namespace
+    #[arg(value_parser = object_name)]
+    cluster: Option<String>,
+    /// The queue's name in the broker
+    #[arg(long)]
+    queue: String,
+    /// Its virtual host
+    #[arg(long, default_value = "/")]
+    vhost: String,
+}
+
+#[derive(Args)]
+pub struct ListArguments {
+    #[command(flatten)]
+    of: QueueArguments,
+    /// The size of a page
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=500))]
+    count: u16,
+    /// Continue where an earlier page has ended
+    #[arg(long, value_name = "NEXT", allow_hyphen_values = true)]
+    after: Option<String>,
+}
+
+#[derive(Args)]
+pub struct CloseArguments {
+    /// The MessageQueueCluster. Default: the only one in the namespace
+    #[arg(value_parser = object_name)]
+    cluster: Option<String>,
+    /// The connection's name, as `unacked` shows it
+    #[arg(long, value_name = "NAME")]
+    connection: String,
+}
+
+impl QueueArguments {
+    fn title(&self) -> String {
+        format!("queue '{}' in vhost '{}'", self.queue, self.vhost)
+    }
+
+    async fn call(&self, connection: &Connection, method: Method, action: &str) -> Result<Value> {
+        let broker = reach(connection, self.cluster.as_deref()).await?;
+        let queue = format!("queues/{}/{}", percent_encoded(&self.vhost), percent_encoded(&self.queue));
+        match broker.call(method, &format!("/api/holdfast/{queue}/{action}")).await {
+            Err(CallError::Refused { status: 404, .. }) => {
+                Err(match broker.get(&format!("/api/{queue}?columns=name")).await {
+                    Ok(_) => anyhow!("the brokers are too old for this: set the cluster's spec.version to a newer one"),
+                    Err(_) => anyhow!("there is no {}", self.title()),
+                })
+            }
+            result => result.with_context(|| self.title()),
+        }
+    }
+}
+
+/// Any member serves these requests.
+async fn reach(connection: &Connection, cluster: Option<&str>) -> Result<Broker> {
+    let names = connection.cluster(cluster).await?.names();
+    let brokers = Brokers::of(connection, &names).await?;
+    let mut failure =
+        anyhow!("no member is ready; `kubectl holdfast status {} -n {}` says why", names.cluster, names.namespace);
+    for pod in connection.pods(&names).await?.into_iter().filter(is_ready) {
+        match brokers.connect(&pod.name_any()).await {
+            Ok(broker) => return Ok(broker),
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
+
+pub async fn pause(connection: &Connection, output: Output, arguments: QueueArguments) -> Result<Exit> {
+    arguments.call(connection, Method::POST, "pause").await?;
+    let text =
+        format!("{} is paused until `resume-queue`. Publishing, TTLs and length limits go on.", arguments.title());
+    output.print(&json!({ "paused": true }), &text).map(|()| Exit::Done)
+}
+
+pub async fn resume(connection: &Connection, output: Output, arguments: QueueArguments) -> Result<Exit> {
+    arguments.call(connection, Method::POST, "resume").await?;
+    output.print(&json!({ "paused": false }), &format!("{} delivers again.", arguments.title())).map(|()| Exit::Done)
+}
+
+pub async fn unacked(connection: &Connection, output: Output, arguments: ListArguments) -> Result<Exit> {
+    let ListArguments { of, count, after } = arguments;
+    let action = format!("unacked?count={count}&after={}", percent_encoded(&after.unwrap_or_default()));
+    let page = of.call(connection, Method::GET, &action).await?;
+    output.print(&page, &screen(&page)).map(|()| Exit::Done)
+}
+
+pub async fn close(connection: &Connection, output: Output, arguments: CloseArguments) -> Result<Exit> {
+    let (broker, name) = (reach(connection, arguments.cluster.as_deref()).await?, arguments.connection);
+    match broker.call(Method::DELETE, &format!("/api/connections/{}", percent_encoded(&name))).await {
+        Err(CallError::Refused { status: 404, .. }) => {
+            Err(anyhow!("there is no connection '{name}'; it may have ended"))
+        }
+        result => result.with_context(|| format!("cannot close the connection '{name}'")),
+    }?;
+    let text = format!("'{name}' is closed. Its unacknowledged messages return to their queues.");
+    output.print(&json!({ "closed": name }), &text).map(|()| Exit::Done)
+}
+
+fn screen(page: &Value) -> String {
+    let Some(messages) = page["messages"].as_array().filter(|messages| !messages.is_empty()) else {
+        return "No unacknowledged messages.".to_owned();
+    };
+    let row = |message: &Value| {
+        let age = message["age_ms"].as_i64().map_or("-".to_owned(), |ms| span(ms / 1000));
+        let connection = &message["connection"];
+        let texts =
+            [&message["group"], &message["consumer_tag"], &connection["user_provided_name"], &connection["name"]];
+        let texts = texts.map(|text| text.as_str().filter(|text| !text.is_empty()).unwrap_or("-").to_owned());
+        [age, message["delivery_count"].to_string()].into_iter().chain(texts).collect()
+    };
+    let rows = table(&["AGE", "REDELIVERIES", "GROUP", "CONSUMER", "CLIENT", "CONNECTION"], messages.iter().map(row));
+    match page["next"].as_str() {
+        Some(next) => {
+            format!("{rows}\n\n{} of {}. For the next page, add --after={next}", messages.len(), page["total"])
+        }
+        None => rows,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_shows_what_is_known_and_how_to_go_on() {
+        let connection = json!({ "name": "10.0.0.7:5 -> m", "user_provided_name": "billing" });
+        let messages = json!([
+            { "age_ms": 180_000, "delivery_count": 2, "group": "a\nb", "consumer_tag": "c1", "connection": connection },
+            { "age_ms": null, "delivery_count": 0, "group": null, "consumer_tag": "", "connection": null },
+        ]);
+        let expected = [
+            "AGE   REDELIVERIES   GROUP   CONSUMER   CLIENT    CONNECTION",
+            "3m    2              a\\nb    c1         billing   10.0.0.7:5 -> m",
+            "-     0              -       -          -         -",
+            "",
+            "2 of 9. For the next page, add --after=xyz",
+        ];
+        assert_eq!(screen(&json!({ "total": 9, "messages": messages, "next": "xyz" })), expected.join("\n"));
+    }
+}

@@ -1,0 +1,166 @@
+//! The Secrets and ConfigMaps that the spec gives the pods. A pod does not start without them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::Api;
+use serde_json::Value;
+
+use super::super::shovels;
+use crate::{
+    api::v1alpha1::{MessageQueueCluster, MessageQueueClusterSpec},
+    reconciler::{Context, Error, ErrorContext},
+};
+
+/// This driver creates Secrets only when a pod mounts its volume.
+const SECRETS_STORE: &str = "secrets-store.csi.k8s.io";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    Secret,
+    ConfigMap,
+}
+
+/// An object that must exist, with these keys.
+#[derive(Debug, PartialEq, Eq)]
+struct Reference<'a> {
+    /// The field of the spec that names it.
+    field: &'static str,
+    kind: Kind,
+    name: &'a str,
+    keys: Vec<&'a str>,
+}
+
+/// Says what is missing; None if nothing is, or if no pod is to run.
+pub(super) async fn missing(ctx: &Context, mqc: &MessageQueueCluster) -> Result<Option<String>, Error> {
+    if mqc.spec.hibernate {
+        return Ok(None);
+    }
+    let names = mqc.names();
+    // The operator writes these before any pod.
+    let own = [mqc.connection_secret(), names.tls_secret(), names.ca_secret()];
+    let is_own = |it: &Reference<'_>| it.kind == Kind::Secret && own.iter().any(|name| name == it.name);
+    let (mut found, mut missing) = (BTreeMap::new(), BTreeSet::new());
+    let mut needed = references(&mqc.spec);
+    needed.retain(|it| !is_own(it));
+    for Reference { field, kind, name, keys } in needed {
+        let present: Option<BTreeSet<String>> = match found.remove(&(kind, name)) {
+            Some(present) => present,
+            None => read_keys(ctx, &names.namespace, kind, name).await?,
+        };
+        let lacks = present.as_ref().map(|present| keys.iter().find(|key| !present.contains(**key)));
+        missing.extend(match lacks {
+            None => Some(format!("{kind:?} {name} ({field}) does not exist")),
+            Some(key) => key.map(|key| format!("{kind:?} {name} ({field}) has no key {key}")),
+        });
+        found.insert((kind, name), present);
+    }
+    Ok((!missing.is_empty()).then(|| {
+        let all = Vec::from_iter(missing).join("; ");
+        format!("{all}. No pod could start, so no member is created or restarted: create what is missing in namespace {}, or correct the spec", names.namespace)
+    }))
+}
+
+/// As [`missing`], for the Secrets of links.
+pub(super) async fn missing_for_links(ctx: &Context, mqc: &MessageQueueCluster) -> Result<Option<String>, Error> {
+    if mqc.spec.hibernate || secrets_come_with_pods(&mqc.spec) {
+        return Ok(None);
+    }
+    let (namespace, mut missing) = (mqc.namespace_or_default(), Vec::new());
+    // The operator writes the connection Secret before any pod.
+    for name in shovels::needed_secrets(&mqc.spec).into_iter().filter(|name| *name != mqc.connection_secret()) {
+        if read_keys(ctx, &namespace, Kind::Secret, name).await?.is_none() {
+            missing.push(format!("Secret {name} (shovels.secretNames) does not exist"));
+        }
+    }
+    Ok((!missing.is_empty()).then(|| {
+        let all = missing.join("; ");
+        format!("{all}. Links that name its files cannot connect: create what is missing in namespace {namespace}, or correct the spec")
+    }))
+}
+
+/// No object has another name, which would also not be one part of a request's path.
+pub(super) fn is_name(name: &str) -> bool {
+    !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '.')
+}
+
+pub(super) fn secrets_come_with_pods(spec: &MessageQueueClusterSpec) -> bool {
+    let mut volumes = spec.pod.iter().flat_map(|pod| items(&pod["spec"]["volumes"]));
+    volumes.any(|volume| volume["csi"]["driver"] == SECRETS_STORE)
+}
+
+/// None if the object does not exist.
+pub(super) async fn read_keys(
+    ctx: &Context,
+    namespace: &str,
+    kind: Kind,
+    name: &str,
+) -> Result<Option<BTreeSet<String>>, Error> {
+    if !is_name(name) {
+        return Ok(None);
+    }
+    let found = match kind {
+        Kind::Secret => {
+            let keys = |secret: Secret| secret.data.unwrap_or_default().into_keys().collect();
+            Api::<Secret>::namespaced(ctx.client.clone(), namespace).get_opt(name).await.map(|it| it.map(keys))
+        }
+        Kind::ConfigMap => {
+            let keys = |map: ConfigMap| {
+                let binary = map.binary_data.unwrap_or_default().into_keys();
+                map.data.unwrap_or_default().into_keys().chain(binary).collect()
+            };
+            Api::<ConfigMap>::namespaced(ctx.client.clone(), namespace).get_opt(name).await.map(|it| it.map(keys))
+        }
+    };
+    found.doing(|| format!("cannot read {kind:?} {name}"))
+}
+
+/// Secrets for pulling images are left out, because a pod may start without them.
+fn references(spec: &MessageQueueClusterSpec) -> Vec<Reference<'_>> {
+    let client_tls = spec.listeners.client_tls.iter().map(|tls| Reference {
+        field: "listeners.clientTLS",
+        kind: Kind::Secret,
+        name: &tls.secret_name,
+        keys: vec!["tls.crt", "tls.key"],
+    });
+    let login = spec.listeners.certificate_login.iter().filter_map(|login| login.ca_secret());
+    let login = login.map(|name| Reference {
+        field: "listeners.certificateLogin",
+        kind: Kind::Secret,
+        name,
+        keys: vec!["ca.crt"],
+    });
+    let of_pod = spec.pod.iter().flat_map(|pod| of_pod(&pod["spec"]));
+    let mut all: Vec<Reference<'_>> = client_tls.chain(login).chain(of_pod).collect();
+    if secrets_come_with_pods(spec) {
+        all.retain(|it| it.kind != Kind::Secret);
+    }
+    all
+}
+
+fn of_pod(pod: &Value) -> Vec<Reference<'_>> {
+    let containers = || items(&pod["containers"]).chain(items(&pod["initContainers"]));
+    let volumes = items(&pod["volumes"]).flat_map(|volume| items(&volume["projected"]["sources"]).chain([volume]));
+    let variables = containers().flat_map(|container| items(&container["env"])).map(|variable| &variable["valueFrom"]);
+    let sources = containers().flat_map(|container| items(&container["envFrom"]));
+    let fields = [
+        ("secret", Kind::Secret),
+        ("secretRef", Kind::Secret),
+        ("secretKeyRef", Kind::Secret),
+        ("configMap", Kind::ConfigMap),
+        ("configMapRef", Kind::ConfigMap),
+        ("configMapKeyRef", Kind::ConfigMap),
+    ];
+    let holders = volumes.chain(variables).chain(sources);
+    holders.filter_map(|holder| fields.iter().find_map(|(field, kind)| reference(&holder[field], *kind))).collect()
+}
+
+fn reference(source: &Value, kind: Kind) -> Option<Reference<'_>> {
+    let name = source["secretName"].as_str().or(source["name"].as_str()).filter(|_| source["optional"] != true)?;
+    let keys = items(&source["items"]).chain([source]).filter_map(|it| it["key"].as_str()).collect();
+    Some(Reference { field: "pod", kind, name, keys })
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}

@@ -1,0 +1,61 @@
+//! Releases a backup of method Archive that failed, or was deleted before it was complete. The brokers would finish it,
+//! and the store would keep it for ever. A finalizer keeps the object until then. A complete backup has none.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use kube::{
+    Api, Resource, ResourceExt,
+    runtime::{controller::Action, events::EventType},
+};
+
+use crate::{
+    api::v1alpha1::{MessageQueueBackup, MessageQueueCluster, Reason, UNFINISHED_FINALIZER},
+    backup_recovery::archive_leader::{ArchiveWriter, LeaderLookup},
+    reconciler::{Context, Error, ErrorContext, elapsed, status::publish_event},
+    resources::{finalizer, outcome_annotation::is_copied_backup},
+};
+
+/// How long the release is retried after the backup was deleted. While the object exists, there is no limit.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(120);
+/// Time between two attempts to release.
+const AGAIN: Duration = Duration::from_secs(30);
+
+/// Removes the finalizer of a backup that has ended or is being deleted. Returns None if the pass may go on.
+pub async fn finalize(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -> Result<Option<Action>, Error> {
+    let (status, deleted) = (backup.status_or_default(), backup.metadata.deletion_timestamp.as_ref());
+    if !finalizer::has(backup, UNFINISHED_FINALIZER) || (deleted.is_none() && !status.phase.is_finished()) {
+        return Ok(None);
+    }
+    if let Some(archived) = status.archive.filter(|_| status.completed_at.is_none() && !is_copied_backup(backup)) {
+        let name = &backup.spec.cluster.name;
+        let clusters =
+            Api::<MessageQueueCluster>::namespaced(ctx.client.clone(), &backup.namespace().unwrap_or_default());
+        let cluster = clusters.get_opt(name).await.doing(|| format!("cannot read cluster {name}"))?;
+        if cluster.as_ref().is_some_and(|cluster| !ctx.manages(cluster)) {
+            return Ok(Some(Action::await_change()));
+        }
+        let writer = ArchiveWriter::find(ctx, name, cluster.as_ref(), now).await?;
+        let scheduler = writer.leader_for(backup);
+        let failure = match &scheduler {
+            LeaderLookup::Leader(leader) => {
+                ctx.brokers.release_archive_backup(&leader.endpoint, &archived.name).await.err().map(|e| e.to_string())
+            }
+            LeaderLookup::Unavailable(why) | LeaderLookup::Gone(why) => Some(why.message.clone()),
+        };
+        if let Some(why) = failure {
+            let is_late = deleted.is_some_and(|at| elapsed(at.0, now) >= DELETION_TIMEOUT);
+            if !is_late && !matches!(scheduler, LeaderLookup::Gone(_)) {
+                tracing::info!("cannot release the unfinished backup yet: {why}");
+                return Ok(Some(Action::requeue(AGAIN)));
+            }
+            let note = format!(
+                "{} may keep the unfinished backup; `holdfast-broker archive release {}` at the cluster that writes there releases it. The operator could not: {why}",
+                archived.store.url, archived.name
+            );
+            publish_event(ctx, &backup.object_ref(&()), EventType::Warning, Reason::BackupNotReleased, &note).await;
+        }
+    }
+    finalizer::set(ctx, backup, UNFINISHED_FINALIZER, false).await?;
+    Ok(None)
+}

@@ -1,0 +1,105 @@
+//! Which members are replaced by new ones: those that cannot return, those whose zone is to be emptied, those that a
+//! user has named, and those of another storage class.
+
+use std::collections::BTreeSet;
+
+use super::{
+    super::{archives::BootstrapMode, observe::ObservedCluster, validate::ValidatedCluster},
+    storage_class_change,
+};
+use crate::{api::v1alpha1::MessageQueueClusterStatus, formats::pluralize::counted};
+
+const ON_REQUEST: &str = "the annotation holdfast.dev/replace-member names it";
+
+/// A standby's members have no replicas to move, and a cluster that has stepped down is about to be deleted.
+pub fn is_possible(cluster: &ValidatedCluster, observed: &ObservedCluster) -> bool {
+    cluster.archives.beginning == BootstrapMode::Other && !observed.has_stepped_down()
+}
+
+pub fn due(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<u32> {
+    if !is_possible(cluster, observed) {
+        return None;
+    }
+    let is_member = |number: &u32| cluster.members.contains(number) && cluster.going != Some(*number);
+    storage_class_change::abandoned(cluster, observed)
+        .or_else(|| observed.lost.keys().copied().find(is_member))
+        .or_else(|| observed.requests.down.iter().copied().find(is_member))
+        .or_else(|| cluster.members.iter().copied().find(|n| is_member(n) && cluster.places.is_drained(*n)))
+        // Members that are too many leave first, so that the others stay spread over the zones.
+        .or_else(|| observed.requests.replacements.iter().copied().find(is_member).filter(|_| cluster.surplus == 0))
+        .or_else(|| storage_class_change::next(cluster, observed))
+}
+
+/// Says that a user has asked for the member's replacement; None if nobody has.
+pub fn on_request(observed: &ObservedCluster, number: u32) -> Option<String> {
+    observed.requests.replacements.contains(&number).then(|| ON_REQUEST.to_owned())
+}
+
+/// The successor in a replacement that began on request.
+pub fn requested_successor(cluster: &ValidatedCluster, status: &MessageQueueClusterStatus) -> Option<u32> {
+    let was_requested = status.leaving.as_ref()?.replaced_because.as_deref() == Some(ON_REQUEST);
+    status.successor().filter(|successor| was_requested && cluster.members.contains(successor))
+}
+
+/// Why the member is to be replaced, apart from a request and its storage class; None if it is not.
+pub fn reason(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u32) -> Option<String> {
+    let drained = || {
+        let zone = cluster.places.present_zone(number).filter(|_| cluster.places.is_drained(number))?;
+        Some(format!("zone {zone} is to be emptied (placement.drainZones)"))
+    };
+    observed.lost.get(&number).cloned().or_else(drained)
+}
+
+/// Why the replacement of `number` cannot go on: its successor would be replaced for the same reason, and the next one
+/// probably too. Each round would leave another claim behind.
+pub fn successor_fails(
+    cluster: &ValidatedCluster,
+    status: &MessageQueueClusterStatus,
+    observed: &ObservedCluster,
+    number: u32,
+) -> Option<String> {
+    let successor = status.successor().filter(|successor| cluster.members.contains(successor))?;
+    let (name, claim) = (cluster.names.pod(successor), cluster.names.volume(successor));
+    if observed.lost.contains_key(&number) {
+        // A successor that has joined had a working volume, so its loss has a cause of its own.
+        let has_joined = observed.health().any(|(_, h)| h.members.iter().any(|m| m.id.is_some() && m.name == name));
+        let why = observed.lost.get(&successor).filter(|_| !has_joined)?;
+        return Some(format!(
+            "its successor {name} cannot start either: {why}. Correct the storage, then let it get another volume; it holds no messages: kubectl delete -n {} pvc/{claim} pod/{name}",
+            cluster.names.namespace
+        ));
+    }
+    let avoided = &status.leaving.as_ref()?.avoided_zones;
+    let zone = cluster.places.present_zone(successor).filter(|zone| avoided.iter().any(|it| it == zone))?;
+    cluster.places.is_drained(successor).then(|| format!(
+        "its successor {name} runs in zone {zone}, which is to be emptied too. Find what sends pods there, such as nodeName in spec.pod, an admission webhook, or volumes that exist only there. Take the zone out of placement.drainZones, so that the extra member leaves, and put it back once the cause is gone"
+    ))
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("quorum is lost, only {left} of {}", counted(*.members, "member"))]
+pub struct QuorumLost {
+    left: usize,
+    members: usize,
+}
+
+/// The lost members among `members`. Removals of other members do not wait for them. Fails if the members that are left
+/// are no majority, because removals then have to wait.
+pub fn lost(members: &[u32], observed: &ObservedCluster) -> Result<BTreeSet<u32>, QuorumLost> {
+    let lost: BTreeSet<u32> = members.iter().copied().filter(|number| observed.is_given_up(*number)).collect();
+    let left = members.len() - lost.len();
+    match 2 * left > members.len() {
+        true => Ok(lost),
+        false => Err(QuorumLost { left, members: members.len() }),
+    }
+}
+
+/// Why the member cannot leave yet: its successor has not joined.
+pub fn successor_is_missing(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u32) -> Option<String> {
+    let (_, health) = observed.quorum_member()?;
+    let has_joined = |name: &str| health.members.iter().any(|m| m.id.is_some() && m.ready && m.name == name);
+    // Other lost members do not count as missing successors, because they are replaced later.
+    let others = cluster.members.iter().filter(|other| **other != number && !observed.is_given_up(**other));
+    let others = others.map(|other| cluster.names.pod(*other));
+    others.into_iter().find(|name| !has_joined(name)).map(|name| format!("{name} has not joined yet"))
+}

@@ -1,0 +1,319 @@
+//! Decides which members' templates are written now, and which pod is removed.
+//!
+//! A member gets a new template only when it is that member's turn. A pod that is created again earlier still has the
+//! old template, so a bad template never reaches a second member.
+//!
+//! Missing members come first, and then members that cannot run with their present template. Healthy members follow one
+//! at a time, the metadata's leader last.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use jiff::Timestamp;
+
+use super::super::{
+    observe::{MemberFacts, ObservedCluster, StatefulSetFacts},
+    validate::ValidatedCluster,
+};
+use crate::{
+    api::v1alpha1::Names,
+    broker_admin::{Health, MemberState},
+    formats::pluralize::counted,
+    reconciler::elapsed,
+};
+
+/// If a member has had no pod for this long, its template is at fault. For example, a quota may refuse the pod.
+/// Normally, a new pod exists after about a second.
+pub const PODLESS: Duration = Duration::from_secs(30);
+
+/// A pod to remove. The module `remove` first checks whether the other members can do without it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodRemoval {
+    pub member: u32,
+    pub pod: String,
+    pub uid: String,
+    pub cause: String,
+    /// The pod cannot run with its present template. It is removed without asking the brokers, unless its broker runs
+    /// after all.
+    pub broken: bool,
+    /// The pod fails, and is rolled back or restarted on request. Its removal does not depend on its own broker.
+    pub failed: bool,
+    /// The client Service no longer includes the pod, so its broker can stop at once.
+    pub at_once: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RollingRestart {
+    pub write: BTreeSet<u32>,
+    pub removal: Option<PodRemoval>,
+    pub outdated: BTreeSet<u32>,
+    /// Why the next member has to wait, if it does.
+    pub held: Option<String>,
+    /// The member that gets the present template now.
+    pub turn: Option<u32>,
+}
+
+/// What the canary allows.
+#[derive(Debug, Default)]
+pub struct CanaryGate {
+    /// Why no further member gets the present template now.
+    pub closed: Option<String>,
+    /// Members that get it nevertheless if they cannot run, since it may be their remedy.
+    pub exempt: BTreeSet<u32>,
+    /// Members that go first; see [`PodRemoval::failed`].
+    pub failed: BTreeSet<u32>,
+}
+
+/// One member, compared with the present template.
+struct RestartCandidate<'a> {
+    number: u32,
+    member: &'a MemberFacts,
+    set_differs: bool,
+    pod_differs: bool,
+    placement: String,
+    /// Is the present template the reason why the member does not run?
+    broken: bool,
+    /// Is it ahead of the members that wait for a maintenance window?
+    is_early: bool,
+}
+
+/// `hold` says why no member that runs may be restarted now.
+pub fn plan_restart(
+    cluster: &ValidatedCluster,
+    observed: &ObservedCluster,
+    leaf: &str,
+    hold: Option<&str>,
+    gate: &CanaryGate,
+    now: Timestamp,
+) -> RollingRestart {
+    let absent = MemberFacts::default();
+    let replicas = i32::from(!cluster.hibernate);
+    let inputs = cluster.current_inputs(leaf);
+    let turns: Vec<RestartCandidate<'_>> = cluster
+        .members
+        .iter()
+        .map(|number| {
+            let member = observed.members.get(number).unwrap_or(&absent);
+            let Some(early) = cluster.deferred.early_for(*number) else {
+                return turn(cluster, *number, member, &inputs, now);
+            };
+            let turn = turn(cluster, *number, member, &early.current_inputs(leaf), now);
+            match cluster.deferred.causes.contains_key(number) {
+                true => turn,
+                false => RestartCandidate { set_differs: false, pod_differs: false, ..turn },
+            }
+        })
+        .collect();
+    let mut roll = RollingRestart::default();
+    let min_epoch = observed.min_epoch(&cluster.members);
+    for turn in &turns {
+        let set = turn.member.stateful_set.as_ref();
+        // The pod is up to date, so its StatefulSet has only lost its annotation.
+        let unlabelled = turn.set_differs && turn.member.pod.is_some() && !turn.pod_differs;
+        // The lowest epoch, the placement and the end of a source apply to the next pod, and need no restart.
+        let is_late = |s: &StatefulSetFacts| {
+            let has_former_source = s.source.is_some() && cluster.archives.source_of(turn.number).is_none();
+            s.min_epoch != min_epoch || s.placement.as_ref() != Some(&turn.placement) || has_former_source
+        };
+        let late = !turn.set_differs && set.is_some_and(is_late);
+        if set.is_none_or(|s| s.replicas != replicas) || !turn.member.has_config || unlabelled || late {
+            roll.write.insert(turn.number);
+        }
+        if turn.set_differs || turn.pod_differs {
+            roll.outdated.insert(turn.number);
+        }
+    }
+    if cluster.hibernate {
+        return roll;
+    }
+    if nobody_is_up(&turns) {
+        roll.write.extend(turns.iter().filter(|t| t.set_differs && t.broken).map(|t| t.number));
+    }
+    roll.removal = turns.iter().find_map(misplaced);
+    if roll.removal.is_some() {
+        return roll;
+    }
+    let Some(next) = next_candidate(cluster, observed, gate, &turns) else { return roll };
+    let broken = next.broken && !spoiled_others(&turns, next);
+    let failed = gate.failed.contains(&next.number);
+    let check = if failed { others_unready } else { others_unfit };
+    let unfit = || check(&cluster.names, &cluster.members, observed, next.number);
+    let closed = gate.closed.clone().filter(|_| !(broken && gate.exempt.contains(&next.number)));
+    let why = closed.or_else(|| (!broken).then(|| hold.map(str::to_owned).or_else(unfit)).flatten());
+    let name = cluster.names.pod(next.number);
+    if let Some(why) = why {
+        roll.held = Some(format!("{name} waits for its turn: {why}"));
+        return roll;
+    }
+    roll.turn = Some(next.number);
+    if next.set_differs {
+        roll.write.insert(next.number);
+    }
+    let cause = if cluster.rollout.failure().is_some() { "its update is rolled back" } else { "its template changed" };
+    let (number, cause) = (next.number, cause.to_owned());
+    roll.removal = next.member.pod.as_ref().filter(|_| next.pod_differs).map(|pod| PodRemoval {
+        member: number,
+        pod: pod.name.clone(),
+        uid: pod.uid.clone(),
+        cause,
+        broken,
+        failed,
+        at_once: false,
+    });
+    roll
+}
+
+fn turn<'a>(
+    cluster: &ValidatedCluster,
+    number: u32,
+    member: &'a MemberFacts,
+    inputs: &BTreeSet<String>,
+    now: Timestamp,
+) -> RestartCandidate<'a> {
+    let differs = |noted: &Option<String>| noted.as_ref().is_none_or(|noted| !inputs.contains(noted));
+    let source = cluster.archives.source_of(number).map(|source| source.mark());
+    let lacks_source = |noted: &Option<String>| source.is_some() && *noted != source;
+    let podless = member.podless_since.is_some_and(|since| elapsed(since, now) >= PODLESS);
+    RestartCandidate {
+        number,
+        member,
+        placement: cluster.places.next(number).to_string(),
+        set_differs: member.stateful_set.as_ref().is_none_or(|s| differs(&s.inputs) || lacks_source(&s.source)),
+        pod_differs: member
+            .pod
+            .as_ref()
+            .is_some_and(|p| differs(&p.inputs) || p.has_stale_resources() || lacks_source(&p.source)),
+        broken: match &member.pod {
+            Some(pod) => pod.cannot_run(now),
+            None => podless,
+        },
+        is_early: cluster.deferred.early_for(number).is_some(),
+    }
+}
+
+/// The member's pod, if no node accepts it but a new placement may help. Only the placement of the next pod differs, so
+/// no bad template can spread.
+fn misplaced(turn: &RestartCandidate<'_>) -> Option<PodRemoval> {
+    let waits = turn.member.pod.as_ref().filter(|pod| pod.unschedulable.is_some() && !pod.going);
+    let pod = waits
+        .filter(|pod| !turn.set_differs && !turn.pod_differs && pod.placement.as_ref() != Some(&turn.placement))?;
+    Some(PodRemoval {
+        member: turn.number,
+        pod: pod.name.clone(),
+        uid: pod.uid.clone(),
+        cause: "it found no node, and may run elsewhere now".into(),
+        broken: true,
+        failed: false,
+        at_once: false,
+    })
+}
+
+/// The next member to restart: broken members first, the metadata's leader last. Skips members whose pod is being
+/// created or deleted.
+fn next_candidate<'a>(
+    cluster: &ValidatedCluster,
+    observed: &ObservedCluster,
+    gate: &CanaryGate,
+    turns: &'a [RestartCandidate<'a>],
+) -> Option<&'a RestartCandidate<'a>> {
+    let leader = observed.quorum_member().and_then(|(_, h)| h.metadata_leader.clone());
+    let due = |turn: &&RestartCandidate<'_>| match &turn.member.pod {
+        Some(pod) => turn.pod_differs && !pod.going,
+        None => turn.set_differs && turn.broken && turn.member.stateful_set.is_some(),
+    };
+    turns.iter().filter(due).min_by_key(|t| {
+        let leads = leader.as_deref() == Some(&cluster.names.pod(t.number));
+        // A member whose StatefulSet has the new template keeps its turn, or two could get it at once.
+        let is_untouched = t.set_differs && cluster.rollout.canary.is_some();
+        (!t.broken, !gate.failed.contains(&t.number), is_untouched, leads, t.number)
+    })
+}
+
+fn nobody_is_up(turns: &[RestartCandidate<'_>]) -> bool {
+    turns.iter().all(|t| t.member.health().is_none() && t.member.pod.as_ref().is_none_or(|p| !p.running))
+}
+
+/// Does another member fail with the template that `member` would get? Then `member` has to wait until all others are
+/// healthy. If no broker is up, only failures of the template itself count.
+fn spoiled_others(turns: &[RestartCandidate<'_>], member: &RestartCandidate<'_>) -> bool {
+    let nobody_is_up = nobody_is_up(turns);
+    let have_it = turns.iter().filter(|t| t.number != member.number && !t.pod_differs && t.is_early == member.is_early);
+    have_it.filter_map(|t| Some((t, t.member.pod.as_ref()?))).any(|(turn, pod)| match nobody_is_up {
+        true => pod.template_fails(),
+        false => turn.member.health().is_none(),
+    })
+}
+
+/// Why the other members cannot do without `member`; None if they can. A broker that does not answer is a reason too.
+pub fn others_unfit(names: &Names, members: &[u32], observed: &ObservedCluster, member: u32) -> Option<String> {
+    if all_blank(members, observed) {
+        return None;
+    }
+    let (own, others): (Vec<u32>, Vec<u32>) = members.iter().partition(|n| **n == member);
+    let leads_few = |number: &u32| lacking(&names.pod(*number), observed.members.get(number)?.health()?);
+    others
+        .iter()
+        .find_map(|n| unfit(&names.pod(*n), observed.members.get(n)))
+        .or_else(|| own.iter().find_map(leads_few))
+}
+
+/// As [`others_unfit`], for a member that fails. It may be the reason why replicas lag, so only readiness counts.
+pub fn others_unready(names: &Names, members: &[u32], observed: &ObservedCluster, member: u32) -> Option<String> {
+    observed.members.get(&member)?.pod.as_ref().filter(|pod| pod.ready)?;
+    let unready =
+        members.iter().find(|n| **n != member && !observed.members.get(n).is_some_and(MemberFacts::is_ready))?;
+    Some(format!("{} is not ready", names.pod(*unready)))
+}
+
+/// May anybody evict one member, for example with `kubectl drain`? Only the disruption budget limits such evictions, so
+/// every member must be fit. The budget also allows the eviction that the operator itself is about to make.
+pub fn allows_eviction(cluster: &ValidatedCluster, observed: &ObservedCluster, removal: Option<&PodRemoval>) -> bool {
+    let observed = observed.with_recent_health();
+    let facts = |number: &u32| observed.members.get(number);
+    let counts =
+        |r: &PodRemoval, m: &MemberFacts| m.is_ready() || (r.failed && m.pod.as_ref().is_some_and(|p| p.ready));
+    let restarts = removal.filter(|r| !r.broken && facts(&r.member).is_some_and(|member| counts(r, member)));
+    let unfit = |number: &u32| unfit(&cluster.names.pod(*number), facts(number)).is_some();
+    restarts.is_some() || all_blank(&cluster.members, &observed) || !cluster.members.iter().any(unfit)
+}
+
+fn all_blank(members: &[u32], observed: &ObservedCluster) -> bool {
+    let is_blank =
+        |m: &MemberFacts| m.health().is_some_and(|h| h.cluster_id.is_none() && h.state == MemberState::Blank);
+    members.iter().all(|n| observed.members.get(n).is_some_and(is_blank))
+}
+
+/// Why the cluster cannot rely on this member; None if it can.
+fn unfit(name: &str, member: Option<&MemberFacts>) -> Option<String> {
+    let Some(member) = member.filter(|member| member.is_ready()) else {
+        return Some(match member.and_then(|member| member.answer.as_ref()) {
+            Some(Err(error)) => error.to_string(),
+            _ => format!("{name} is not ready"),
+        });
+    };
+    let health = member.health()?;
+    if !health.quorum {
+        return Some(format!("{name} has no quorum"));
+    }
+    let (leaderless, quarantined) = (health.groups.without_leader, health.groups.quarantined);
+    if leaderless > 0 {
+        return Some(format!("{name} knows no leader of {}", counted(leaderless, "group")));
+    }
+    match quarantined {
+        0 => lacking(name, health),
+        _ => Some(format!(
+            "{name} has {} that must be copied from other members",
+            counted(quarantined, "damaged replica")
+        )),
+    }
+}
+
+/// Says which replicas are missing or behind in groups that `name` leads.
+fn lacking(name: &str, health: &Health) -> Option<String> {
+    let groups = health.groups.lagging.max(health.groups.under_replicated);
+    let behind: Vec<&str> = health.behind.keys().map(String::as_str).collect();
+    (groups > 0).then(|| match behind.is_empty() {
+        false => format!("replicas on {} are still catching up ({})", behind.join(" and "), counted(groups, "group")),
+        // The replicas do not exist yet, or an older broker does not name their members.
+        true => format!("replicas are missing or behind in {} led by {name}", counted(groups, "group")),
+    })
+}
