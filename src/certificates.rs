@@ -1,4 +1,4 @@
-//! A cluster's own certificate authority, and the certificates that it signs.
+//! Generates a cluster's private CA, and issues and inspects TLS certificates.
 //!
 //! The authority is valid for 10 years, and is stored in a Secret that no pod mounts. All brokers of a cluster share
 //! one leaf certificate for peer links, the admin API and AMQP. That certificate is valid for one year, and is renewed

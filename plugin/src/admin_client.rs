@@ -1,4 +1,4 @@
-//! The members' admin API, through forwarded ports. It answers without the operator, and without a majority.
+//! Calls the members' admin API through forwarded ports. It answers without the operator, and without a majority.
 
 use std::{net::SocketAddr, sync::Arc};
 

@@ -1,5 +1,5 @@
-//! Completion. kubectl's own completion calls `kubectl_complete-holdfast`, which is this program under another name.
-//! `completion SHELL` prints a script for those who type `kubectl-holdfast`.
+//! Shell completion for the plugin. kubectl's own completion calls `kubectl_complete-holdfast`, which is this program
+//! under another name. `completion SHELL` prints a script for those who type `kubectl-holdfast`.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! `drill`: sends numbered messages through a queue of its own, while it removes one pod after the other.
+//! `drill`: a chaos test that sends numbered messages through a queue of its own, while it removes one pod after the
+//! other.
 //!
 //! It writes nothing but that queue and the removals. Whatever ends it, it counts the messages and deletes the queue.
 

@@ -1,4 +1,4 @@
-//! The way to the API server, in one namespace.
+//! The plugin's client for the Kubernetes API server, in one namespace.
 
 use std::{fmt::Debug, time::Duration};
 

@@ -1,4 +1,4 @@
-//! kubectl's own flags: which Kubernetes cluster, which namespace, and as whom.
+//! Parses kubectl's standard flags, which select the Kubernetes cluster, the namespace and the user.
 
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The shovels and federation links that move no messages. The brokers know all of them, however they were defined.
+//! Lists the shovels and federation links that are down. The brokers know all of them, however they were defined.
 
 use anyhow::{Context as _, Result};
 use holdfast_admin::CallError;

@@ -1,4 +1,4 @@
-//! `kubectl holdfast`: looks at a cluster, and writes the resources and fields that Git would.
+//! `kubectl holdfast`: the kubectl plugin that inspects clusters, and changes them through their custom resources.
 //!
 //! Each command is a module with its `Arguments` and a function `run`. No command needs the operator to end: every
 //! request has a time limit, and so has every wait.

@@ -1,4 +1,4 @@
-//! Does an operator work? Its Lease tells, in whatever namespace it is.
+//! Checks whether an operator is running, by its leader election Lease in any namespace.
 
 use std::time::Duration;
 

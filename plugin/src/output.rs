@@ -1,4 +1,5 @@
-//! What the user sees and answers. A command's result goes to standard output, and all else to standard error.
+//! Terminal output, confirmation prompts and exit codes. A command's result goes to standard output, and all else to
+//! standard error.
 
 use std::io::{ErrorKind, IsTerminal, Write, stderr, stdin, stdout};
 

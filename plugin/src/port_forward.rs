@@ -1,4 +1,4 @@
-//! A port on loopback that leads to a port of a pod, through a child `kubectl port-forward`.
+//! Forwards a local port to a pod, through a child process `kubectl port-forward`.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},

@@ -1,4 +1,5 @@
-//! `promote --check`: what would go wrong for clients if a standby were promoted now. What cannot be checked does not pass.
+//! `promote --check`: reports what would go wrong for clients if a standby were promoted now. What cannot be checked
+//! does not pass.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! `pause-queue`, `resume-queue`, `unacked` and `close-connection`: steer a queue during an incident. They call the
-//! brokers and write no resource, so neither the operator nor Git undoes them.
+//! `pause-queue`, `resume-queue`, `unacked` and `close-connection`: control a queue's deliveries during an incident.
+//! They call the brokers and write no resource, so neither the operator nor Git undoes them.
 
 use anyhow::{Context as _, Result, anyhow};
 use clap::Args;

@@ -1,4 +1,5 @@
-//! Explains why an archive cannot be read by the fields of a manifest. Brokers know only options and paths. Pure.
+//! Adds hints to a broker's error about an unreadable archive, which name the manifest's fields to correct. Brokers
+//! know only options and paths. Pure.
 
 /// A mistake in the settings, which no retry corrects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

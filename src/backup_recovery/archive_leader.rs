@@ -1,5 +1,5 @@
-//! The cluster that writes an archive, as backups and schedules see it. The operator never reaches a store itself: only
-//! the leader of that cluster's metadata can make the store keep or release a backup.
+//! Finds the member that writes a cluster's archive, for the controllers of backups and schedules. The operator never
+//! reaches a store itself: only the leader of that cluster's metadata can make the store keep or release a backup.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Jobs that run the broker's program. Loaders send the contents of snapshots to the first member of a new cluster.
-//! Other Jobs restore into a running cluster.
+//! Builds the Kubernetes Jobs that run the broker's binary. Loaders send the contents of snapshots to the first member
+//! of a new cluster. Other Jobs restore into a running cluster.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The response to an import of definitions, short enough for a condition.
+//! Summarises the response to an import of definitions, so that it fits into a condition.
 
 use holdfast_admin::{CallError, RawResponse};
 use serde_json::Value;

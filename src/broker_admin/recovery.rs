@@ -1,4 +1,4 @@
-//! A member's part in a forced recovery.
+//! The admin request that prepares or applies a member's part of a forced recovery.
 
 use holdfast_admin::{Encoded, PartRequest, RawInventory};
 

@@ -1,4 +1,4 @@
-//! What `archive`, `standby` and an archive in `bootstrap.recovery` mean for a cluster, and add to its pods.
+//! Validates `archive`, `standby` and an archive in `bootstrap.recovery`, and adds their settings to the pods.
 //!
 //! The sections of the broker's configuration are environment variables. Older brokers ignore those, and they change
 //! only with the pod, together with the mounts that they name.

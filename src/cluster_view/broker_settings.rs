@@ -1,4 +1,4 @@
-//! What `limits` and single settings, such as `logLevel`, add to a broker's configuration file and environment.
+//! Translates `limits` and single settings, such as `logLevel`, into a broker's configuration file and environment.
 
 use std::collections::BTreeMap;
 

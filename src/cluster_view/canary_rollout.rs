@@ -1,4 +1,4 @@
-//! What `rollout.canary` adds to a pod, and the last good template that a failed update returns to.
+//! Adds `rollout.canary` to a pod, and tracks the last good template that a failed update rolls back to.
 //!
 //! The status records the last good spec instead of its template, since a newer operator can always read a spec.
 

@@ -1,4 +1,4 @@
-//! What `listeners.certificateLogin` adds to a pod.
+//! Validates authentication by client certificate (`listeners.certificateLogin`), and adds it to a pod.
 
 use k8s_openapi::api::core::v1::SecretVolumeSource;
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! What waits for a maintenance window.
+//! Describes the changes that are deferred until a maintenance window.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The zones of `placement.drainZones`: which of them exist, which are empty, and whether any other zone is left.
+//! Validates `placement.drainZones`: which of the zones exist, which are empty, and whether any other zone is left.
 
 use std::collections::BTreeSet;
 

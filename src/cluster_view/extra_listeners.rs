@@ -1,4 +1,4 @@
-//! What brokers are told of the listeners for other protocols.
+//! Renders the brokers' configuration of the listeners for protocols other than AMQP 0-9-1.
 
 use serde_json::{Map, Value, json};
 

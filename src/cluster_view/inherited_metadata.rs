@@ -1,4 +1,4 @@
-//! The labels and annotations that the spec adds to the cluster's objects.
+//! Validates the labels and annotations that the spec adds to the cluster's objects.
 
 use std::collections::BTreeMap;
 

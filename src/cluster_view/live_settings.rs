@@ -1,4 +1,4 @@
-//! The parts of a pod template that change without a restart.
+//! Separates the settings that change without a restart from the rest of a pod template.
 //!
 //! They stay in the template and in its hash, so older brokers and operators work as before. In addition, StatefulSets
 //! and pods carry a [`TemplateRecord`]. While the brokers follow live settings, a template that differs only in its

@@ -1,4 +1,4 @@
-//! Which members exist, which are to be added, and how many are to leave.
+//! Computes which members exist, which are to be added, and how many are to be removed.
 
 use std::collections::BTreeSet;
 

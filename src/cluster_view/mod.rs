@@ -1,5 +1,5 @@
-//! A cluster as all controllers see it: what exists and what its brokers say ([`observe`]), and what its spec means
-//! ([`validate`]). Nothing here writes.
+//! The view of a cluster that all controllers share: its observed objects and broker health ([`observe`]), and its
+//! validated spec ([`validate`]). Nothing here writes.
 //!
 //! These are the first two steps of a cluster's pass. Backups and recoveries reach the brokers through
 //! [`observe::brokers_of`], and restores build their Jobs from a [`validate::ValidatedCluster`].

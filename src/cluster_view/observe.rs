@@ -1,4 +1,4 @@
-//! Step 1: reads the Kubernetes objects, and asks every broker for its health.
+//! Reconcile step 1: reads a cluster's Kubernetes objects, and asks every broker for its health.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,4 @@
-//! The state of a pod's in-place resize.
+//! Tracks the in-place resize of a pod's CPU and memory.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! A changed `storage.storageClassName`. The class of a claim is immutable, so members get the new one by being
-//! replaced.
+//! Finds the members that are affected by a change of `storage.storageClassName`. The class of a claim is immutable, so
+//! members get the new one by being replaced.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Fields of the spec that older brokers ignore. They reach the pods as environment variables, so such brokers start.
+//! Reports fields of the spec that the running brokers are too old to support. They reach the pods as environment
+//! variables, so such brokers start.
 
 use holdfast_admin::authentication_config::EXTENDED_FEATURE;
 use kube::ResourceExt;

@@ -1,4 +1,4 @@
-//! Step 2: checks the spec and fills in defaults.
+//! Reconcile step 2: validates a cluster's spec, and fills in defaults.
 //!
 //! The CEL rules of the CRD check single fields. This module checks how fields fit together, and fit the existing
 //! objects. Each problem is a [`Blocker`] that says what to write instead. The rest of the spec is applied where

@@ -1,5 +1,6 @@
-//! `storage.autoGrow`. Each volume grows when its own broker reports it nearly full, or when a leaving member's replicas
-//! do not fit on it. The claims hold the only state, so `storage.size` stays what Git says.
+//! Decides on automatic volume expansion (`storage.autoGrow`). Each volume grows when its own broker reports it nearly
+//! full, or when a leaving member's replicas do not fit on it. The claims hold the only state, so `storage.size` stays
+//! what Git says.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

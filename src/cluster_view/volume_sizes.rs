@@ -1,4 +1,4 @@
-//! Volume sizes: what the spec asks for, and what Kubernetes allows.
+//! Computes the size of each volume from the spec and from what Kubernetes allows, and tracks its expansion.
 
 use jiff::Timestamp;
 use k8s_openapi::{api::core::v1::PersistentVolumeClaim, apimachinery::pkg::api::resource::Quantity};

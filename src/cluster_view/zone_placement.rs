@@ -1,4 +1,4 @@
-//! The zone that a member's pod may run in.
+//! Chooses the zone that each member's pod may run in.
 //!
 //! A changed placement restarts no member. The new template is written immediately, and applies to later pods.
 

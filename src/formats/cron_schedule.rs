@@ -1,4 +1,4 @@
-//! When backups are due, and when they are overdue.
+//! Computes from a cron schedule when backups are due, and when they are overdue.
 
 use croner::{
     Cron,

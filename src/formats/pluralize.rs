@@ -1,4 +1,4 @@
-//! Numbers of things in messages.
+//! Formats a count with its noun in the singular or plural, for messages.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! Quantities in the notation of Kubernetes, such as `10Gi` and `100m`.
+//! Parses Kubernetes quantities, such as `10Gi` and `100m`.
 
 pub fn quantity(text: &str) -> Option<f64> {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());

@@ -1,5 +1,6 @@
-//! An archive's store and keys in a pod: volumes and mounts, the section of a broker's configuration, and the options
-//! of a command. Secrets are mounted whole, so that the kubelet renews their files while the pod runs.
+//! Gives a pod access to an archive's object storage and keys: volumes and mounts, the section of a broker's
+//! configuration, and the options of a command. Secrets are mounted whole, so that the kubelet renews their files while
+//! the pod runs.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Volume, VolumeMount};
 use serde::Serialize;

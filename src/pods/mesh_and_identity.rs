@@ -1,4 +1,5 @@
-//! What service meshes and workload identity read from a pod. Every pod that is made for a cluster needs it.
+//! Extracts from the user's pod template what service meshes and workload identity need. Every pod that is made for a
+//! cluster needs it.
 //!
 //! Other labels stay with the members, since a Service of the user may select them. Other annotations may name the
 //! broker's container, or add a sidecar with which a Job never ends.

@@ -1,4 +1,4 @@
-//! What the operator has written, so that it does not write the same again.
+//! Caches a hash of each object that the operator has applied, to skip writes that change nothing.
 
 use std::{
     collections::{HashMap, HashSet, hash_map},

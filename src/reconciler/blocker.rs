@@ -1,4 +1,5 @@
-//! Why something is not done, for conditions, decisions and Events.
+//! Defines [`Blocker`]: a reason and a message that say why the operator cannot do something, for conditions, decisions
+//! and Events.
 
 use crate::api::v1alpha1::Reason;
 

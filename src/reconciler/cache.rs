@@ -1,4 +1,5 @@
-//! Lets a pass that changes nothing run without asking the API server again.
+//! Runs a reconcile pass from cached reads first, so that one which changes nothing makes no requests to the API
+//! server.
 //!
 //! A pass first runs with a [`Context`] that reads from the caches and cannot change anything. Its first attempt to
 //! write an object, to publish an Event or to instruct a broker ends it before the request is sent. The pass then runs

@@ -1,4 +1,4 @@
-//! The status conditions of all kinds.
+//! Builds the status conditions of all kinds, and merges them with the previous ones.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};

@@ -1,4 +1,4 @@
-//! Publishes Events.
+//! Publishes Kubernetes Events, and merges repeated ones into a series.
 //!
 //! kube's own Recorder counts all Events with the same reason together. The restarts of three members would then look
 //! like three restarts of the first. This module counts only Events with the same text together.

@@ -1,4 +1,4 @@
-//! What every controller runs on: the context of a reconcile, its errors, watches, caches, conditions and Events.
+//! The runtime that all controllers share: the context of a reconcile, errors, watches, caches, conditions and Events.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 

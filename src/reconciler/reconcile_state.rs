@@ -1,5 +1,5 @@
-//! What the operator remembers about objects between passes. It has an entry for an object only while that exists: see
-//! [`Context::forget_all_but`](super::Context::forget_all_but).
+//! Holds the operator's in-memory state of each object between reconcile passes. It has an entry for an object only
+//! while that exists: see [`Context::forget_all_but`](super::Context::forget_all_but).
 
 use std::{
     collections::{HashMap, HashSet},

@@ -1,4 +1,4 @@
-//! Keeps an object until the operator has cleaned up after it.
+//! Adds and removes finalizers, which keep an object until the operator has cleaned up after it.
 
 use kube::{
     Api, Resource, ResourceExt,

@@ -1,4 +1,4 @@
-//! Which objects belong to an owner, and how they are written without changing any other object.
+//! Checks who owns a Kubernetes object, and applies an owner's objects without overwriting those of others.
 //!
 //! An object belongs to its controller, which is the owner reference with `controller: true`. An object without a
 //! controller belongs to the owner that its labels name. This happens after a deletion with `--cascade=orphan`, and

@@ -1,4 +1,4 @@
-//! The VolumeSnapshots of a backup, and whether they can be restored.
+//! Reads the VolumeSnapshots of a backup, and checks whether they can be restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! A connection Secret that a tool has copied from another namespace. Its addresses and its password are the
+//! Rewrites a connection Secret that a tool has copied from another namespace. Its addresses and its password are the
 //! original's, so a copied application would consume the original's messages.
 
 use std::collections::BTreeMap;

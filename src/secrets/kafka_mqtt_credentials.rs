@@ -1,5 +1,5 @@
-//! The keys of a connection Secret with which Kafka and MQTT clients log in. Their protocols have no virtual hosts, so
-//! the user name is `VHOST:USER`.
+//! Derives the keys of a connection Secret with which Kafka and MQTT clients log in. Their protocols have no virtual
+//! hosts, so the user name is `VHOST:USER`.
 
 use std::collections::BTreeMap;
 

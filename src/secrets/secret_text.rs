@@ -1,4 +1,4 @@
-//! The values of Secrets as people save them.
+//! Reads the values of Secrets as text, without the line ends and byte-order marks that editors add.
 
 /// AMQP carries a user's name as a short string.
 pub const LONGEST_NAME: usize = 255;

@@ -1,4 +1,4 @@
-//! A cluster is founded exactly once. Objects of an earlier cluster are recognised, and failures are repaired.
+//! A cluster is bootstrapped exactly once. Objects of an earlier cluster are recognised, and failures are repaired.
 
 use http::Method;
 

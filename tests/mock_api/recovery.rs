@@ -1,4 +1,4 @@
-//! Forced recovery without a person: when the operator starts it, and when it must not.
+//! Automatic forced recovery: when the operator starts it, and when it must not.
 
 use holdfast::broker_admin::{
     ApprovalNeeded, MemberState, PlannedCluster, PlannedPosition, PlannedQueue, PlannedRaftGroup, RecoveryPlan,

@@ -1,4 +1,4 @@
-//! A new cluster is founded from a backup, and never founded empty instead.
+//! A new cluster is bootstrapped from a backup, and never empty instead.
 
 use holdfast::broker_admin::{RestoreProgress, RestoreState};
 use http::Method;

@@ -1,4 +1,5 @@
-//! The module of a kind is its own. What several controllers need stands beside `src/controllers`, in layers.
+//! Checks that no controller imports from another controller's module. What several controllers need stands beside
+//! `src/controllers`, in layers.
 
 use std::{
     collections::BTreeSet,

@@ -1,4 +1,4 @@
-//! What the operator renders, its CRDs, and how its binary starts. `tests/mock_api` has its passes.
+//! Tests the objects that the operator renders, its CRDs, and the start of its binary. `tests/mock_api` has its passes.
 
 mod change_classes;
 mod controller_imports;

@@ -1,5 +1,5 @@
-//! Who waits for a command to a group: until it is durable, or for its answer. The sequence keeps these beside the
-//! command, and `member/response_dispatch.rs` passes them back to their parts.
+//! The continuations of commands to Raft groups: they say who waits until a command is durable, or for its response.
+//! The sequence keeps these beside the command, and `member/response_dispatch.rs` passes them back to their parts.
 
 use bytes::Bytes;
 use holdfast_queue::ids::{BootId, QueueId, RaftGroupId, SessionId};

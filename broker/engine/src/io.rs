@@ -1,4 +1,5 @@
-//! The interface between a [`crate::Member`] and its driver, the node or the simulator.
+//! The I/O interface of a [`crate::Member`]: the inputs and outputs that it exchanges with its driver, which is the
+//! node or the simulator.
 //!
 //! The driver owns sockets, files and clocks. The member makes every decision. The driver repeats these steps:
 //!

@@ -1,4 +1,4 @@
-//! One member of a cluster without its I/O: sessions, routing, replicas, effects.
+//! The deterministic core of a broker member, without I/O: sessions, routing, replicas and effects.
 //!
 //! The driver of a [`Member`] is either the node, with real sockets and files, or the simulator, with fakes. [`io`]
 //! is the interface between them.

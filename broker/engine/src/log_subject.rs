@@ -1,4 +1,4 @@
-//! The subject of a log event, with ids in the engine and with names in the log.
+//! The Raft group and the member that a log event concerns: ids in the engine, and names in the log.
 
 use holdfast_queue::ids::{MemberId, RaftGroupId};
 

@@ -1,4 +1,5 @@
-//! The whole member without its I/O: passes inputs to the parts, and runs rounds and ticks.
+//! The top-level state machine of a member, without I/O: dispatches inputs to the engine's parts, and runs rounds and
+//! ticks.
 
 mod concurrency_limit;
 mod delivery_references;

@@ -1,4 +1,4 @@
-//! Linux.
+//! The Linux implementation of the platform-specific system calls.
 
 use std::fs::{File, read_dir, read_to_string};
 use std::io::{self, IoSliceMut};

@@ -1,4 +1,4 @@
-//! macOS. See `linux` for what each item does.
+//! The macOS implementation of the platform-specific system calls. See `linux` for what each item does.
 
 use std::ffi::CStr;
 use std::fs::File;

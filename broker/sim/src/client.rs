@@ -1,4 +1,4 @@
-//! A small AMQP client without I/O, for producers and consumers that keep the ledger.
+//! A simulated AMQP client without I/O: a producer or consumer that records its messages in the ledger.
 //!
 //! The client exchanges real AMQP frames through `holdfast-amqp-codec`. When its connection ends, or a reply takes too long,
 //! the client reports that, and the world connects it to the next member.

@@ -1,5 +1,6 @@
-//! Copies of a loaded cluster's disks run beside their originals, with the same names and addresses. The originals must
-//! ignore them, also while one of them is down, and must still accept each other's restarts while DNS lags.
+//! A scenario in which members on cloned disks run beside their originals under load, with the same names and
+//! addresses. The originals must ignore them, also while one of them is down, and must still accept each other's
+//! restarts while DNS lags.
 
 use crate::Violation;
 use crate::broker_process::Process;

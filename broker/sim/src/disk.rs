@@ -1,4 +1,5 @@
-//! A disk that keeps only its promises. Synced bytes and names survive a crash. Any other sector may be kept or lost.
+//! A simulated disk, with crashes and injected I/O errors. Synced bytes and names survive a crash. Any other sector may
+//! be kept or lost.
 
 mod backup_holds;
 mod bit_rot;

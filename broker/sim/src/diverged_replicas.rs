@@ -1,5 +1,5 @@
-//! A cluster starts from disks that were copied one after the other, the two older ones first. The newest must be found
-//! diverged, and be kept until it is given up. After that, any member may fail.
+//! A scenario in which a cluster starts from disks that were copied at different times, the two older ones first. The
+//! newest must be found diverged, and be kept until it is given up. After that, any member may fail.
 
 use holdfast_engine::admin::{AdminAction, Health};
 

@@ -1,4 +1,5 @@
-//! Runs that draw their faults as they go on. The state of the cluster determines which faults are possible.
+//! Supports profiles that choose their faults at random during the run, instead of planning them before it. The state
+//! of the cluster determines which faults are possible.
 //!
 //! Each fault has a random stream of its own. Leaving one fault out hardly changes the later ones, so a failing run can
 //! be minimised.

@@ -1,5 +1,5 @@
-//! The faults of a cluster, called strikes. They are determined by the seed before the run begins, so a failing run can
-//! be replayed with fewer strikes.
+//! Defines the faults of processes, networks and disks, and injects them into a simulated cluster. The seed determines
+//! them before the run begins, so a failing run can be replayed with fewer faults.
 
 use holdfast_engine::admin::AdminAction;
 use holdfast_queue::arguments::{Arguments, Value};

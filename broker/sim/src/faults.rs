@@ -1,5 +1,5 @@
-//! The fault list, and how its 35 faults are simulated: for each fault, the strikes that cause it, and what is checked
-//! in addition to the invariants of every run (see [`crate::invariants`]).
+//! Lists the 35 fault scenarios: for each, the faults that are injected, and what is checked in addition to the
+//! invariants of every run (see [`crate::invariants`]).
 
 mod clock_skew;
 mod leader_changes;

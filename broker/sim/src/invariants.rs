@@ -1,4 +1,5 @@
-//! What must hold after every step, whatever faults there are. The ledger checks the promises to clients.
+//! Checks the safety invariants that must hold after every simulation step, under any faults. The ledger checks the
+//! promises to clients.
 
 mod clone_rejection;
 mod disk_usage;

@@ -1,6 +1,6 @@
-//! The end of a run of the profile `amqp1`. A consumer takes one message for each link, as `JmsTemplate.receive()` does,
-//! and releases the rest of its prefetch. No message may reach the delivery limit. Nothing fails meanwhile, since the
-//! deliveries of a lost connection do count.
+//! Simulates a polling JMS consumer, at the end of a run of the profile `amqp1`. A consumer takes one message for each
+//! link, as `JmsTemplate.receive()` does, and releases the rest of its prefetch. No message may reach the delivery
+//! limit. Nothing fails meanwhile, since the deliveries of a lost connection do count.
 
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::ApplyTo;

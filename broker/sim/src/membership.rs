@@ -1,5 +1,5 @@
-//! Members that join and leave under load (faults 18, 19, 25, 26, 29). They are added, removed, replaced by a blank
-//! disk under the old name, and damaged on disk. Meanwhile others are killed, stopped or cut off.
+//! Scenarios in which members join and leave under load (faults 18, 19, 25, 26, 29). They are added, removed, replaced
+//! by a blank disk under the old name, and damaged on disk. Meanwhile others are killed, stopped or cut off.
 //!
 //! A disk is removed or damaged only while the cluster is whole. Nobody can restore what two of three disks lost
 //! together. All other faults may happen at any time.

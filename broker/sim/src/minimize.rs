@@ -1,5 +1,5 @@
-//! Makes a failing run smaller while it still fails: fewer strikes, fewer clients, less time. Strikes are removed in
-//! halves first, and one by one in the end (delta debugging, Zeller and Hildebrandt 2002).
+//! Shrinks a failing run while it still fails: fewer faults, fewer clients, less time. Faults are removed in halves
+//! first, and one by one in the end (delta debugging, Zeller and Hildebrandt 2002).
 
 use crate::dynamic_faults::DynamicProfile;
 use crate::mutants::Mutation;

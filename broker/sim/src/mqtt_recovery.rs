@@ -1,6 +1,7 @@
-//! The end of a run of the profile `dialects`. A backup or a copy of a disk is made while QoS 2 exchanges are open. Their
-//! client completes them, uses the packet ids for new messages, and repeats these in the cluster that begins from the
-//! older state. That cluster must deliver whatever it acknowledges.
+//! Checks MQTT QoS 2 across a restore or a forced recovery, at the end of a run of the profile `dialects`. A backup or
+//! a copy of a disk is made while QoS 2 exchanges are open. Their client completes them, uses the packet ids for new
+//! messages, and repeats these in the cluster that begins from the older state. That cluster must deliver whatever it
+//! acknowledges.
 
 use crate::Violation;
 use crate::backup_restore::{bootstrap_disk, new_cluster};

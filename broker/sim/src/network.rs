@@ -1,5 +1,5 @@
-//! A network of TCP-like links. Each direction is a FIFO stream with a delay. A cut holds all data back, and a link
-//! that stays cut breaks. Lost segments only appear as delay.
+//! A simulated network of TCP-like links between members. Each direction is a FIFO stream with a delay. A cut holds all
+//! data back, and a link that stays cut breaks. Lost segments only appear as delay.
 
 use crate::rng::Rng;
 

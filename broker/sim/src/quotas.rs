@@ -1,5 +1,5 @@
-//! Workers without confirms, while quotas change, connections break and members restart. No job may
-//! be gone without its results ([`Program::Working`]).
+//! A scenario in which workers publish without confirms, while quotas change, connections break and members restart. No
+//! job may be gone without its results ([`Program::Working`]).
 //!
 //! No member crashes: without confirms, that can lose a result which is past all quotas.
 

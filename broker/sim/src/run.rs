@@ -1,4 +1,4 @@
-//! One seed, from three blank disks to the verdict.
+//! Runs one seed: bootstraps a cluster, injects the faults, lets it recover, and checks the result.
 
 use holdfast_queue::MachineVersion;
 

@@ -1,5 +1,5 @@
-//! The plan of a run, which its seed determines before the run begins: clients, faults, and promises. Parts of a plan
-//! can be left out, so that a failing run can be replayed with fewer of them.
+//! Generates the plan of a run from its seed: clients, faults, and expectations. Parts of a plan can be left out, so
+//! that a failing run can be replayed with fewer of them.
 
 use holdfast_queue::MachineVersion;
 

@@ -1,4 +1,4 @@
-//! The world of one run: three machines, a network, clients, and an agenda of events in virtual time.
+//! The discrete-event loop of one run: three machines, a network, clients, and a queue of events in virtual time.
 
 mod archive_jobs;
 mod backup_holds;

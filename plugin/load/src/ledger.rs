@@ -1,4 +1,5 @@
-//! The ledger ([`holdfast_ledger`]), shared by the tasks of a real run, with the times of confirms.
+//! A thread-safe wrapper of the ledger ([`holdfast_ledger`]), which records each message's publish, confirm and
+//! delivery, and measures confirm latency.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

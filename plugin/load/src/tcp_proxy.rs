@@ -1,5 +1,5 @@
-//! A local port that forwards connections to another address, and can cut them. It can add TLS for clients without TLS,
-//! such as lapin as it is built here.
+//! A local TCP proxy that can cut its connections. It can add TLS for clients without TLS, such as lapin as it is built
+//! here.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};

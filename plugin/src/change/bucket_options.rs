@@ -1,4 +1,5 @@
-//! The options that name an archive which no cluster's spec names, for example because its cluster is gone.
+//! Command-line options that locate an archive in object storage when no cluster's spec names it, for example because
+//! its cluster is gone.
 
 use clap::Args;
 use serde_json::{Value, json};

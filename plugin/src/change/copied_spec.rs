@@ -1,4 +1,4 @@
-//! What a new cluster takes from the spec of its original.
+//! Decides which fields of the original's spec a restored cluster inherits.
 
 use holdfast::pods::mesh_and_identity;
 use serde_json::Value;

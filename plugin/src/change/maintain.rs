@@ -1,4 +1,4 @@
-//! `maintain`: starts now what waits for a maintenance window.
+//! `maintain`: starts changes now that are waiting for a maintenance window.
 
 use std::time::Duration;
 

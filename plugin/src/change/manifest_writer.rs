@@ -1,4 +1,4 @@
-//! Writes a change, or prints it for Git.
+//! Creates or patches an object in the API server, or prints the manifest for Git.
 
 use anyhow::{Context as _, Result, anyhow};
 use jiff::Timestamp;

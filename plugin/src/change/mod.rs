@@ -1,4 +1,4 @@
-//! The commands that write a resource or a field, as Git would, and follow what the operator makes of it.
+//! The commands that write a resource or a field, as a GitOps commit would, and wait for the operator to act on it.
 //!
 //! Each command's file says what is written, and which [`wait::Stage`] a status means. `manifest_writer` and `wait` do the
 //! rest, and `git_ops` finds who else writes a field.

@@ -1,4 +1,4 @@
-//! The other cluster of a switchover or a demotion, usually in another Kubernetes cluster.
+//! Finds the other cluster of a switchover or a demotion, which is usually in another Kubernetes cluster.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `promote`: sets `spec.standby.promote`.
+//! `promote`: makes a standby the primary, by setting `spec.standby.promote`.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{ArgGroup, Args};

@@ -1,4 +1,4 @@
-//! What each command writes, and what it makes of each status.
+//! Tests the manifests that each command writes, and its reading of each status.
 
 use std::time::Duration;
 

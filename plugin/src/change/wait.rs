@@ -1,4 +1,4 @@
-//! Follows a change until it ends, or until there is no point in waiting.
+//! Waits for the operator to complete a change and shows its progress, until it ends or cannot go on.
 
 use std::time::{Duration, Instant};
 

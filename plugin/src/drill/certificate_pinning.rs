@@ -1,4 +1,4 @@
-//! TLS to a server that must show one particular certificate.
+//! A TLS client configuration that accepts only one pinned server certificate.
 //!
 //! The certificate of `listeners.clientTLS` may be for any name and of any authority, and its Secret need not say of
 //! which. So the drill expects exactly the certificate in that Secret.

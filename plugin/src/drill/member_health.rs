@@ -1,4 +1,4 @@
-//! Reads what the [rule](super::safety_check) needs, from Kubernetes and from every member.
+//! Reads the state that the drill's [safety check](super::safety_check) needs, from Kubernetes and from every member.
 
 use std::time::{Duration, Instant};
 

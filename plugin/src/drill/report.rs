@@ -1,4 +1,4 @@
-//! What a drill will do, and what it has found. Pure.
+//! Formats the plan and the results of a drill. Pure.
 
 use holdfast_load::ledger::Ledger;
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! CPU and memory of the members while the drill runs.
+//! Samples the CPU and memory usage of the members while the drill runs.
 //!
 //! Both are in the members' own metrics. Older brokers do not report CPU; then it comes from metrics-server.
 

@@ -1,4 +1,4 @@
-//! Whether the cluster can do without a pod. Pure.
+//! Decides whether a drill can safely remove a pod. Pure.
 //!
 //! This is the rule by which the operator restarts members, without its exceptions: the operator has to go on at some
 //! time, and a drill does not.

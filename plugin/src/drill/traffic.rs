@@ -1,4 +1,4 @@
-//! The drill's queue, with a producer and a consumer on each member.
+//! Generates the drill's load: one queue, with a producer and a consumer on each member.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

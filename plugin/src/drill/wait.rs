@@ -1,4 +1,4 @@
-//! A wait with a time limit, which says now and then what it waits for.
+//! A polling wait with a timeout, which regularly prints what it waits for.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The line about the canary.
+//! Formats the canary's results for `status`.
 
 use holdfast_admin::CanaryState;
 

@@ -1,5 +1,5 @@
-//! `status`: one screen about a cluster. This file gathers the facts; `report` judges them, `queues_at_risk` finds the queues at
-//! risk, and `text_output` writes the text.
+//! `status`: summarises a cluster on one screen. This file gathers the facts; `report` evaluates them, `queues_at_risk`
+//! finds the queues at risk, and `text_output` writes the text.
 //!
 //! The members are asked directly, so the screen is true also while the operator is away.
 

@@ -1,4 +1,5 @@
-//! Judges the facts. The report is also the JSON of `status`, so a field is never renamed or removed.
+//! Evaluates the gathered state of a cluster, and builds the status report with its problems. The report is also the
+//! JSON of `status`, so a field is never renamed or removed.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The report as text that fits on one screen. What needs a person comes last, where the eye is.
+//! Renders the status report as text that fits on one screen. What needs a person comes last, where the eye is.
 
 use holdfast::{
     api::v1alpha1::{ConditionType, VerificationResult},

@@ -1,4 +1,4 @@
-//! The objects of topology that name a cluster, and are neither Ready nor Dormant.
+//! Finds a cluster's topology resources, such as queues and users, that are neither Ready nor Dormant.
 
 use futures::future::join_all;
 use holdfast::api::v1alpha1::{

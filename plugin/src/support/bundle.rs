@@ -1,4 +1,5 @@
-//! The files of a bundle, and what is missing from it. Nothing gets in without being redacted.
+//! Collects and writes the files of a support bundle, with a list of what is missing. Nothing gets in without being
+//! redacted.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};

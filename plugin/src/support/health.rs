@@ -1,4 +1,4 @@
-//! What each member says of itself, its groups and the queues, and its metrics.
+//! Collects each member's health, Raft groups, queues and metrics for a support bundle.
 
 use anyhow::anyhow;
 use futures::future::join_all;

@@ -1,4 +1,5 @@
-//! The logs of Holdfast's own containers. What others write into theirs cannot be known, so they are not read.
+//! Collects the logs of Holdfast's own containers for a support bundle. What others write into theirs cannot be known,
+//! so they are not read.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The objects of a cluster and of the operator, and their Events.
+//! Collects the Kubernetes objects and Events of a cluster and of the operator for a support bundle.
 //!
 //! They are read as plain JSON, so that a bundle also has what only a newer operator knows.
 

@@ -1,4 +1,4 @@
-//! Takes out of objects and texts what may be secret. Pure.
+//! Redacts possible secrets from objects and texts. Pure.
 //!
 //! Where users write freely (annotations, environments, command lines), only what is known to be harmless stays.
 

@@ -1,4 +1,4 @@
-//! Archives in the spec and the status of a `MessageQueueCluster`. Data only.
+//! The types for continuous archiving and standbys, in the spec and the status of a `MessageQueueCluster`. Data only.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

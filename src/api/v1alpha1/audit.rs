@@ -1,4 +1,4 @@
-//! `spec.audit` of a cluster.
+//! `spec.audit` of a cluster: the settings of the audit log.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

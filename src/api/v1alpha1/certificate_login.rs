@@ -1,4 +1,4 @@
-//! `spec.listeners.certificateLogin` of a cluster.
+//! `spec.listeners.certificateLogin` of a cluster: authentication by client certificate.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

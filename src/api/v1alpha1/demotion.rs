@@ -1,4 +1,4 @@
-//! Failback in place: `spec.demote`, and the archives of a cluster's terms as primary.
+//! `spec.demote`, which turns a former primary into a standby, and the record of the archives that it wrote as primary.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

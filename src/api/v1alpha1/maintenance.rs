@@ -1,4 +1,5 @@
-//! `spec.maintenance` of a `MessageQueueCluster`, and the annotation that ends a wait.
+//! `spec.maintenance` of a `MessageQueueCluster`: maintenance windows, and the annotation that starts deferred changes
+//! at once.
 
 use kube::ResourceExt;
 use schemars::JsonSchema;

@@ -1,4 +1,4 @@
-//! The progress of a change of a cluster's spec.
+//! The status type that reports the remaining work of a change of a cluster's spec.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

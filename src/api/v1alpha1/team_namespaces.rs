@@ -1,4 +1,4 @@
-//! `spec.topology` of a `MessageQueueCluster`. Data only.
+//! `spec.topology` of a `MessageQueueCluster`: the other namespaces (teams) that may declare topology in it. Data only.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use schemars::JsonSchema;

@@ -1,5 +1,5 @@
-//! The kinds of topology, and what they share. Data only. Their fields and defaults are those of RabbitMQ's
-//! messaging-topology-operator.
+//! The topology CRDs, such as `Queue` and `User`, and the types that they share. Data only. Their fields and defaults
+//! are those of RabbitMQ's messaging-topology-operator.
 //!
 //! What identifies a thing cannot change in its object. Other fields that a cluster cannot change are accepted, and
 //! reported as a condition: a thing that was adopted may differ from the first spec, which must then be corrected.

@@ -1,4 +1,4 @@
-//! `spec.storage.autoGrow` of a `MessageQueueCluster`. Data only.
+//! `spec.storage.autoGrow` of a `MessageQueueCluster`: automatic volume expansion. Data only.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! What `holdfast_admin::authentication` checks, apart from the syntax of scopes, which would cost too much in CEL.
+//! CEL validation rules for `spec.authentication`: the checks of `holdfast_admin::authentication`, apart from the
+//! syntax of scopes, which would cost too much in CEL.
 
 use super::Rule;
 

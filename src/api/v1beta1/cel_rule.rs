@@ -1,4 +1,4 @@
-//! A rule that an object may go on breaking once it is stored.
+//! Builds a ratcheting CEL validation rule, which an object that is already stored may go on breaking.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{JSONSchemaProps, ValidationRule};
 

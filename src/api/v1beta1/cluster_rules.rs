@@ -1,4 +1,5 @@
-//! What `cluster_view::validate` can tell from a cluster's spec alone, and what Kubernetes would reject in its objects.
+//! CEL validation rules for a cluster's spec: the checks of `cluster_view::validate` that need only the spec, and
+//! values that Kubernetes would reject in the cluster's objects.
 
 use super::{Rule, format_rules::HOST_NAME};
 

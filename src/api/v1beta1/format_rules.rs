@@ -1,4 +1,4 @@
-//! Names, labels, addresses and schedules, in whichever kind they appear.
+//! CEL validation rules for the format of names, labels, addresses and schedules, in all kinds.
 
 use super::Rule;
 

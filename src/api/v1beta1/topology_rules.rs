@@ -1,4 +1,5 @@
-//! Broker objects that every broker rejects. CEL cannot read free-form fields, such as `arguments`.
+//! CEL validation rules against topology resources that every broker would reject. CEL cannot read free-form fields,
+//! such as `arguments`.
 
 use super::Rule;
 

@@ -1,4 +1,4 @@
-//! A Job that reads an archive: its way to the store, and the space in which it rebuilds queues.
+//! Builds a Job that reads an archive, with access to object storage and a scratch volume in which it rebuilds queues.
 
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Volume};
 

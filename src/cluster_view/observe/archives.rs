@@ -1,4 +1,4 @@
-//! What the brokers say about archives, and whether the Secrets and claims of the spec's stores are usable.
+//! Reads the archive status that the brokers report, and checks the Secrets and volume claims of the spec's archives.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Api;

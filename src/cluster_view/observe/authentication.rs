@@ -1,4 +1,4 @@
-//! What `spec.authentication` needs: its Secrets, and the keys with which the API server signs ServiceAccount tokens.
+//! Reads the Secrets of `spec.authentication`, and the public keys for the API server's ServiceAccount tokens.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The cluster's backup schedules: whether the last backup is good and recent, and whether it was verified.
+//! Reads the cluster's backup schedules: whether the last backup is good and recent, and whether it was verified.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

@@ -1,4 +1,4 @@
-//! The brokers' answers, and what the operator remembers between passes.
+//! Polls the brokers' health, and keeps its history between reconcile passes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

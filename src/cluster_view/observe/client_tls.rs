@@ -1,4 +1,4 @@
-//! The certificate that clients are to see.
+//! Reads the TLS certificate that the brokers are to present to clients.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;

@@ -1,4 +1,4 @@
-//! Containers of a member's pod that keep failing, including the init containers and sidecars of `spec.pod`.
+//! Detects containers of a member's pod that keep failing, including the init containers and sidecars of `spec.pod`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The default user's name and password from the Secret of `spec.defaultUser`, which the operator only reads.
+//! Reads the default user's name and password from the Secret of `spec.defaultUser`, which the operator never writes.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Resource, ResourceExt};

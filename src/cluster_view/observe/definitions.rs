@@ -1,4 +1,4 @@
-//! The file of definitions that the spec names.
+//! Reads the definitions file that `spec.definitions` refers to.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;

@@ -1,4 +1,4 @@
-//! What volume claims record about demotions.
+//! Reads the marks that the demotion of a primary to a standby leaves on volume claims.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;

@@ -1,4 +1,4 @@
-//! Members that cannot return: their volume is lost, or no node can use it.
+//! Detects members that cannot return, because their volume is lost or no node can use it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

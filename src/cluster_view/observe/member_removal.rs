@@ -1,4 +1,4 @@
-//! The member that is being removed, and members that were removed.
+//! Observes the member that is being removed, and the objects left by removed members.
 
 use std::collections::BTreeSet;
 

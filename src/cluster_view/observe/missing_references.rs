@@ -1,4 +1,4 @@
-//! The Secrets and ConfigMaps that the spec gives the pods. A pod does not start without them.
+//! Checks that the Secrets and ConfigMaps which the spec gives the pods exist. A pod does not start without them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The names that the cluster needs, and who owns the objects with these names.
+//! Detects objects of other owners that have names which the cluster needs.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::{

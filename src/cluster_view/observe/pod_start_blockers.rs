@@ -1,5 +1,5 @@
-//! Why Kubernetes does not create or start a member's pod. Only Events say that a quota refuses a pod, or that a volume
-//! cannot be mounted.
+//! Finds out why Kubernetes does not create or start a member's pod. Only Events say that a quota refuses a pod, or
+//! that a volume cannot be mounted.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Restarts and replacements that a user has asked for.
+//! Reads the restarts and replacements of members that a user has requested.
 //!
 //! A new value of an annotation is turned into a list of pods or members once, and recorded in `status.requests`. From
 //! then on the list only shrinks, so an annotation can stay in Git for ever. No clock is compared.

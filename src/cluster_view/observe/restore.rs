@@ -1,4 +1,4 @@
-//! The backup that a new cluster begins with, and the Jobs that send it to the founder.
+//! Reads the backup that a new cluster is restored from, and the Jobs that send it to the bootstrap member.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The zones to which `placement.rebalanceAfterSeconds` may move a member.
+//! Finds the zones to which `placement.rebalanceAfterSeconds` may move a member.
 
 use std::{collections::BTreeMap, time::Duration};
 

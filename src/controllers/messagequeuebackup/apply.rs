@@ -1,4 +1,4 @@
-//! Step 5: asks the brokers and the storage for what was planned.
+//! Reconcile step 5: carries out a backup's planned step, with calls to the brokers and writes of VolumeSnapshots.
 
 use std::{collections::BTreeSet, time::Duration};
 

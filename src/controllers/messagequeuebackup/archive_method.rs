@@ -1,5 +1,5 @@
-//! An attempt with `method: Archive`. All attempts ask for the same name, so a later one finds what an earlier one has
-//! achieved, and nothing is released between them.
+//! Plans and runs an attempt of a backup with `method: Archive`. All attempts ask for the same name, so a later one
+//! finds what an earlier one has achieved, and nothing is released between them.
 
 use jiff::Timestamp;
 

@@ -1,4 +1,4 @@
-//! Step 4: renders the VolumeSnapshots. Pure.
+//! Reconcile step 4: renders a backup's VolumeSnapshots. Pure.
 
 use serde_json::{Value, json};
 

@@ -1,5 +1,5 @@
-//! Makes a `MessageQueueBackup`. The brokers take a barrier (a consistent cut through all queues) and hold its files.
-//! The storage takes snapshots of members that together hold everything. Then the brokers release their holds.
+//! Reconciles a `MessageQueueBackup`. The brokers take a barrier (a consistent cut through all queues) and hold its
+//! files. The storage takes snapshots of members that together hold everything. Then the brokers release their holds.
 //! With `method: Archive`, the brokers do the work, and the operator asks them until their store keeps the backup.
 
 use std::sync::Arc;

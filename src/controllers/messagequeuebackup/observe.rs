@@ -1,4 +1,5 @@
-//! Step 1: reads the cluster and its brokers, its other backups, the snapshot classes, and the snapshots so far.
+//! Reconcile step 1: reads the cluster and its brokers, its other backups, the snapshot classes, and the snapshots so
+//! far.
 
 use std::collections::BTreeMap;
 

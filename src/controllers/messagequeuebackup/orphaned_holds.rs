@@ -1,4 +1,5 @@
-//! Releases holds whose backups do not exist. This can happen if a backup is deleted while no operator runs.
+//! Releases the files that brokers still hold for backups that no longer exist. This can happen if a backup is deleted
+//! while no operator runs.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Steps 2 and 3: decides the next step of a backup. Pure.
+//! Reconcile steps 2 and 3: decides the next step of a backup. Pure.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,5 +1,5 @@
-//! A backup object that was created again with its original's annotations. It refers to the original's snapshots or
-//! archive point, and never creates, owns, deletes or releases any.
+//! Handles a backup object that a tool such as Velero has recreated with its original's annotations. It refers to the
+//! original's snapshots or archive point, and never creates, owns, deletes or releases any.
 
 use std::{collections::BTreeMap, time::Duration};
 

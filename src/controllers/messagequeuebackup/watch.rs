@@ -1,4 +1,4 @@
-//! What starts a pass: a change of a backup. While a backup is being made, each pass also requests another pass.
+//! Triggers a reconcile pass when a backup changes. While a backup is being made, each pass also requests another pass.
 //! Snapshots are not watched, because their kind may not be installed.
 
 use std::{sync::Arc, time::Duration};

@@ -1,4 +1,4 @@
-//! Steps 4 and 5: creates the backup that is due, and deletes those that are not kept.
+//! Reconcile steps 4 and 5: creates the backup that is due, and deletes those that are not retained.
 
 use kube::{
     Api, ResourceExt,

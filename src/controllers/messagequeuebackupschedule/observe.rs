@@ -1,4 +1,4 @@
-//! Step 1: reads the schedule's backups, and whether its cluster exists.
+//! Reconcile step 1: reads the schedule's backups, and whether its cluster exists.
 
 use jiff::Timestamp;
 use kube::{Api, ResourceExt, api::ListParams};

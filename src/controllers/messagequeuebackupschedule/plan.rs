@@ -1,4 +1,4 @@
-//! Steps 2 and 3: decides which backup is due and which are deleted. Pure.
+//! Reconcile steps 2 and 3: decides which backup is due and which are deleted. Pure.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,4 @@
-//! Step 6: reports what was found and done.
+//! Reconcile step 6: writes a backup schedule's status.
 
 use jiff::Timestamp;
 use kube::{Resource, ResourceExt, runtime::events::EventType};

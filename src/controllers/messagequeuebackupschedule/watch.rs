@@ -1,4 +1,4 @@
-//! What starts a pass: a change of a schedule or of one of its backups.
+//! Triggers a reconcile pass when a schedule or one of its backups changes.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,5 +1,5 @@
-//! Step 5: writes the objects, then asks the brokers, then removes at most one pod. After an error, whatever may depend
-//! on the failed step is left for the next pass.
+//! Reconcile step 5: writes the Kubernetes objects, then calls the brokers, then removes at most one pod. After an
+//! error, whatever may depend on the failed step is left for the next pass.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! The calls to brokers about archives. A refusal does not end the pass: its remedy may be the roll that follows.
+//! Makes the planned admin calls to brokers about archives. A refusal does not end the pass: its remedy may be the
+//! rolling restart that follows.
 
 use super::{
     apply::ApplyOutcome,

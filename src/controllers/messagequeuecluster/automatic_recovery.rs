@@ -1,4 +1,5 @@
-//! Forced recovery without a person. The policies of all queues that may lose messages must allow it.
+//! Runs a forced recovery automatically after quorum loss. The policies of all queues that may lose messages must allow
+//! it.
 
 use jiff::Timestamp;
 use kube::ResourceExt;

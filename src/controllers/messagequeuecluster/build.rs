@@ -1,4 +1,4 @@
-//! Step 4: renders the planned objects. Pure, except for new keys and passwords.
+//! Reconcile step 4: renders a cluster's planned Kubernetes objects. Pure, except for new keys and passwords.
 //!
 //! An object is the JSON that is applied. For server-side apply, it has only the fields that this operator manages.
 

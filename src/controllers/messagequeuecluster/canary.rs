@@ -1,4 +1,5 @@
-//! Reports the members' canaries and a rollback, and releases the machine version after an update.
+//! Reports the results of the members' canary probes and any rollback, and lets the brokers raise their state machine
+//! version after an update.
 
 use holdfast_admin::{CANARY_FEATURE, Canary, CanaryState};
 

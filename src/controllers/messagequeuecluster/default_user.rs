@@ -1,5 +1,6 @@
-//! The default user. The connection Secret decides on its name and password, whatever the definitions say. With
-//! `spec.defaultUser`, the operator first copies both from that Secret into the connection Secret.
+//! Keeps the brokers' default user in sync, and removes former default users. The connection Secret decides on its name
+//! and password, whatever the definitions say. With `spec.defaultUser`, the operator first copies both from that Secret
+//! into the connection Secret.
 
 use holdfast_admin::percent_encoded;
 use http::Method;

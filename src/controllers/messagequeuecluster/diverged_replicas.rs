@@ -1,5 +1,5 @@
-//! Replicas that have diverged from the cluster, or do not catch up. A diverged replica may have the only copy of
-//! confirmed messages, so the operator never gives it up.
+//! Reports replicas that have diverged from the cluster, or do not catch up. A diverged replica may have the only copy
+//! of confirmed messages, so the operator never gives it up.
 
 use super::{observe::ObservedCluster, validate::ValidatedCluster};
 use crate::{

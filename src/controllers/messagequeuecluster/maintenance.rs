@@ -1,4 +1,4 @@
-//! Before the plan: sets aside what waits for a maintenance window.
+//! Defers disruptive changes until a maintenance window, before the plan is made.
 //!
 //! While a restart waits, all later steps see the last good template, as after a rollback. So new and repaired members
 //! get what the others run, and Services and Secrets name only ports that exist. A member that cannot run is the

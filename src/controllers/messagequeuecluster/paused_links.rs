@@ -1,4 +1,4 @@
-//! Shovels and federation links that a restore has paused: resumes them as the spec says, and reports them.
+//! Reports the shovels and federation links that a restore has paused, and resumes them as the spec says.
 
 use super::{apply::ApplyOutcome, observe::ObservedCluster, validate::ValidatedCluster};
 use crate::{

@@ -1,4 +1,4 @@
-//! Step 3: makes all decisions of the operator. Pure.
+//! Reconcile step 3: decides all changes to a cluster, from its validated spec and its observed state. Pure.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

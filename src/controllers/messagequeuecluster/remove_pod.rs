@@ -1,4 +1,4 @@
-//! The only function that removes pods.
+//! Removes a member's pod if the others can do without it; no other code removes pods.
 //!
 //! It asks all brokers whether each group has enough caught-up voters without this member. Then it moves the leaders
 //! away, which takes seconds, and asks again. At last it evicts the pod by its UID, so that the PodDisruptionBudget

@@ -1,4 +1,4 @@
-//! Step 6: writes one patch of the status, and publishes Events for its changes.
+//! Reconcile step 6: writes one patch of a cluster's status, and publishes Events for its changes.
 
 use std::time::Duration;
 

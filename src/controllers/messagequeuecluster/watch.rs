@@ -1,4 +1,4 @@
-//! What starts a pass: a change of a cluster, or of an object that belongs to one.
+//! Triggers a reconcile pass when a cluster or one of its objects changes.
 //!
 //! Only the metadata of these objects are watched, which is enough to drop outdated responses from the cache.
 //! Secrets are not watched, since that needs the right to list them all.

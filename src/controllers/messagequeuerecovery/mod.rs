@@ -1,5 +1,5 @@
-//! Carries out a `MessageQueueRecovery`. The brokers make a plan, the status reports what would be lost, and a person
-//! has to approve exactly that plan.
+//! Reconciles a `MessageQueueRecovery`, the forced recovery of a cluster that has lost quorum. The brokers make a plan,
+//! the status reports what would be lost, and a person has to approve exactly that plan.
 
 use std::{sync::Arc, time::Duration};
 

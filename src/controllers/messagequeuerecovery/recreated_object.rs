@@ -1,4 +1,5 @@
-//! A recovery object that was created again with its original's annotations. It only reports the original's outcome.
+//! Handles a recovery object that a tool such as Velero has recreated with its original's annotations. It only reports
+//! the original's outcome.
 
 use std::collections::BTreeMap;
 

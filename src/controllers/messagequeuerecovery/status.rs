@@ -1,4 +1,4 @@
-//! The status of a recovery.
+//! Computes the status of a `MessageQueueRecovery`, with the forecast of what its plan would lose.
 
 use jiff::Timestamp;
 use kube::Resource;

@@ -1,5 +1,5 @@
-//! Step 5: creates and deletes the planned Jobs. A finalizer keeps the `MessageQueueRestore` while the cluster may hold
-//! partial data.
+//! Reconcile step 5: creates and deletes a restore's planned Jobs. A finalizer keeps the `MessageQueueRestore` while
+//! the cluster may hold partial data.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;

@@ -1,4 +1,4 @@
-//! Step 4: renders the Jobs. Pure.
+//! Reconcile step 4: renders a restore's Jobs. Pure.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, ResourceExt};

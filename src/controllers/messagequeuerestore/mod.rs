@@ -1,4 +1,4 @@
-//! Carries out a `MessageQueueRestore`. Jobs read the snapshots of a backup, or one Job reads an archive. They send one
+//! Reconciles a `MessageQueueRestore`. Jobs read the snapshots of a backup, or one Job reads an archive. They send one
 //! queue or virtual host to the running brokers. The brokers hide the data until it is complete. After a failure,
 //! partial data is removed.
 

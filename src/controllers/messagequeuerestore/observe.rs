@@ -1,5 +1,5 @@
-//! Step 1: reads the cluster, the backup with its snapshots, and the Jobs so far. Asks no broker: the cluster's status
-//! says whether it serves clients.
+//! Reconcile step 1: reads the cluster, the backup with its snapshots, and the Jobs so far. Asks no broker: the
+//! cluster's status says whether it serves clients.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Steps 2 and 3: decides the next step of a restore. Pure.
+//! Reconcile steps 2 and 3: decides the next step of a restore. Pure.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

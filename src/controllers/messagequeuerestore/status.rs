@@ -1,4 +1,4 @@
-//! Step 6: reports the progress of the restore.
+//! Reconcile step 6: writes a restore's status, and publishes its Events.
 
 use jiff::Timestamp;
 use kube::{Resource, runtime::events::EventType};

@@ -1,4 +1,4 @@
-//! What starts a pass: a change of a restore or of one of its Jobs. While a restore is under way, each pass also
+//! Triggers a reconcile pass when a restore or one of its Jobs changes. While a restore is under way, each pass also
 //! requests the next one, because pods and snapshots are not watched.
 
 use std::sync::Arc;

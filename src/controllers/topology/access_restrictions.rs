@@ -1,5 +1,6 @@
-//! A restriction that cannot be applied never leaves more access. A permission grants nothing new before the topic
-//! permissions and limits that concern it are in effect, and a topic permission goes after the access that it narrows.
+//! Orders changes so that topic permissions and limits fail closed: a restriction that cannot be applied never leaves
+//! more access. A permission grants nothing new before the topic permissions and limits that concern it are in effect,
+//! and a topic permission goes after the access that it narrows.
 
 use std::collections::BTreeSet;
 

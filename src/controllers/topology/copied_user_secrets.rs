@@ -1,5 +1,5 @@
-//! The connection Secrets of `User` objects that a tool has copied from another namespace. They stop pointing at the
-//! original whether or not the copy's cluster ever serves.
+//! Rewrites the connection Secrets of `User` objects that a tool has copied from another namespace. They stop pointing
+//! at the original whether or not the copy's cluster ever serves.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, runtime::events::EventType};

@@ -1,4 +1,5 @@
-//! Declares, adopts and repairs the things of one stage. An object is Ready only once a listing shows its thing.
+//! Declares, adopts and repairs the broker objects of one stage of a reconcile pass. A resource is Ready only once a
+//! listing shows its broker object.
 
 use std::{
     collections::BTreeSet,

@@ -1,5 +1,6 @@
-//! Deletes what routes or holds messages. These objects wait a little, so that a successor can adopt them, and those of
-//! one virtual host are then decided together: what stays for its messages keeps those messages' route.
+//! Deletes broker objects that route or hold messages, after a grace period. These objects wait a little, so that a
+//! successor can adopt them, and those of one virtual host are then decided together: what stays for its messages keeps
+//! those messages' route.
 //!
 //! A tool that deletes in waves waits for each wave's finalizers. Tombstones carry the decision from wave to wave.
 

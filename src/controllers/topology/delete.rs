@@ -1,5 +1,5 @@
-//! Deletes the things whose objects are being deleted, and then removes the finalizer. Users, permissions and links
-//! end at once; `removals` decides on the rest.
+//! Deletes the broker objects whose resources are being deleted, and then removes the finalizer. Users, permissions and
+//! links end at once; `delayed_deletion` decides on the rest.
 //!
 //! Whether a thing holds messages is never taken from a listing. It is asked just before the deletion.
 

@@ -1,5 +1,5 @@
-//! What the kinds of topology mean: how the thing of each is declared, compared and deleted through the
-//! management API, and what a team may not have. Nothing here does I/O.
+//! Defines for each topology kind how its broker object is declared, compared and deleted through the management API,
+//! and what a team may not declare. Nothing here does I/O.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! Whether a cluster can be asked, and the requests to its management API.
+//! Checks whether a cluster is available, and sends requests to its management API.
 
 use std::collections::BTreeSet;
 

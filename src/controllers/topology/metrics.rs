@@ -1,4 +1,4 @@
-//! The number of `Stalled` objects, computed from the watched objects at every request.
+//! Exports the number of `Stalled` topology resources, computed from the watched objects at every scrape.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 

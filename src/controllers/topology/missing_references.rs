@@ -1,5 +1,6 @@
-//! An object that waits for something it names is stalled after a minute. The name may be mistyped, and GitOps tools
-//! apply the correction only once the object is no longer in progress. Passes go on trying it.
+//! Marks a resource as `Stalled` once something that it refers to has been missing for a minute. The name may be
+//! mistyped, and GitOps tools apply the correction only once the object is no longer in progress. Passes go on trying
+//! it.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! The one reconciler of the kinds of topology. A pass handles all objects of one cluster, so that one listing
-//! serves all objects of a kind. It goes through the kinds in stages: forwards to declare, then backwards to delete.
+//! Reconciles all topology resources, such as `Queue`, `Exchange` and `User`. A pass handles all objects of one
+//! cluster, so that one listing serves all objects of a kind. It goes through the kinds in stages: forwards to declare,
+//! then backwards to delete.
 //!
 //! | file | job |
 //! |---|---|

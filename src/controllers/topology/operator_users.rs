@@ -1,4 +1,4 @@
-//! The users that the operator acts as, where its certificate will not do.
+//! Manages the broker users as which the operator calls the management API, where its certificate will not do.
 //!
 //! The management API declares and deletes queues, exchanges and bindings in an AMQP session, which needs a user. And a
 //! link has the rights of the user who sets it. So the operator keeps one user for the cluster's own namespace, and one

@@ -1,4 +1,5 @@
-//! Which object may have a thing: what a team may have, whose a user is, and which of two objects wins.
+//! Decides which resource owns a broker object: what a team's namespace may declare, who owns a user, and which of two
+//! conflicting resources wins.
 //!
 //! A team's user has the tag `namespace:NAME`. So the cluster itself knows whose it is, also after a restore or on a
 //! promoted standby, where the objects are new.

@@ -1,5 +1,5 @@
-//! A permission whose user has changed counts as deleted for the former user, and as new for the present one. A
-//! tombstone carries the deletion, so it passes the same checks as any other.
+//! Handles a permission whose user has changed: it counts as deleted for the former user, and as new for the present
+//! one. A tombstone carries the deletion, so it passes the same checks as any other.
 
 use super::{
     AT_ONCE, Pass,

@@ -1,4 +1,5 @@
-//! An object of any of the kinds. Only what passes need is kept, so that thousands fit into little memory.
+//! The in-memory form of a topology resource of any kind. Only what passes need is kept, so that thousands fit into
+//! little memory.
 
 use std::{fmt, sync::Mutex};
 

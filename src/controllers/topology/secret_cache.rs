@@ -1,5 +1,5 @@
-//! The Secrets of objects. Each is read by its name, from the object's own namespace, and about once a minute. To list
-//! or watch them, the operator would need the right to see all.
+//! Reads and caches the Secrets of topology resources. Each is read by its name, from the object's own namespace, and
+//! about once a minute. To list or watch them, the operator would need the right to see all.
 
 use std::{
     collections::HashMap,

@@ -1,4 +1,5 @@
-//! Teams that `spec.topology.selectedNamespaces` chooses by label. For one pass, they join the listed teams.
+//! Finds the team namespaces that `spec.topology.selectedNamespaces` selects by label. For one pass, they join the
+//! listed teams.
 //!
 //! Whoever creates such a namespace chooses its name, and so that of its virtual host. So the team has the virtual
 //! host only if that has the team's tag, which it gets when the team creates it.

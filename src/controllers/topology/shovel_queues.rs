@@ -1,4 +1,4 @@
-//! Makes the order of a `Shovel` and its `Queue` irrelevant. A shovel declares a missing queue itself, with other
+//! Lets a `Shovel` and its `Queue` be applied in either order. A shovel declares a missing queue itself, with other
 //! arguments than the `Queue` may have. So a new shovel waits for such an object. If that comes too late, it replaces
 //! the shovel's queue, provided that nothing else uses it.
 

@@ -1,5 +1,5 @@
-//! On a standby, a `User` with an imported password gets its connection Secret, so that its applications can start before
-//! the promotion. Nothing is declared, and no password is generated.
+//! Writes the connection Secret of a `User` with an imported password on a standby, so that its applications can start
+//! before the promotion. Nothing is declared, and no password is generated.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;

@@ -1,4 +1,4 @@
-//! Writes an object's finalizer, status and Events.
+//! Writes a topology resource's finalizer, status and Events.
 //!
 //! Each write names the version of the object that the pass has seen. So it fails if the object has changed since, or
 //! if a new one has its name, and the next pass decides anew.

@@ -1,5 +1,5 @@
-//! The limits that `spec.topology` gives the virtual hosts of teams. A `Vhost` sets them as a part of its declaration.
-//! This step covers the virtual hosts without one, and removes limits that the spec no longer has.
+//! Applies the limits that `spec.topology` gives the virtual hosts of teams. A `Vhost` sets them as a part of its
+//! declaration. This step covers the virtual hosts without one, and removes limits that the spec no longer has.
 
 use std::collections::BTreeSet;
 

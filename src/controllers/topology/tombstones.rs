@@ -1,5 +1,5 @@
-//! Deleted objects that still matter after their finalizer is gone. A ConfigMap of the cluster holds them, so that they
-//! survive a restart of the operator. It exists only while there are any.
+//! Keeps tombstones for deleted resources that still matter after their finalizer is gone. A ConfigMap of the cluster
+//! holds them, so that they survive a restart of the operator. It exists only while there are any.
 //!
 //! A pass sees a tombstone as an object that is being deleted. It has the finalizer while its deletion is pending.
 

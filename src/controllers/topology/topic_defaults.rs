@@ -1,5 +1,5 @@
-//! A new topic keeps its defaults for good, but brokers get `spec.kafkaTopics` seconds later, or with a restart if they
-//! are old. So the request that creates a topic brings them along.
+//! Adds the defaults of `spec.kafkaTopics` to the request that creates a topic. A new topic keeps its defaults for
+//! good, but brokers get that field seconds later, or with a restart if they are old.
 
 use serde_json::{Value, json};
 

@@ -1,5 +1,5 @@
-//! A user's name and password, and the connection Secret for its applications. A generated password is kept only there,
-//! so that Secret is written before the cluster gets the password.
+//! Generates or imports a user's name and password, and writes the connection Secret for its applications. A generated
+//! password is kept only there, so that Secret is written before the cluster gets the password.
 
 use std::collections::BTreeMap;
 

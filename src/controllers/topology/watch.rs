@@ -1,6 +1,6 @@
-//! Keeps the objects of the kinds, and starts the passes: for a cluster whose spec or objects have changed, and
-//! when its last pass has asked for the next. kube's controller cannot do this, since objects may name a cluster that
-//! does not exist.
+//! Watches the topology resources, and schedules reconcile passes: for a cluster whose spec or resources have changed,
+//! and when its last pass has asked for the next. kube's controller cannot do this, since objects may name a cluster
+//! that does not exist.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,5 @@
-//! Ranges that wrap around, such as the hours `22-2` or the days `FRI-MON`. The cron parser knows only ascending ones.
+//! Expands cron ranges that wrap around, such as the hours `22-2` or the days `FRI-MON`. The cron parser knows only
+//! ascending ones.
 
 struct Field {
     min: usize,

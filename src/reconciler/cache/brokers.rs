@@ -1,4 +1,5 @@
-//! The brokers as one pass reaches them.
+//! Wraps the brokers' admin client for a reconcile pass: reuses health checks, and keeps a cached pass from making
+//! changes.
 
 use std::{
     collections::HashMap,

@@ -1,4 +1,5 @@
-//! The nodes. There may be thousands, so only what passes need is parsed, and all clusters share one copy.
+//! Watches and caches the Kubernetes Nodes. There may be thousands, so only what passes need is parsed, and all
+//! clusters share one copy.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,5 @@
-//! The API server's responses to reads. Watches only say which of them are outdated, so they need no whole objects.
+//! Caches the API server's responses to reads. Watches only say which of them are outdated, so they need no whole
+//! objects.
 
 use std::{
     collections::HashMap,

@@ -1,4 +1,4 @@
-//! How far Jobs are, and why they do not go on.
+//! Reads the progress of Jobs and their pods, and why they are stuck or have failed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

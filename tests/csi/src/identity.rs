@@ -1,4 +1,4 @@
-//! The identity service, which the controller and every node serve.
+//! The CSI identity service, which the controller and every node serve.
 
 use crate::DRIVER;
 use crate::grpc::Methods;

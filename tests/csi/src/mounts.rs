@@ -1,4 +1,4 @@
-//! Bind mounts of this mount namespace.
+//! Lists, creates and removes the bind mounts of this mount namespace.
 
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};

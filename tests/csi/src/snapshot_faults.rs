@@ -1,4 +1,4 @@
-//! The parameters of snapshots, and deliberate damage to finished snapshots. The VolumeSnapshotClass sets the
+//! Parses the parameters of snapshots, and injects corruption into finished snapshots. The VolumeSnapshotClass sets the
 //! parameters, and a control file can override them.
 
 use std::collections::BTreeMap;

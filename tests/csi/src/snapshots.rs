@@ -1,4 +1,4 @@
-//! Snapshots: atomic or torn, with faults on request.
+//! Creates, lists and deletes CSI snapshots, which are atomic or torn, with faults on request.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError};

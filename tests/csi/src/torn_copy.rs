@@ -1,4 +1,5 @@
-//! A slow copy of files while they are being written. The simplest storage classes call this a snapshot.
+//! Copies files slowly while they are being written, so that the copy is not crash-consistent. The simplest storage
+//! classes call this a snapshot.
 
 use std::collections::HashMap;
 use std::fs::{File, Metadata, Permissions};

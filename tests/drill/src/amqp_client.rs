@@ -1,4 +1,4 @@
-//! A client for everything except load. Each step has a time limit.
+//! An AMQP client for a drill's setup and checks, as opposed to its load. Each step has a time limit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One member: its process, network and disk.
+//! Starts, pauses and kills one member's process, with its network and disk.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! A very cheap client. A thousand of them a second load the broker rather than the machine. The ledger's clients use
-//! lapin, which needs more CPU time for a connection than the broker does.
+//! A minimal AMQP client for short-lived connections. A thousand of them a second load the broker rather than the
+//! machine. The ledger's clients use lapin, which needs more CPU time for a connection than the broker does.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,5 +1,6 @@
-//! The drill's own namespaces for networks, mounts and processes. When their last process ends, the kernel removes
-//! everything in them. Only control groups must be removed explicitly. Their names begin with `GROUP_PREFIX`.
+//! Isolates the drill in its own Linux namespaces for networks, mounts and processes. When their last process ends, the
+//! kernel removes everything in them. Only control groups must be removed explicitly. Their names begin with
+//! `GROUP_PREFIX`.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! One run of one fault: a new cluster, the load, the fault, and the verdict.
+//! Runs one drill: starts a cluster and the load, injects the fault, and checks the result.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

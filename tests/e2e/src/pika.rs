@@ -1,4 +1,4 @@
-//! Scripts like those of users, with pika, the most common AMQP client for Python.
+//! Runs scripts that publish and consume with pika, the most common AMQP client for Python.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Local ports that lead to broker pods through the API server, for clients outside the pods' network.
+//! Forwards local ports to broker pods through the API server, for clients outside the pods' network.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};

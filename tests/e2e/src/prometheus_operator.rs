@@ -1,4 +1,4 @@
-//! What the Prometheus Operator does with `PodMonitor`s and `PrometheusRule`s: it makes them the configuration of a
+//! Stands in for the Prometheus Operator: turns `PodMonitor`s and `PrometheusRule`s into the configuration of a
 //! Prometheus. The local cluster has no Prometheus Operator.
 //!
 //! In that configuration, a minute lasts a second. Otherwise, a case would have to wait for many minutes until an alert

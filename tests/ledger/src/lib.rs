@@ -1,5 +1,6 @@
-//! The ledger: records what clients were told, independent of anything that the brokers report. The simulator, the
-//! process tests and the end-to-end cases judge by it.
+//! The ledger: records the publishes, confirms and deliveries that clients observe, to detect lost, duplicated or
+//! reordered messages without relying on the brokers' reports. The simulator, the process tests and the end-to-end
+//! cases judge by it.
 //!
 //! A publish is *unknown* from the moment it is sent until its confirm arrives. If the connection breaks earlier, the
 //! publish stays unknown unless the message is sent again and confirmed.

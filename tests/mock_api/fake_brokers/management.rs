@@ -1,4 +1,5 @@
-//! The part of the management API that declares, lists and deletes. It keeps each thing as a row under its path.
+//! Fakes the part of the management API that declares, lists and deletes. It keeps each broker object as a row under
+//! its path.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What outlives an operator that ends in the middle of its work: the brokers, and the record of a forced recovery on
-//! the disks of those that have applied their part.
+//! The state that outlives an operator crash: the fake brokers, and the record of a forced recovery on the disks of
+//! those that have applied their part.
 
 use std::collections::BTreeSet;
 

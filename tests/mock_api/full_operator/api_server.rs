@@ -1,4 +1,4 @@
-//! What a whole operator needs besides [`FakeApi`]: watches, lists in pages, and latency. Counts the requests.
+//! Adds watches, paginated lists and latency to [`FakeApi`], for tests of the whole operator. Counts the requests.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! Updates that are gated by the canary.
+//! Kills operators during updates that are gated by the canary.
 
 use super::{
     super::canary::{GOOD, gated, holding, is_done, is_rolled_back, on, running, work},

@@ -1,4 +1,4 @@
-//! A demotion.
+//! Kills operators while a primary is demoted to a standby.
 
 use super::{
     super::archives::failback::{asked, assert_follows, meanwhile},

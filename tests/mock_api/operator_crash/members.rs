@@ -1,4 +1,4 @@
-//! Members that leave, and members that are replaced.
+//! Kills operators while members are removed or replaced.
 
 use futures::FutureExt;
 use holdfast::api::v1alpha1::RequestKind;

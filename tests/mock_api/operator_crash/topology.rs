@@ -1,4 +1,4 @@
-//! Objects of all kinds of topology are declared and deleted.
+//! Kills operators while topology resources of all kinds are declared and deleted.
 
 use super::{
     super::topology::{Site, application, reconciler},

@@ -1,4 +1,4 @@
-//! Snapshots that cannot be read or are damaged: is a new cluster founded without them, and what is reported?
+//! Snapshots that cannot be read or are damaged: is a new cluster bootstrapped without them, and what is reported?
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Waiting, adoption, repair, and objects that cannot have their thing.
+//! Tests declarations: waiting, adoption, repair, and resources that cannot own their broker object.
 
 use holdfast::controllers::topology::TopologyMetrics;
 use http::Method;

@@ -1,4 +1,4 @@
-//! What stays for its messages keeps their route.
+//! A queue that is kept because it holds messages also keeps the exchanges and bindings that they may need.
 
 use super::*;
 

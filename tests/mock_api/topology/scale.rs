@@ -1,4 +1,4 @@
-//! The calls for 2,000 objects.
+//! Counts the calls that the operator makes for 2,000 topology resources.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What tests and benchmarks in Rust share.
+//! Shared support code for the Rust tests and benchmarks.
 
 use std::io::Write;
 

@@ -1,4 +1,5 @@
-//! Gives this member's canary a replicated queue that the member leads, and likewise a stream for Kafka.
+//! Prepares what this member's canary probe publishes to: a replicated queue that the member leads, and likewise a
+//! stream for Kafka.
 //!
 //! A new queue is led by the member that declares it. So a member that has lost the leadership, a replica or the
 //! queue's quorum deletes the queue and declares it again.

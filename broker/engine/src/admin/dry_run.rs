@@ -1,4 +1,5 @@
-//! Makes the changes of an import in a copy of the metadata, with the checks that the real ones get.
+//! Dry run of a definitions import: applies its changes to a copy of the metadata, with the same checks as a real
+//! import.
 
 use holdfast_queue::Machine;
 use holdfast_queue::meta::{ChargedCommand, MetaCommand, MetaMachine};

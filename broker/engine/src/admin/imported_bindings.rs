@@ -1,5 +1,5 @@
-//! Recognises an imported binding among those that exist. JSON preserves neither the types of numbers nor the order of
-//! fields.
+//! Matches a binding from imported definitions with an equivalent one that already exists. JSON preserves neither the
+//! types of numbers nor the order of fields.
 
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::Binding;

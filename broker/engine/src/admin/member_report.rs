@@ -1,5 +1,4 @@
-//! The reports that members send each other for the management API: figures of the queues that they lead, and their
-//! clients.
+//! Builds this member's report for the management API: the stats of the queues that it leads, and its clients.
 
 use holdfast_amqp_codec::ShortStr;
 use holdfast_queue::codec::Codec;

@@ -1,4 +1,5 @@
-//! Who holds what on this member: for administrators, and to find the virtual hosts that have caused an alarm.
+//! Reports and frees this member's memory by user and virtual host, and finds the virtual hosts that have caused an
+//! alarm.
 
 use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_queue::meta::{MetaCommand, MetaMemoryKind};

@@ -1,4 +1,4 @@
-//! Requests during an incident: pausing a queue, and listing its unacknowledged messages and its message groups.
+//! Handles the admin requests that pause a queue, and that list its unacknowledged messages and its message groups.
 
 use holdfast_access::Operation;
 use holdfast_queue::queue::{QueueCommand, QueueReply};

@@ -1,4 +1,4 @@
-//! Which clients publish to which exchanges, which queues get the messages, and which clients take them from there.
+//! Reports the flow of messages: from publishers through exchanges and queues to consumers.
 
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::queue::Meter;

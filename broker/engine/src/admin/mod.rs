@@ -1,16 +1,16 @@
-//! Carries out the requests of the admin API, whose types are in `api` and are exported here. `requests` carries them
-//! out; `reports` and `queue_reports` build the answers that describe the cluster. `management_requests` carries out the requests of
-//! the management API. `scatter_gather` asks the other members for data that only they have; `member_report` collects these
-//! data, and `stats_cache` keeps their figures for a while. `zone_risks` finds what would stop without a zone, and
-//! `zone_risk_text` puts this into words. `imported_bindings` recognises a binding that exists already, and
-//! `conditional_delete` deletes a queue if it is empty or unused. `access_reports` describes users, virtual hosts and
-//! permissions, and `link_parameters` lists what defines shovels and federation. `request_cost` tells the driver
-//! which requests are much work, and `typed_request` which reply each request gets. `dry_run` makes changes in a copy of the
-//! metadata. `stream_pages` checks a request for the messages of a stream, `stream_changes` trims one or moves a stored
-//! offset, and `stream_monitor` finds the lags of streams and the room that they take. `super_streams` checks the requests
-//! that create and delete super streams. `canary` prepares the queue of this member's canary. `memory_usage` says
-//! who holds what, and frees it. `message_operations` pauses and inspects a queue. `passwords` checks what is stored of a password.
-//! `gate` finds a queue or stream for a user who has the permission.
+//! Handles the requests of the admin API, whose types are in `api` and are exported here. `requests` carries them out;
+//! `reports` and `queue_reports` build the responses that describe the cluster. `management_requests` carries out the
+//! requests of the management API. `scatter_gather` asks the other members for data that only they have;
+//! `member_report` collects these data, and `stats_cache` keeps their stats for a while. `zone_risks` finds what would
+//! stop without a zone, and `zone_risk_text` puts this into words. `imported_bindings` recognises a binding that exists
+//! already, and `conditional_delete` deletes a queue if it is empty or unused. `access_reports` describes users,
+//! virtual hosts and permissions, and `link_parameters` lists what defines shovels and federation. `request_cost` tells
+//! the driver which requests are much work, and `typed_request` which reply each request gets. `dry_run` makes changes
+//! in a copy of the metadata. `stream_pages` checks a request for the messages of a stream, `stream_changes` trims one
+//! or moves a stored offset, and `stream_monitor` finds the lags of streams and the disk space that they take.
+//! `super_streams` checks the requests that create and delete super streams. `canary` prepares the queue of this
+//! member's canary. `memory_usage` reports memory by owner, and frees it. `message_operations` pauses and inspects a
+//! queue. `passwords` checks what is stored of a password.
 
 mod access_reports;
 mod canary;

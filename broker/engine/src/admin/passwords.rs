@@ -1,4 +1,4 @@
-//! What the cluster can store of a user's password.
+//! Decides which password hashes and SCRAM verifiers the cluster can store for a user.
 
 use holdfast_access::MQTT_ONLY_TAG;
 use holdfast_queue::meta::{MetaMachine, NewUser, StoredPassword};

@@ -1,4 +1,4 @@
-//! Builds the admin API's reports on members, users and groups.
+//! Builds the admin API's reports on health, members, users and Raft groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 

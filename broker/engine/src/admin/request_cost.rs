@@ -1,5 +1,5 @@
-//! How much work a request is for the member, which can do nothing else in that time. The driver must not hand over many
-//! long requests in one round: the member would send no heartbeats until it has done them all.
+//! Classifies admin requests by how long they block the member's core thread. The driver must not hand over many long
+//! requests in one round: the member would send no heartbeats until it has done them all.
 
 use crate::admin::{AdminAction, ManagementAction, NameSelector};
 

@@ -1,5 +1,5 @@
-//! Gathers reports from all members for the management API. The answer names the members that did not report. A request
-//! waits at most [`REPORT_TIMEOUT`] for the reports.
+//! Queries all members for the management API, and merges their reports. The response names the members that did not
+//! report. A request waits at most [`REPORT_TIMEOUT`] for the reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 

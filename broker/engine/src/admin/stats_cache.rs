@@ -1,4 +1,4 @@
-//! The figures that members reported last. They stand in for those of a member that is slow to answer.
+//! Caches the stats that each member reported last. They stand in for those of a member that is slow to answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Trims a stream, and moves or deletes a stored offset. The stream's own group makes the change.
+//! Trims a stream, and moves or deletes a stored consumer offset. The stream's own Raft group makes the change.
 
 use holdfast_access::Operation;
 use holdfast_queue::queue::{QueueCommand, QueueReply, StreamStart};

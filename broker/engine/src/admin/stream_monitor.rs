@@ -1,4 +1,4 @@
-//! Watches what streams need people for: the room that they take on this member's disk, and the lag of named consumers.
+//! Monitors the disk usage of streams on this member, and the lag of their named consumers.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Checks a request for the messages of a stream.
+//! Validates and authorizes a management request to read a page of a stream's messages.
 
 use holdfast_access::Operation;
 use holdfast_queue::queue::StreamStart;

@@ -1,4 +1,4 @@
-//! What would stop if a zone failed, in words.
+//! Formats the warning that says which queues would lose quorum if a zone failed, and why.
 
 use std::collections::{BTreeMap, BTreeSet};
 

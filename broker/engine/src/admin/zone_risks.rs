@@ -1,4 +1,4 @@
-//! The queues that would have no majority if a zone failed, for the management API.
+//! Finds the queues that would lose quorum if a zone failed, for the management API.
 
 use std::collections::{BTreeMap, BTreeSet};
 

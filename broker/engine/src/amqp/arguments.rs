@@ -1,4 +1,4 @@
-//! Converts arguments and refusals between the protocol and the state machines.
+//! Converts argument tables and errors between their AMQP form and that of the state machines.
 
 use holdfast_amqp_codec::{FieldArray, FieldTable, FieldValue, ReplyCode};
 use holdfast_queue::arguments::{Arguments, Value};

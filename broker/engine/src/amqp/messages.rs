@@ -1,4 +1,4 @@
-//! What a message costs in memory, and the headers and properties that decide its routes.
+//! Reads the headers and properties that route an AMQP message, and defines a message's memory overhead.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Properties, ReplyCode, ShortStr};

@@ -1,4 +1,4 @@
-//! What gateways and leaders both know about AMQP messages, since both publish them.
+//! AMQP message handling that gateways and queue leaders share, since both publish messages.
 //!
 //! | file | holds |
 //! |---|---|

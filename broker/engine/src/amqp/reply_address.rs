@@ -1,4 +1,4 @@
-//! The address by which a direct reply finds its client.
+//! Encodes and parses direct reply-to addresses, which identify the channel that awaits a reply.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The alarms of a member. `cluster/alarms.rs` raises and ends them.
+//! The resource alarms of a member, such as those for memory and disk. `cluster/alarms.rs` raises and ends them.
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Alarms {

@@ -1,4 +1,4 @@
-//! The request for the cut of a backup, and its result.
+//! The admin API's types for a backup barrier, which takes a consistent cut through all Raft groups.
 
 use crate::peer_protocol::backup_barrier::RaftGroupCut;
 pub use holdfast_admin_types::BarrierRequest;

@@ -1,4 +1,4 @@
-//! The requests of the management API as types. The node maps them to RabbitMQ's paths and JSON.
+//! The request and reply types of the management API. The node maps them to RabbitMQ's paths and JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Messages of a stream, as people see them, and what people change in a stream.
+//! The management API's types for paging through a stream, trimming it and changing its stored offsets.
 
 use holdfast_queue::codec::Message;
 

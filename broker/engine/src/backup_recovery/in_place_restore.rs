@@ -1,5 +1,5 @@
-//! The steps of a restore into a running cluster. The program that reads the backup sends them. Each step is answered
-//! once it is durable on a majority.
+//! Executes the steps of a restore into a running cluster. The program that reads the backup sends them. Each step is
+//! answered once it is durable on a majority.
 //!
 //! A step can be repeated at any member if its answer was lost. The group accepts a message only at the next free
 //! position, and clients cannot use the queue before the restore is complete.

@@ -1,4 +1,4 @@
-//! The steps of a restore in place that concern a whole topic, or all streams of a virtual host.
+//! Executes the steps of an in-place restore that concern a whole topic, or all streams of a virtual host.
 
 use std::collections::BTreeMap;
 

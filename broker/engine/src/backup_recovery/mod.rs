@@ -1,5 +1,5 @@
-//! What keeps data when replication is not enough: backups, restores and forced recovery. What needs no running member
-//! is in `holdfast-recovery`.
+//! Backups, the archive, restores and forced recovery, on a running member. What needs no running member is in
+//! `holdfast-recovery`.
 //!
 //! | file | holds |
 //! |---|---|

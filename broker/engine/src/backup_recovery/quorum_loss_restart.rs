@@ -1,4 +1,4 @@
-//! Groups that have lost their majority for good continue in a new incarnation
+//! Restarts a Raft group that has permanently lost quorum, as a new incarnation
 //! (`holdfast_queue::meta::NextIncarnation`). This is each member's part:
 //!
 //! - The member that is named in the metadata turns its copy into the first replica of the new incarnation

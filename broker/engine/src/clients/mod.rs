@@ -1,5 +1,5 @@
-//! The clients of this member: their sessions, the commands that the sessions send to groups, and the answers for which
-//! they wait. Each type in [`Clients`] has a folder, and its methods get the other types that they touch.
+//! Serves the clients of this member: their sessions, the commands that these send to Raft groups, and the responses
+//! for which they wait. Each type in [`Clients`] has a folder, and its methods get the other types that they touch.
 //!
 //! | folder | holds | its methods may get |
 //! |---|---|---|

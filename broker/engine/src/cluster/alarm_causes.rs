@@ -1,4 +1,5 @@
-//! The virtual hosts that have caused a member's alarm. Only their publishers wait, while a reserve lasts for the others.
+//! Finds the virtual hosts that have caused a member's alarm. Only their publishers wait, while a reserve lasts for the
+//! others.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Which messages wait for a disk alarm: those that the full disk would have to store.
+//! Decides which messages a disk alarm blocks: only those that the full disk would have to store.
 
 use holdfast_queue::ids::{MemberId, QueueId, RaftGroupId};
 use holdfast_queue::meta::Placement;

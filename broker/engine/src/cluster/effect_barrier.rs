@@ -1,5 +1,6 @@
-//! The effect barrier. While it is closed, this member holds back the effects of the groups that it
-//! leads. A backup's barrier can then record a place in each group's log.
+//! The effect barrier, which pauses confirms and deliveries for a consistent backup. While it is closed, this member
+//! holds back the effects of the Raft groups that it leads. A backup's barrier can then record a position in each
+//! group's log.
 //!
 //! A point of the archive closes the effect barrier too, for a short *pause*. Pauses and backups know nothing of each
 //! other: the effect barrier is open while neither closes it.

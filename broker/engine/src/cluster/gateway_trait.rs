@@ -1,5 +1,5 @@
-//! A member has one sequence of commands for each queue's group, and `clients` keeps it. The other parts add their
-//! commands through this trait, and so need not know `clients`.
+//! The trait through which other parts of the engine send commands to queues. A member has one sequence of commands for
+//! each queue's Raft group, and `clients` keeps it. With this trait, the other parts need not know `clients`.
 
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::RaftGroupId;

@@ -1,5 +1,5 @@
-//! This member among the others: its identity, replicas and peers, and its copy of the metadata with the leases that
-//! prove it fresh.
+//! This member's view of the cluster: its identity, replicas and peers, and its copy of the metadata with the leases
+//! that prove it fresh.
 //!
 //! [`Cluster`] consists of types that each own their state. What a method needs besides its own type is in its
 //! arguments. Only a step that spans several types is a method of `Cluster`, in the file of the type that it concerns

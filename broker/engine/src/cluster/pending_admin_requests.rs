@@ -1,4 +1,4 @@
-//! The admin requests that wait for an answer. Any part may give the answer.
+//! Tracks the admin requests that wait for a response, with their deadlines. Any part of the engine may respond.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Whether this member serves clients. It does not once the cluster's archive is handed over or claimed by a successor,
-//! nor after a start while it is unknown whether that has happened meanwhile.
+//! Decides whether this member may serve clients. It does not once the cluster's archive is handed over or claimed by a
+//! successor, nor after a start while it is unknown whether that has happened meanwhile.
 
 use holdfast_queue::meta::{ArchiveRecord, MetaMachine};
 use holdfast_queue::time::{Duration, Instant};

@@ -1,5 +1,5 @@
-//! The members' reports on their volumes and replicas. Every member keeps all of them, since it may lead a group that
-//! moves, or be asked to remove a member. `placement` acts on them.
+//! Collects the members' reports on their disk usage and replica sizes. Every member keeps all of them, since it may
+//! lead a group that moves, or be asked to remove a member. `placement` acts on them.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -1,3 +1,5 @@
+//! The configuration of a member, including the part that can change while it runs.
+
 use holdfast_manifests::identity::MemberUuid;
 use holdfast_queue::MachineVersion;
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! How fast some of the member's counters grow. They are compared at each tick, so that counting stays a plain
-//! addition.
+//! Computes the rates of some of the member's counters. The counters are sampled at each tick, so that counting stays a
+//! plain addition.
 
 use holdfast_queue::queue::Meter;
 

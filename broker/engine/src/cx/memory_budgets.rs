@@ -1,4 +1,4 @@
-//! The limits for all connections of a member together, and for the number of queues.
+//! The memory budgets that all connections of a member share, and the limit on the number of queues.
 
 use holdfast_queue::meta::{MetaMachine, TopologyBudget};
 use holdfast_queue::queue::MAX_NAMES;

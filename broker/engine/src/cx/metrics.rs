@@ -1,3 +1,5 @@
+//! The counters and gauges that a member exports as metrics.
+
 use holdfast_admin_types::SlowCause;
 use holdfast_replica::LogTotals;
 

@@ -1,4 +1,4 @@
-//! The messages that this member's clients have got from each stream. A stream's leader does not see its deliveries.
+//! Counts the messages that this member has delivered from each stream. A stream's leader does not see its deliveries.
 
 use holdfast_queue::queue::Meter;
 

@@ -1,4 +1,4 @@
-//! The work of an archive that the driver does on other threads, and its results.
+//! The archive's I/O jobs, which the driver runs on other threads, and their results.
 
 use holdfast_archive::{Archive, Error, Salt};
 use holdfast_journal::EntryReader;

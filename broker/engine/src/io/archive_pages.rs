@@ -1,4 +1,4 @@
-//! What the coordinator of an archive asks of the store.
+//! The object storage jobs of the archive's coordinator, which load, commit and prune pages.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Reads entries and states from the journal, packs them into parts, and stores these.
+//! Reads entries and states from the journal, packs them into the archive's parts, and uploads these.
 //!
 //! A shipment takes many jobs, each of a few MiB. Its [`ShipmentBuilder`] goes back and forth with them, so the driver keeps
 //! nothing between two jobs.

@@ -1,4 +1,4 @@
-//! Orders to the driver about the files that are held for a backup, and its reports.
+//! The commands that make the driver pin (*hold*) and release journal files for a backup, and their results.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Who may log in with a certificate instead of a password (SASL EXTERNAL).
+//! Decides which users may log in with a client certificate instead of a password (SASL EXTERNAL).
 
 use holdfast_access::belongs_to_provider;
 use holdfast_queue::meta::{MetaMachine, UserInfo};

@@ -1,5 +1,5 @@
-//! The order in which threads run the jobs that Kafka clients wait for. Virtual hosts take turns, and so do the users of
-//! each. A turn is one step of one job.
+//! Schedules the jobs that Kafka clients wait for fairly over threads. Virtual hosts are served in round robin, and so
+//! are the users of each, with one step of one job at a time.
 
 use std::collections::VecDeque;
 

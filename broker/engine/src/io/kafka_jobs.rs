@@ -1,4 +1,4 @@
-//! Work for Kafka clients that takes too long for the core thread.
+//! Kafka jobs that take too long for the core thread, and so run on other threads.
 
 use std::sync::{Arc, Weak};
 

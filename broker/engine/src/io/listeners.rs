@@ -1,4 +1,4 @@
-//! Clients of the listeners for other protocols than AMQP 0-9-1.
+//! The settings of the Kafka, MQTT and STOMP listeners, and the description of a client that connects to one.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Payloads that the driver reads from the journal, so that the member need not wait for the disk.
+//! Requests for the driver to read payloads from the journal, so that the member need not wait for the disk.
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location, ReadError};

@@ -1,4 +1,4 @@
-//! The protocols that are dialects of the AMQP session.
+//! Names the protocols that run as adapters on top of the AMQP session.
 
 pub(crate) use holdfast_session::adapter::ListenerSettings;
 

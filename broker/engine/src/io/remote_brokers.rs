@@ -1,4 +1,5 @@
-//! Connections to other brokers, for shovels and federation. The driver resolves names, applies the guard, and does TLS.
+//! The commands and events of connections to other brokers, for shovels and federation. The driver resolves names,
+//! applies the guard, and does TLS.
 //!
 //! The driver answers each [`RemoteCommand::Dial`] in bounded time, with [`RemoteEvent::Connected`] or
 //! [`RemoteEvent::Closed`]. The member ignores news of a connection that it has closed.

@@ -1,4 +1,4 @@
-//! What only the driver knows about the speed and the disk of a member's machine.
+//! The CPU and disk usage that the driver measures and reports to the member.
 
 /// What the process has used since the last report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

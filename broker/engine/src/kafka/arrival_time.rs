@@ -1,5 +1,5 @@
-//! When requests have reached this member. They wait in their socket while the process stands still, or the connection
-//! is not read. The coordinator needs their true age, since their clients may have gone on elsewhere.
+//! Estimates when Kafka requests have reached this member. They wait in their socket while the process stands still, or
+//! the connection is not read. The coordinator needs their true age, since their clients may have gone on elsewhere.
 
 use holdfast_queue::time::{Duration, Instant};
 

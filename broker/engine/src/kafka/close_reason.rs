@@ -1,4 +1,5 @@
-//! Why this member closes a Kafka connection. The protocol cannot tell the client, so the text is for the log.
+//! The reasons for which this member closes a Kafka connection. The protocol cannot tell the client, so the text is for
+//! the log.
 
 use holdfast_kafka::Code;
 use holdfast_queue::time::Duration;

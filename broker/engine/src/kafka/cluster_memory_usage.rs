@@ -1,5 +1,5 @@
-//! What the producers and groups of each user take. A gateway may have no replica of a partition, and any member may
-//! come to run all coordinators, so members tell each other.
+//! Tracks the memory of each user's producers and consumer groups across the cluster. A gateway may have no replica of
+//! a partition, and any member may come to run all coordinators, so members tell each other.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Closes connections where nothing can be refused in advance: for what their requests hold, and for responses that
-//! their clients do not read.
+//! Closes Kafka connections whose buffered requests or unread responses take too much memory, since neither can be
+//! refused in advance.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! The lag of consumer groups. A coordinator tells each partition's leader the offsets in it, without replicating that.
-//! The leader lists them beside the stream's named consumers.
+//! Tracks the lag of Kafka consumer groups. A coordinator tells each partition's leader the offsets in it, without
+//! replicating that. The leader lists them beside the stream's named consumers.
 
 use std::collections::BTreeMap;
 

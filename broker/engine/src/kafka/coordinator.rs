@@ -1,5 +1,6 @@
-//! Runs a coordinator for one term. It first claims the stored records, which fences the commands of its predecessors,
-//! and then loads them. A response waits for all changes before it.
+//! Runs the coordinator of Kafka consumer groups and transactions for one Raft term. It first claims the stored
+//! records, which fences the commands of its predecessors, and then loads them. A response waits for all changes before
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A request for the coordinator, which is the leader of the virtual host's queue of groups.
+//! Forwards a request to the coordinator, which is the leader of the virtual host's internal queue of consumer groups.
 
 use std::task::Poll;
 

@@ -1,5 +1,5 @@
-//! The requests that wait for a coordinator. A small request can have a response of many megabytes, which must fit into
-//! the peer connection and the gateway. So such requests wait while their user has got too much lately.
+//! Queues the requests that wait for a coordinator. A small request can have a response of many megabytes, which must
+//! fit into the peer connection and the gateway. So such requests wait while their user has got too much lately.
 
 use std::collections::{BTreeMap, VecDeque};
 

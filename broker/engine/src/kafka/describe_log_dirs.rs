@@ -1,4 +1,5 @@
-//! DescribeLogDirs: one directory with all partitions that the client sees, each with the size of one replica.
+//! Handles DescribeLogDirs: reports one directory with all partitions that the client sees, each with the size of one
+//! replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll;

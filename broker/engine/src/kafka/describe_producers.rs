@@ -1,4 +1,4 @@
-//! DescribeProducers, which asks the leader of each partition.
+//! Handles DescribeProducers by querying the leader of each partition.
 
 use std::task::Poll;
 

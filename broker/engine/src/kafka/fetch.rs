@@ -1,5 +1,5 @@
-//! Fetch. A connection keeps its place in each partition, so only a seek asks the leader whether the offset is in range.
-//! A gap asks too: retention leaves one that is out of range, and a recovery one that is skipped.
+//! Handles Fetch requests. A connection keeps its place in each partition, so only a seek asks the leader whether the
+//! offset is in range. A gap asks too: retention leaves one that is out of range, and a recovery one that is skipped.
 
 use std::collections::BTreeMap;
 use std::task::Poll;

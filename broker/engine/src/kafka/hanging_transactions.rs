@@ -1,5 +1,6 @@
-//! The leaders of partitions tell coordinators which transactions stay open. A coordinator aborts those that it does not
-//! know, because its state was lost or set back. They would stop all readers of committed records for good.
+//! Detects hanging transactions. The leaders of partitions tell coordinators which transactions stay open. A
+//! coordinator aborts those that it does not know, because its state was lost or set back. They would stop all readers
+//! of committed records for good.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! The commands that are under way. One is done when it has its reply and enough disks have it.
+//! Tracks the commands that are in flight to Raft groups for Kafka clients and coordinators. One is done when it has
+//! its reply and enough disks have it.
 
 use std::collections::BTreeMap;
 

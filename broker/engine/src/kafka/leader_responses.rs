@@ -1,5 +1,5 @@
-//! A leader's answers to gateways. They leave as effects do: under a proven lease, and not while the effect barrier is
-//! closed.
+//! Responds to the queries of gateways, as a partition's leader or as a coordinator. The responses leave as effects do:
+//! under a proven lease, and not while the effect barrier is closed.
 
 use std::collections::BTreeMap;
 

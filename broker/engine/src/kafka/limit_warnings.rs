@@ -1,4 +1,4 @@
-//! Logs who has reached a limit, and what helps.
+//! Logs a warning, with its remedy, when a Kafka user reaches a limit.
 
 use std::mem::{Discriminant, discriminant};
 

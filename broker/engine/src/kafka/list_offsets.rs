@@ -1,5 +1,5 @@
-//! ListOffsets. The timestamps of records are in no order, so the leader names only the first chunk that reaches a time,
-//! and the gateway reads on to the record.
+//! Handles ListOffsets requests. The timestamps of records are in no order, so the leader names only the first chunk
+//! that reaches a time, and the gateway reads on to the record.
 
 use std::task::Poll;
 

@@ -1,4 +1,4 @@
-//! Counts what Kafka's users hold, shows it to administrators, and frees it for them.
+//! Counts the memory that each user's Kafka clients hold, and lets administrators see and free it.
 
 use holdfast_kafka::groups::BudgetKind;
 use holdfast_queue::memory_accounts::MemoryAccounts;

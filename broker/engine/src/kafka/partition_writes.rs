@@ -1,4 +1,5 @@
-//! Produce and DeleteRecords: one command for each partition. Every `acks` waits for a synced majority.
+//! Handles Produce and DeleteRecords requests, with one command for each partition. Every `acks` waits for a synced
+//! majority.
 
 use std::collections::BTreeMap;
 

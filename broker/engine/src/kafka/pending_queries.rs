@@ -1,5 +1,5 @@
-//! What this gateway has asked the leaders of partitions and the coordinators. A question about a partition is repeated
-//! until it is answered. A request for a coordinator is sent once, and its sender retries.
+//! Tracks this gateway's queries to partition leaders and coordinators. A query about a partition is repeated until it
+//! has a response. A request for a coordinator is sent once, and its sender retries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll;

@@ -1,5 +1,6 @@
-//! Runs the permission checks of a Kafka request without its effects, to find what the HTTP back end must decide. It
-//! names no permission itself, and a new request does not compile until [`may_start`] lists it.
+//! Runs the permission checks of a Kafka request without executing it, to find what the HTTP authorization back end
+//! must be asked. A check that is missing here is denied to the users of that back end, which their row in the table of
+//! guards shows.
 
 use holdfast_access::Gate;
 use holdfast_kafka::api::{Header, Request};

@@ -1,5 +1,5 @@
-//! A Produce request waits for its quotas before anything is stored, and its connection is not read meanwhile. So a
-//! client that ignores the throttle time gains nothing.
+//! Throttles Produce requests: each waits for its quotas before anything is stored, and its connection is not read
+//! meanwhile. So a client that ignores the throttle time gains nothing.
 
 use holdfast_kafka::records::CheckedProduce;
 use holdfast_queue::codec::Message;

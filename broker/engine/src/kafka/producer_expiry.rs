@@ -1,4 +1,4 @@
-//! Forgets idle producers: after a day, or after 15 minutes if their user must give way.
+//! Expires the state of idle producers: after a day, or after 15 minutes if their user must free memory.
 //!
 //! The retry of a forgotten producer would be stored twice. So the 15 minutes are not read from the wall clock, which
 //! jumps, and which also runs while nobody can retry. Each replica counts the time in which it has seen its partition

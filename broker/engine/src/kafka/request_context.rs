@@ -1,4 +1,4 @@
-//! What a request may use.
+//! The context of a Kafka request handler: the connection, its user, and the state that all connections share.
 
 use std::sync::Arc;
 

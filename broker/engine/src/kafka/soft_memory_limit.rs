@@ -1,4 +1,5 @@
-//! A ledger for what can overshoot its limit: a response is measured after it is made, and other members report late.
+//! Accounts for memory that can overshoot its limit: a response is measured after it is made, and other members report
+//! late.
 
 use holdfast_queue::memory_accounts::{MemoryAccounts, Owner, Shares};
 

@@ -1,4 +1,4 @@
-//! The requests that read or change the metadata.
+//! Handles the Kafka requests that read or change topic metadata.
 
 use holdfast_kafka::Code;
 use holdfast_kafka::api::{Header, Request, Response};

@@ -1,5 +1,5 @@
-//! Writes a coordinator's markers to their partitions. Neither an alarm nor a quota stops them, since readers and
-//! compaction wait for them.
+//! Writes a coordinator's transaction markers (commit or abort) to their partitions. Neither an alarm nor a quota stops
+//! them, since readers and compaction wait for them.
 
 use std::collections::{BTreeMap, VecDeque};
 

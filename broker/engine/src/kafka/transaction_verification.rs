@@ -1,5 +1,5 @@
-//! A transactional Produce request, while the coordinator verifies it (KIP-890). A connection's requests are verified at
-//! the same time. That costs no write, unless one adds a partition to its transaction.
+//! Verifies a transactional Produce request with its coordinator (KIP-890). A connection's requests are verified at the
+//! same time. That costs no write, unless one adds a partition to its transaction.
 
 use std::task::Poll;
 

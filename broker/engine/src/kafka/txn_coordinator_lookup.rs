@@ -1,4 +1,4 @@
-//! Introduces a connection to the open transaction whose coordinator it looks up.
+//! Registers a connection with an open transaction when it looks up that transaction's coordinator (FindCoordinator).
 //!
 //! The coordinator doubts the first EndTxn of a connection that is new to a transaction, and KafkaJS sends no second one.
 //! But it looks the coordinator up first. That response waits until the transaction knows the connection, so an EndTxn

@@ -1,4 +1,4 @@
-//! Wakes a producer that has announced offsets for its transaction, and does not send them.
+//! Wakes a stalled transactional producer: one that has announced offsets for its transaction, but does not send them.
 //!
 //! Clients see one broker, so librdkafka bootstraps again whenever its member fails. Version 2.16 then keeps the closed
 //! handle as its group's coordinator, and looks for another only when some connection opens or closes, at least a second

@@ -1,5 +1,6 @@
-//! What the connections of each user hold, and whose turn it is. A request that may be much work, or have a large
-//! response, waits while its user has too many unread responses or has caused too much work lately.
+//! Budgets the memory and work of each user's Kafka connections, and schedules those that wait. A request that may be
+//! much work, or have a large response, waits while its user has too many unread responses or has caused too much work
+//! lately.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,5 +1,5 @@
-//! Paces work whose size is known only afterwards. Each tick pays off `PER_TICK` for all users together, in equal
-//! shares, and a user who owes more than that waits.
+//! Throttles each user's work whose cost is known only afterwards, by counting it as debt. Each tick pays off
+//! `PER_TICK` for all users together, in equal shares, and a user who owes more than that waits.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Notices publishes that are scattered over many quiet queues. Each would cost all replicas a write of its own, so
-//! they wait for each other, as long as that saves writes.
+//! Detects publishes that are scattered over many quiet queues, in order to batch their writes. Each would cost all
+//! replicas a write of its own, so they wait for each other, as long as that saves writes.
 
 use holdfast_queue::time::{Duration, Instant};
 

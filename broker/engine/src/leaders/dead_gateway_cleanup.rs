@@ -1,4 +1,5 @@
-//! Tells the groups led here that a boot has ended. Thousands of idle groups may know it, and they take turns.
+//! Notifies the Raft groups led here that a gateway's boot (one run of its process) has ended. Thousands of idle groups
+//! may know that boot, so only some are woken at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Leaves the messages out of deliveries if their gateway has them in its own replica.
+//! Sends a reference instead of the message in a delivery, if the gateway has the message in its own replica.
 
 use std::collections::BTreeMap;
 

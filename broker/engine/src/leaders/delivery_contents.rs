@@ -1,5 +1,5 @@
-//! Adds messages to the effects that a group's leader sends to gateways. The messages come from the log, or from the
-//! memory of transient queues.
+//! Attaches the message contents to the deliveries and other effects that a queue's leader sends to gateways. The
+//! messages come from the log, or from the memory of transient queues.
 
 use holdfast_queue::codec::{Message, message_at};
 use holdfast_queue::ids::{MessageRef, RaftGroupId};

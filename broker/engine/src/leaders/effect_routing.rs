@@ -1,4 +1,4 @@
-//! Sends the effects of applied entries from a group's leader to the gateways.
+//! Sends the effects of applied entries, such as confirms and deliveries, from a Raft group's leader to the gateways.
 
 use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::queue::{Delivery, QueueEffect};

@@ -1,5 +1,5 @@
-//! The batches for a group's next entry. They are encoded only when the entry is proposed. Its size is known then, so
-//! each message is copied once.
+//! Collects the command batches for a Raft group's next log entry. They are encoded only when the entry is proposed.
+//! Its size is known then, so each message is copied once.
 
 use bytes::Bytes;
 use holdfast_queue::codec::{Batch, CheckedBatch, DecodeError, EntryBuilder};

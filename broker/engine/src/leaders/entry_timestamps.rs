@@ -1,4 +1,4 @@
-//! The time with which a leader stamps the entries of a group (docs/decisions.md, "Group time").
+//! Chooses the timestamps of the entries that a leader proposes (docs/decisions.md, "Group time").
 
 use std::collections::BTreeMap;
 

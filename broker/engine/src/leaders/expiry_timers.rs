@@ -1,5 +1,5 @@
-//! Lets messages and queues expire in idle groups. A group's machine takes the time from its entries, so the leader
-//! proposes an entry when the next deadline has come.
+//! Triggers the expiry of messages and queues in idle Raft groups. A group's machine takes the time from its entries,
+//! so the leader proposes an entry when the next deadline has come.
 
 use std::collections::BTreeMap;
 

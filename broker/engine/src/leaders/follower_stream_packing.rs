@@ -1,5 +1,6 @@
-//! While a leader builds a pack, its followers build the same from their own logs. The pack's entry then travels without
-//! its messages ([`crate::cluster::network::short_frames`]). A follower that is late, or whose pack differs, gets all of it.
+//! Lets a stream's followers build the same pack as their leader from their own logs, to save replication traffic. The
+//! pack's entry then travels without its messages ([`crate::cluster::network::frame_compression`]). A follower that is
+//! late, or whose pack differs, gets all of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Tells gateways which groups this member leads, and repeats confirms, replies and deliveries that they have missed.
+//! Announces to gateways which Raft groups this member leads, and resends the confirms, replies and deliveries that
+//! they have missed.
 
 use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
 use holdfast_queue::queue::{Delivery, Outstanding};

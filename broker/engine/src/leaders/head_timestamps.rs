@@ -1,4 +1,4 @@
-//! The property `timestamp` of the first message of each queue, for reports. Queues do not keep properties, so the
+//! Looks up the `timestamp` property of each queue's first message, for reports. Queues do not keep properties, so the
 //! message is read from the log, and its timestamp is remembered.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Shows people and browsing clients the messages that wait in a queue. The messages stay in the queue.
+//! Reads the ready messages of a queue for the management API and for browsing clients. The messages stay in the queue.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! `min-in-sync-replicas`: confirms that wait for more durable copies than a majority.
+//! Enforces `min-in-sync-replicas` at the leader: tracks the confirms that need more durable replicas than a majority.
 //!
 //! A confirm tells how many voters have the confirmed commands on disk. If they are too few, the leader repeats the
 //! confirm when further disks have the commands ([`Leaders::release_copied`]).

@@ -1,4 +1,4 @@
-//! What the leaders of queues do: they turn commands into entries, send the effects to the gateways, and publish dead
+//! The work of queue leaders: they turn commands into Raft entries, send the effects to the gateways, and publish dead
 //! letters. This member also leads its own transient queues, which do without Raft.
 //!
 //! | file | holds |

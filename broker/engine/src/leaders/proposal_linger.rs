@@ -1,4 +1,4 @@
-//! Entries that wait for more commands, where that gains more time than it costs.
+//! Delays a Raft proposal to batch more commands into it, where that gains more time than it costs.
 //!
 //! Each entry costs all replicas a write and a round, however small it is. See docs/decisions.md, "Entries that wait".
 

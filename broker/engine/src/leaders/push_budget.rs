@@ -1,3 +1,5 @@
+//! Limits the message bytes that this member's queue leaders push to each other member in one round.
+
 use holdfast_queue::ids::MemberId;
 
 /// The most bytes of messages that one round sends to another member. Of further deliveries, that member gets only the

@@ -1,4 +1,4 @@
-//! Keeps the queues and the machine versions of the groups led here in line with the metadata.
+//! Reconciles the queues and the machine versions of the Raft groups led here with the metadata.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Proposes the commands that gateways send to groups led here, and returns the effects to the gateways.
+//! Proposes the commands that gateways send to the Raft groups led here, and returns the effects to the gateways.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,4 +1,4 @@
-//! An hour of figures of the queues led here, for charts. They are kept in memory only.
+//! Records an hour of stats of the queues led here, for charts. They are kept in memory only.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,5 +1,5 @@
-//! Tells the gateways of readers where a stream ends, and where a new reader begins. Readers see nothing beyond that
-//! end, so it leaves like an effect: only under a proven lease, and not while the effect barrier is closed.
+//! Sends gateways a stream's end offset (its high watermark), and the start offsets of new readers. Readers see nothing
+//! beyond that end, so it leaves like an effect: only under a proven lease, and not while the effect barrier is closed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,4 +1,5 @@
-//! The streams led here: they get their rules from the metadata, and their chunks of small payloads are packed.
+//! Packs the many small entries of each stream chunk into one, and gives the streams led here their rules from the
+//! metadata.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,5 +1,5 @@
-//! Exchanges that are not durable exist as long as the cluster runs, as in RabbitMQ. They survive if members restart
-//! one after the other. If all members were down at the same time, they are deleted with their bindings.
+//! Deletes the exchanges that are not durable, with their bindings, after all members were down at the same time. As in
+//! RabbitMQ, they exist as long as the cluster runs, and so survive a rolling restart.
 //!
 //! A new leader of the metadata finds out whether this has happened. Every boot is registered before it serves any
 //! client. If the leader still hears one of the registered boots, or if its own present boot is one of them, the

@@ -1,4 +1,4 @@
-//! Sizes the window of work that comes by the thousand and takes turns (docs/decisions.md, "Overload").
+//! Adapts the concurrency limit (window) of bulk background work to this member's load (docs/decisions.md, "Overload").
 
 use holdfast_queue::time::Duration;
 

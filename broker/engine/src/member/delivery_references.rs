@@ -1,4 +1,5 @@
-//! Passes what concerns deliveries from the local replica to the leader's side or to the gateway's.
+//! Dispatches the peer messages for deliveries by reference, which a gateway reads from its own replica, to the
+//! leader's side or the gateway's.
 
 use holdfast_queue::ids::MemberId;
 

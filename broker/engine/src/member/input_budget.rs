@@ -1,4 +1,4 @@
-//! How much of what clients have sent a driver passes to the member in one round.
+//! Limits how much client input the driver passes to the member in one round.
 
 use crate::io::Input;
 

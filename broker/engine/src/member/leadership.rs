@@ -1,4 +1,4 @@
-//! What the parts do together for a group that this member begins to lead, leads, or no longer leads.
+//! Coordinates the engine's parts when this member gains, holds or loses the leadership of a Raft group.
 
 use bytes::Bytes;
 use holdfast_queue::AnyEffect;

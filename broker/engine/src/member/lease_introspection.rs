@@ -1,4 +1,4 @@
-//! What the simulator needs to check leases: the messages on links that prove or use one, and the leases that a member
+//! Exposes leases to the simulator's checks: the peer messages that prove or use one, and the leases that a member
 //! believes it has. The member itself uses nothing of this.
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Passes what concerns clients of other protocols to the parts that speak them.
+//! Dispatches the connections of the Kafka, MQTT and STOMP listeners to the parts that serve them.
 
 use crate::clients::connections::caller_kind::Caller;
 use crate::clients::connections::endpoint::Endpoint;

@@ -1,4 +1,4 @@
-//! How much this member has sent to each of the others.
+//! Reports the bytes that this member has sent to each peer.
 
 use holdfast_queue::meta::MemberLifecycle;
 

@@ -1,4 +1,4 @@
-//! Keeps this member's replicas as the metadata want them. A group's new incarnation comes before all else.
+//! Reconciles this member's replicas with the metadata. A group's new incarnation comes before all else.
 
 use holdfast_queue::ids::RaftGroupId;
 

@@ -1,4 +1,4 @@
-//! Passes the answers of groups, and the news about their leaders, to the parts that wait for them.
+//! Dispatches the responses of Raft groups, and changes of their leaders, to the parts that wait for them.
 
 use holdfast_queue::ids::{MemberId, RaftGroupId};
 use holdfast_queue::meta::MetaReply;

@@ -1,4 +1,4 @@
-//! What the parts do when the cluster stops serving clients, or serves them again ([`crate::cluster::serving_transitions`]).
+//! Updates the engine's parts when the cluster stops or resumes serving clients ([`crate::cluster::serving_state`]).
 
 use crate::cluster::serving_state;
 use crate::member::Member;

@@ -1,4 +1,4 @@
-//! What the parts do together for shovels and federation links.
+//! Drives this member's shovels and federation links, with the other parts that they need.
 
 use crate::member::Member;
 use crate::stats::OwnLink;

@@ -1,4 +1,4 @@
-//! Passes what concerns the readers of streams to the leader's side or to the gateway's.
+//! Dispatches the peer messages and disk reads for stream readers to the leader's side or the gateway's.
 
 use holdfast_queue::ids::MemberId;
 

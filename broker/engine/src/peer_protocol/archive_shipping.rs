@@ -1,5 +1,5 @@
-//! The orders of an archive's coordinator to the members, their reports, and the news of what is archived. They need
-//! [`holdfast_queue::MachineVersion::ARCHIVE`].
+//! The peer messages for log shipping to the archive: the coordinator's orders, the members' reports, and updates of
+//! what is archived. They need [`holdfast_queue::MachineVersion::ARCHIVE`].
 
 use holdfast_archive::{Error, MissingRange, Shipment, StoreError};
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};

@@ -1,4 +1,4 @@
-//! What the coordinator of an archive tells all members, and their answers. They need
+//! The status broadcasts of the archive's coordinator, and the members' acknowledgements. They need
 //! [`holdfast_queue::MachineVersion::ARCHIVE`].
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! The messages between members about a barrier.
+//! The peer messages of a backup barrier, which takes a consistent cut through all Raft groups.
 
 use bytes::Bytes;
 pub use holdfast_manifests::manifest::RaftGroupCut;

@@ -1,4 +1,4 @@
-//! What the leaders of queues tell each other, and gateways, about dead letters.
+//! The peer messages about dead letters, between queue leaders and to gateways.
 
 use bytes::Bytes;
 use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};

@@ -1,4 +1,4 @@
-//! What members tell each other once a second, so that each can compare its speed with that of its peers.
+//! The health samples that members exchange once a second, so that each can compare its speed with that of its peers.
 
 use holdfast_queue::{codec_enum, codec_struct};
 

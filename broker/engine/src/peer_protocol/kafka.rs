@@ -1,4 +1,5 @@
-//! What members tell each other for Kafka clients. All messages need [`holdfast_queue::MachineVersion::KAFKA`].
+//! The peer messages that members exchange to serve Kafka clients. All messages need
+//! [`holdfast_queue::MachineVersion::KAFKA`].
 
 use std::collections::BTreeMap;
 

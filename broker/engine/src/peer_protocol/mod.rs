@@ -1,4 +1,4 @@
-//! What members tell each other: the contents of the messages in `cluster/network/peer_message.rs` that a part writes
+//! The protocol between members: the contents of the messages in `cluster/network/peer_message.rs` that a part writes
 //! and reads, and the ids and numbers that all members must understand alike.
 //!
 //! | file | holds |

@@ -1,4 +1,4 @@
-//! Messages about bytes that a follower has in its own replica, and that its leader therefore does not send again. Each
+//! The peer messages that refer to bytes in a follower's own replica, so that its leader need not send them again. Each
 //! may be lost or arrive twice.
 
 use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};

@@ -1,4 +1,5 @@
-//! The messages that a queue's leader sends with [`holdfast_queue::queue::QueueReply::Page`].
+//! The page of messages that a queue's leader sends for a browsing client, with
+//! [`holdfast_queue::queue::QueueReply::Page`].
 
 use holdfast_queue::codec::{Codec, DecodeError, Message};
 use holdfast_queue::codec_struct;

@@ -1,4 +1,4 @@
-//! What members tell each other about quotas. Nothing is sent while none is set. Each message has present figures and
+//! The peer messages that share quota usage. Nothing is sent while no quota is set. Each message has present values and
 //! no differences, so the next one makes up for one that is lost.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! The ids of groups, and their incarnations.
+//! Derives the ids and incarnations of Raft groups.
 
 use holdfast_journal::RaftGroupKey;
 pub(crate) use holdfast_manifests::inventory::GroupIncarnation;

@@ -1,4 +1,4 @@
-//! The messages between members about the points of an archive. All need [`holdfast_queue::MachineVersion::ARCHIVE`].
+//! The peer messages that create the archive's recovery points. All need [`holdfast_queue::MachineVersion::ARCHIVE`].
 
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_queue::ids::{MemberId, RaftGroupId};

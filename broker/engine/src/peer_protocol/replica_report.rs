@@ -1,4 +1,4 @@
-//! A member's report on its copy of a group that has no majority.
+//! A member's report on its replica of a Raft group that has lost quorum, for a forced recovery.
 
 use std::collections::{BTreeMap, BTreeSet};
 

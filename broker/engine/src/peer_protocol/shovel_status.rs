@@ -1,4 +1,4 @@
-//! The encoding of what a member reports of its shovels and federation links.
+//! Encodes a member's status reports on its shovels and federation links.
 
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_shovel::link_config::{LinkKind, LinkName};

@@ -1,4 +1,4 @@
-//! The questions that members ask each other for the management API, the reports that answer them, and their encoding.
+//! The queries that members send each other for the management API, the reports that they return, and their encoding.
 
 use std::collections::{BTreeMap, BTreeSet};
 

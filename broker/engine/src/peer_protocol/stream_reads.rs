@@ -1,4 +1,4 @@
-//! What the gateways of a stream's readers ask its leader and its replicas. All messages need
+//! The peer messages with which gateways read a stream from its leader and its replicas. All messages need
 //! [`holdfast_queue::MachineVersion::STREAMS`]. Each may be lost or arrive twice.
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! What members tell each other once a second about their volumes and the sizes of their replicas.
+//! The report on disk usage and replica sizes that members exchange once a second.
 
 use std::collections::BTreeMap;
 

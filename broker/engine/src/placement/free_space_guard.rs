@@ -1,4 +1,4 @@
-//! A group's leader begins no copy to a volume where it does not fit
+//! Stops a Raft group's leader from copying a replica to a volume without enough free space
 //! ([`holdfast_queue::meta::MetaMachine::plan_copies`]).
 
 use std::collections::BTreeMap;

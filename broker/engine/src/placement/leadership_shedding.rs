@@ -1,4 +1,5 @@
-//! A slow member hands its leaderships over. It does not need the coordinator for that, which may be slow itself.
+//! Transfers this member's leaderships to others while it is slow. It does not need the coordinator for that, which may
+//! be slow itself.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,5 +1,5 @@
-//! Replicas that wait to be synchronised (`ha-sync-mode: manual`). Their members tell the metadata when they have all
-//! messages. The admin API's actions `sync` and `cancel_sync` are here too.
+//! Handles replicas that wait to be synchronised manually (`ha-sync-mode: manual`). Their members tell the metadata
+//! when they have all messages. The admin API's actions `sync` and `cancel_sync` are here too.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

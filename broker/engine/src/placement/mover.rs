@@ -1,4 +1,4 @@
-//! Moves a group from its present replicas to its target replicas, one membership change at a time.
+//! Moves a Raft group from its present replicas to its target replicas, one membership change at a time.
 //!
 //! The group's leader does this, because only it knows how far each replica has caught up. The leader of group 0
 //! decides when (see [`crate::placement::rebalance`]). The next step follows from the group's membership and its target

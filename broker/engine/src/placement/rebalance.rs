@@ -1,4 +1,5 @@
-//! The leader of group 0 is the coordinator: it decides here which groups may move, and which member leads each group.
+//! The rebalancing coordinator, on the metadata leader: decides which Raft groups may move their replicas, and which
+//! member leads each.
 //!
 //! Only the coordinator sees all groups. It limits the moves in the whole cluster, because copies slow clients down.
 //! Groups that lack voters have a higher limit of their own, because redundancy is urgent.

@@ -1,5 +1,5 @@
-//! Creates the replicas that this member should have according to the metadata, destroys those that have left their
-//! groups, and requests successors for damaged ones.
+//! Creates the replicas that the metadata assign to this member, destroys those that have left their Raft groups, and
+//! requests replacements for damaged ones.
 //!
 //! A replica is named by its member and a generation, which rises with each new replica of the group on that member. A
 //! replica that is neither in the group nor in its target never returns, and is destroyed. If the member gets the group

@@ -1,6 +1,6 @@
-//! The queues of shovels from an exchange of this cluster. They outlive runs, so a run cannot clean up after itself: the
-//! member with the shovel's seat removes bindings that are no longer wanted, and the leader of the metadata deletes the
-//! queues of deleted shovels.
+//! Manages the queues that buffer messages for shovels whose source is an exchange of this cluster. They outlive runs,
+//! so a run cannot clean up after itself: the member that owns the shovel removes bindings that are no longer wanted,
+//! and the metadata leader deletes the queues of deleted shovels.
 
 use std::collections::BTreeMap;
 

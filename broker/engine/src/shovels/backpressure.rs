@@ -1,5 +1,6 @@
-//! The budget for the messages that all links of a member hold. While it is used up, the links that hold more than an equal
-//! share of it are *crowded*, and read nothing from their sources. The others go on, whatever blocks those.
+//! Limits the bytes of messages that all shovels and federation links of a member hold. While this budget is used up,
+//! the links that hold more than an equal share of it are *over budget*, and read nothing from their sources. The
+//! others go on, whatever blocks those.
 
 use std::collections::BTreeSet;
 

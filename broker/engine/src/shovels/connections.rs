@@ -1,5 +1,5 @@
-//! The two connections of a run. A local end is an inner session, for which this file does what a driver does for a
-//! client's socket. A remote end is a connection that the driver makes.
+//! The source and destination connections of a running shovel or federation link. A local end is an inner session, for
+//! which this file does what a driver does for a client's socket. A remote end is a connection that the driver makes.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! The links that the metadata ask for, on whichever member they run.
+//! Reads the definitions of all shovels and federation links from the metadata, on whichever member they run.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The federation links that policies and upstreams ask for, and what each is told of its local exchange or queue.
+//! Derives the federation links from policies and upstreams, and gives each the state of its local exchange or queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

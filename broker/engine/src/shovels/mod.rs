@@ -1,4 +1,4 @@
-//! Shovels and federation links: which of them this member runs, and their runners with their connections.
+//! Runs this member's shovels and federation links, with their connections.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Which member runs a link. All members must come to the same result, so it depends only on the metadata.
+//! Decides which member owns, and so runs, each shovel or federation link. All members must come to the same result, so
+//! it depends only on the metadata.
 
 use holdfast_queue::ids::{QueueId, RaftGroupId};
 use holdfast_queue::meta::MetaMachine;

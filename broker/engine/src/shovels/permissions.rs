@@ -1,5 +1,5 @@
-//! What a link may do. It has the present rights of its author, and begins anew when they change: a consumer that has
-//! begun would otherwise outlive the permission to read.
+//! The permissions of a shovel or federation link. It has the present permissions of its author, and restarts when they
+//! change: a consumer that has begun would otherwise outlive the permission to read.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! What links write to the log. Each line names its link. Neither a link that fails again and again, nor a thousand links
-//! that fail together, fill the log: the status of a link always has its last trouble.
+//! Rate-limited logging for shovels and federation links. Each line names its link. Neither a link that fails again and
+//! again, nor a thousand links that fail together, fill the log: the status of a link always has its last error.
 
 use std::collections::VecDeque;
 

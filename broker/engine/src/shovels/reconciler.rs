@@ -1,5 +1,5 @@
-//! Starts and stops runs, so that this member runs the links whose seats it has. It compares all links, but only after the
-//! metadata or its leaderships have changed.
+//! Starts and stops shovels and federation links, so that this member runs those that it owns. It compares all links,
+//! but only after the metadata or its leaderships have changed.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};

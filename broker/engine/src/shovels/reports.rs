@@ -1,4 +1,4 @@
-//! The status and the metrics of links. Each member reports those whose seats it has.
+//! Reports the status and the metrics of shovels and federation links. Each member reports those that it owns.
 
 use std::collections::BTreeMap;
 

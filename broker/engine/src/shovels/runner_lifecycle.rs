@@ -1,5 +1,5 @@
-//! A run is the runner of a link on this member, from its start to its stop. It is polled only after an event, or at its
-//! deadline.
+//! Starts, polls and stops the runners of shovels and federation links. A *run* is one runner on this member, from its
+//! start to its stop. It is polled only after an event, or at its deadline.
 
 use holdfast_queue::AnyMachine;
 use holdfast_queue::ids::RaftGroupId;

@@ -1,4 +1,4 @@
-//! What gateways report about their clients.
+//! The stats that gateways report about their connections, channels and consumers.
 
 use holdfast_queue::arguments::{Arguments, Value};
 

@@ -1,4 +1,4 @@
-//! The figures of shovels and federation links.
+//! The stats of shovels and federation links.
 
 use holdfast_queue::meta::Pause;
 use holdfast_shovel::link_config::{LinkKind, LinkName, Plan};

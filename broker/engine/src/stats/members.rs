@@ -1,4 +1,4 @@
-//! What members report about themselves and about the replicas of their groups.
+//! The stats that members report about themselves and about the replicas of their Raft groups.
 
 use crate::stats::streams::StreamDiskUsage;
 

@@ -1,4 +1,4 @@
-//! What clients make a member keep, by kind and owner.
+//! The memory that clients use on a member, by kind and owner.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemoryKind {

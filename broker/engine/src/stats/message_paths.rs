@@ -1,4 +1,4 @@
-//! The paths of messages from channels through exchanges and queues to channels.
+//! The stats of message flow: from publishing channels through exchanges and queues to consuming channels.
 
 use crate::stats::rate::Rate;
 

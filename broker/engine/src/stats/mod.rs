@@ -1,4 +1,4 @@
-//! The figures that the parts count, that members tell each other, and that the management API shows.
+//! The types of the stats that members collect and exchange, and that the management API shows.
 //!
 //! | file | holds |
 //! |---|---|

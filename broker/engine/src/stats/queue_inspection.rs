@@ -1,4 +1,5 @@
-//! What a queue's leader can be asked about its deliveries. Needs [`holdfast_queue::MachineVersion::MESSAGE_OPERATIONS`].
+//! The queries for a queue's unacknowledged messages and message groups, and their results. Needs
+//! [`holdfast_queue::MachineVersion::MESSAGE_OPERATIONS`].
 
 use holdfast_queue::codec_enum;
 use holdfast_queue::queue::{MessageGroupsReport, UnackedPage, UnackedPlace};

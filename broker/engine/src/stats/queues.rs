@@ -1,4 +1,4 @@
-//! What the leaders of queues report, and what members count for exchanges.
+//! The stats of queues, which their leaders report, and of exchanges.
 
 use std::ops::{Add, AddAssign};
 

@@ -1,4 +1,4 @@
-//! Use against quota.
+//! The quota usage of a virtual host or user, with its limit.
 
 use std::fmt;
 

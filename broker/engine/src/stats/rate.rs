@@ -1,4 +1,4 @@
-//! A count, and how fast it grows.
+//! A counter's total together with its rate.
 
 use std::ops::Add;
 

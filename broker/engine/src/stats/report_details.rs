@@ -1,5 +1,6 @@
-//! The parts of reports that members of machine version 8 do not know. A member sends them only once the cluster has
-//! [`holdfast_queue::MachineVersion::DETAILED_REPORTS`]. Until then, they are known only of the member that is asked.
+//! Additional stats of queues, connections and members, which machine version 8 does not have. A member sends them only
+//! once the cluster has [`holdfast_queue::MachineVersion::DETAILED_REPORTS`]. Until then, they are known only of the
+//! member that is asked.
 
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::ConsumerId;

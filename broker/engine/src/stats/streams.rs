@@ -1,4 +1,5 @@
-//! What members report about streams, besides the summary of a stream's leader. Only gateways know the readers.
+//! The stats of streams besides their leaders' summaries: readers, lag, disk usage and Kafka producers. Only gateways
+//! know the readers.
 
 use std::ops::AddAssign;
 

@@ -1,4 +1,4 @@
-//! Answers without a queue: `amq.rabbitmq.reply-to`.
+//! Direct reply-to: RPC replies through `amq.rabbitmq.reply-to`, without a queue.
 
 use crate::management::clients;
 use crate::test_cluster::{Client, Cluster, consume, declare, short};

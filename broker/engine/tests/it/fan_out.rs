@@ -1,4 +1,4 @@
-//! The copies of a message for many queues leave under a budget.
+//! The fan-out of a message to many queues is paced by a byte budget.
 
 use crate::test_cluster::{Client, Cluster, bind, declare, publish_frames};
 use holdfast_amqp_codec::Method;

@@ -1,4 +1,4 @@
-//! What Kafka clients can make a member keep or do, and who is held up at a limit.
+//! Limits on the memory and work of Kafka clients, and which clients are throttled at a limit.
 
 use holdfast_engine::admin::{
     AdminAction, AdminReply, ManagementAction, ManagementReply, MemoryKind, PermissionRecord,

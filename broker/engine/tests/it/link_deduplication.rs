@@ -1,4 +1,5 @@
-//! No duplicates between Holdfast queues. Most tests play the runner, so that they decide when each copy arrives.
+//! Deduplication of the messages that links forward between Holdfast queues. Most tests play the runner, so that they
+//! decide when each copy arrives.
 
 use crate::shovels::{HERE, shovel, wait_for_link, wait_for_messages, wait_for_state};
 use crate::test_cluster::recovery::{QUEUE, on_some, plan, recover};

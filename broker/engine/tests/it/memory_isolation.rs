@@ -1,4 +1,4 @@
-//! At a shared limit, those who have filled it give way, and other virtual hosts go on.
+//! A shared memory limit restricts the tenants that have filled it, and other virtual hosts go on.
 
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{

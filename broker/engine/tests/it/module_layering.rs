@@ -1,4 +1,5 @@
-//! The walls between the rooms of `src`: who may use whom. A room is a module of `lib.rs`, with all its files.
+//! Checks the allowed dependencies between the top-level modules of `src`. Each module of `lib.rs`, with all its files,
+//! is called a room here.
 //!
 //! The test reads the sources, as TigerBeetle's `src/tidy.zig` does. A room uses another one if a path in its code
 //! leads there, or if it calls a method that the other one has added to a shared type, as in `impl Cluster`.

@@ -1,4 +1,4 @@
-//! The figures that monitoring tools read of queues, consumers and members.
+//! The stats that monitoring tools read of queues, consumers and members.
 
 use crate::management::{ask, clients, queues};
 use crate::test_cluster::{Client, Cluster, consume, declare, short};

@@ -1,4 +1,4 @@
-//! What MQTT clients make a cluster keep, and when it goes.
+//! Limits on the state that a cluster keeps for MQTT clients, and its cleanup.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! QoS 2 from a persistent MQTT session, interrupted where a real client cannot aim.
+//! QoS 2 from a persistent MQTT session, interrupted at exact steps, which a real client cannot do.
 
 use std::time::Duration;
 

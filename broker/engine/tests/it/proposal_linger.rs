@@ -1,4 +1,4 @@
-//! Entries that wait for more publishes.
+//! Raft proposals that are delayed to batch more publishes.
 
 use crate::test_cluster::{Client, Cluster};
 use holdfast_queue::ids::RaftGroupId;

@@ -1,4 +1,4 @@
-//! What links may do, and how much they may hold.
+//! The permissions and memory limits of shovels and federation links.
 
 use bytes::BytesMut;
 use holdfast_amqp_codec::{ContentHeader, FieldTable, FieldValue, Method};

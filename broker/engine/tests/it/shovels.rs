@@ -1,4 +1,4 @@
-//! Where links run, when they stop, and what they report. `shovel_guards` has their rights and limits.
+//! The placement, shutdown and status reports of links. `shovel_guards` has their permissions and limits.
 
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{ContentHeader, FieldArray, FieldTable, FieldValue, Method, Properties};

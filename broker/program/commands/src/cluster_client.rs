@@ -1,4 +1,4 @@
-//! Calls the admin API of a running cluster, and tries one member after the other until a call is answered.
+//! An admin API client for a running cluster, which tries one member after the other until one responds.
 
 use std::sync::Arc;
 use std::time::Duration;

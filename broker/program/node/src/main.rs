@@ -1,4 +1,4 @@
-//! The program `holdfast-broker`.
+//! The entry point of `holdfast-broker`: parses the command line and runs the subcommand.
 
 mod allocator;
 

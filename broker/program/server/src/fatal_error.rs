@@ -1,4 +1,4 @@
-//! Why the process cannot start or continue, written for the person who reads its last line.
+//! Fatal errors of the process, each with an exit code, its cause, and advice for the user.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
-//! The archive that a cluster writes (`/v1/archive`). Times are milliseconds since 1970. Members tell each
-//! other its status in the same JSON.
+//! Admin API types for the archive that a cluster writes (`/v1/archive`). Times are milliseconds since 1970. Members
+//! tell each other its status in the same JSON.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The archive that a blank member reads (`/v1/source`): to restore a cluster, or as a standby.
+//! Admin API types for the archive that a blank member reads (`/v1/source`): to restore a cluster, or as a standby.
 
 use serde::{Deserialize, Serialize};
 

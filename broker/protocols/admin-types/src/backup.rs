@@ -1,4 +1,5 @@
-//! Barriers and holds (`/v1/backup/barriers`).
+//! Admin API types for backups (`/v1/backup/barriers`): the barrier that makes one consistent, and the holds on its
+//! files.
 
 use std::collections::BTreeSet;
 

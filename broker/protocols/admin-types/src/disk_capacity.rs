@@ -1,4 +1,4 @@
-//! What members store, and the space that moves lack.
+//! Admin API types for the members' disk usage, and for shortages of space that block replica moves.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! A broker's summary of itself (`GET /v1/health`).
+//! A broker's health report (`GET /v1/health`).
 
 use std::collections::BTreeMap;
 

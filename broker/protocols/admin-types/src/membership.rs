@@ -1,4 +1,4 @@
-//! The members of a cluster, how many replicas queues have, and how replicas move between members.
+//! Admin API types for bootstrap, membership, the replication factor, and rebalancing.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! A member's own process (`/v1/memory-watermark`).
+//! Admin API types for a member's memory high watermark (`/v1/memory-watermark`).
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! Groups and their replicas (`/v1/groups`), and their leaders: can a member stop?
+//! Admin API types for Raft groups, their replicas and leader transfers (`/v1/groups`), and the check whether a member
+//! can stop safely.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Users (`/v1/users`).
+//! Admin API types for users and their credentials (`/v1/users`).
 
 use std::fmt;
 

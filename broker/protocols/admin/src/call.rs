@@ -1,4 +1,4 @@
-//! What a call is, and how it is written in a request.
+//! The trait [`Call`], which gives an admin API call its HTTP method, path, body and reply.
 
 use bytes::Bytes;
 use http::Method;

@@ -1,4 +1,4 @@
-//! Why a call has failed.
+//! The errors of admin API calls, and the body of an error response.
 
 use std::collections::BTreeMap;
 

@@ -1,3 +1,5 @@
+//! Reads and writes the arguments of AMQP 0-9-1 methods.
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::{FieldTable, LongStr, ShortStr, WireError};

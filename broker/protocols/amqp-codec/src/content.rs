@@ -1,3 +1,5 @@
+//! Encodes and decodes content headers, and splits message bodies into frames.
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::frame::{FRAME_END, FRAME_OVERHEAD_BYTES, FrameKind};

@@ -1,3 +1,5 @@
+//! The codec's errors, and the reply codes of AMQP 0-9-1.
+
 use thiserror::Error;
 
 /// An error in received bytes, or in a value that cannot be encoded.

@@ -1,3 +1,5 @@
+//! Splits a byte stream into the protocol header and AMQP 0-9-1 frames.
+
 use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};

@@ -1,3 +1,5 @@
+//! The methods of AMQP 0-9-1, with their ids and their encoding.
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::arguments::Argument;

@@ -1,3 +1,5 @@
+//! The basic properties of a message, in encoded and decoded form.
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::{ArgumentReader, ArgumentWriter, FieldTable, ShortStr, WireError};

@@ -1,3 +1,5 @@
+//! The short and long strings of AMQP 0-9-1.
+
 use std::fmt;
 
 use bytes::Bytes;

@@ -1,3 +1,5 @@
+//! Validates, reads and builds AMQP field tables and arrays.
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::{ShortStr, WireError};

@@ -1,4 +1,4 @@
-//! RabbitMQ's addresses of both versions, and the plain names of JMS.
+//! Parses the addresses of links: RabbitMQ's formats v1 and v2, and the plain names of JMS.
 
 use holdfast_amqp_codec::ShortStr;
 use holdfast_session::Refusal;

@@ -1,5 +1,5 @@
-//! An AMQP 1.0 connection: who gets which frame, and which event of the session. Links work independently, so a queue
-//! without a leader holds up only its own.
+//! An AMQP 1.0 connection: dispatches the client's frames and the session's events to its links. Links work
+//! independently, so a queue without a leader holds up only its own.
 
 use std::collections::BTreeMap;
 

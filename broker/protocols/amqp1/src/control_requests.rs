@@ -1,4 +1,5 @@
-//! Messages to the broker itself. A management link or a coordinator carries them out one by one, on its channel.
+//! Queues the requests on a management link or a transaction coordinator's link, and executes them one by one on its
+//! channel.
 
 use std::collections::VecDeque;
 

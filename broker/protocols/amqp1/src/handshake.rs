@@ -1,4 +1,5 @@
-//! From the first protocol header to `open` (§2.2, §2.4, §5.3), and the errors that close a connection.
+//! The connection handshake, from the first protocol header through SASL to `open` (§2.2, §2.4, §5.3), and the errors
+//! that close a connection.
 //!
 //! ```text
 //!  client:  SASL header             sasl-init           AMQP header, open

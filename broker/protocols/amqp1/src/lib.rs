@@ -1,5 +1,5 @@
-//! AMQP 1.0 as a dialect of the session, with RabbitMQ's addresses and the conventions of Qpid JMS. Each link is a
-//! channel of the session. Section numbers are those of the OASIS standard.
+//! The protocol adapter for AMQP 1.0, with RabbitMQ's addresses and the conventions of Qpid JMS. Each link is a channel
+//! of the session. Section numbers are those of the OASIS standard.
 //!
 //! # State machines
 //!

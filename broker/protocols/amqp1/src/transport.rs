@@ -1,5 +1,5 @@
-//! The sessions of AMQP 1.0 (§2.5), called lanes here to tell them from the broker's session, and the frames that
-//! leave. The broker uses the client's numbers for sessions and handles.
+//! Keeps the state and flow control of AMQP 1.0 sessions (§2.5), called lanes here to tell them from the broker's
+//! session, and writes outgoing frames. The broker uses the client's numbers for sessions and handles.
 
 use std::collections::{BTreeMap, VecDeque};
 

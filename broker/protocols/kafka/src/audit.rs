@@ -1,4 +1,4 @@
-//! What a response means for the audit log.
+//! Derives audit events, which are changes and denials, from Kafka requests and responses.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,7 @@
-//! The input of a client whose publishes are blocked. A device publishes and subscribes on one connection, so what frees
-//! memory and disk must still be read. Its publishes stay in the input. An acknowledgement must not overtake them, since
-//! they may be the results of what it acknowledges. So it takes them along, up to a limit, and otherwise waits too.
+//! Selects the packets that are still read from a client whose publishes are blocked. A device publishes and subscribes
+//! on one connection, so what frees memory and disk must still be read. Its publishes stay in the input. An
+//! acknowledgement must not overtake them, since they may be the results of what it acknowledges. So it takes them
+//! along, up to a limit, and otherwise waits too.
 
 use bytes::BytesMut;
 

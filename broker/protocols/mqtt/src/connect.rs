@@ -1,4 +1,4 @@
-//! The beginning and the end of a connection.
+//! Handles `CONNECT` and `DISCONNECT`, and reports the errors that end a connection.
 
 use std::num::NonZeroU16;
 

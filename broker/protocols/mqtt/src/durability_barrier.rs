@@ -1,5 +1,5 @@
-//! A persistent session stores the packet ids of QoS 2 in its queue, a batch at a time. Packets to the client wait here,
-//! in order, until all that was recorded before them is durable.
+//! Holds back packets to the client, in order, until all session state that was recorded before them is durable. A
+//! persistent session stores the packet ids of QoS 2 in its queue, a batch at a time.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! MQTT 3.1, 3.1.1 and 5 as a dialect of the session. A client's session is one queue, and its subscriptions are the
+//! The protocol adapter for MQTT 3.1, 3.1.1 and 5. A client's session is one queue, and its subscriptions are the
 //! bindings of that queue.
 //!
 //! # State machine

@@ -1,4 +1,4 @@
-//! A `PUBLISH` as a stored message, and back. What AMQP has no property for goes into headers.
+//! Converts a `PUBLISH` to a stored message, and back. What AMQP has no property for goes into headers.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;

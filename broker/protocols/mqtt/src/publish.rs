@@ -1,4 +1,4 @@
-//! Messages from the client. `PUBACK` and `PUBREC` follow the confirms, in the order of the publishes.
+//! Handles the client's `PUBLISH` packets. `PUBACK` and `PUBREC` follow the confirms, in the order of the publishes.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;

@@ -1,4 +1,4 @@
-//! Messages from the client that wait before they are routed, in their order. One with QoS 2 waits until its exchange is
+//! Queues the client's publishes, in order, until they can be routed. One with QoS 2 waits until its exchange is
 //! stored. A retained one waits until it is retained, or a client that subscribes in between would keep the old value.
 //! Both happen for many messages at a time.
 

@@ -1,5 +1,5 @@
-//! Subscriptions. Each is a binding of the session's queue, with its options as arguments. A shared one consumes from the
-//! queue of its group; a persistent session remembers it by a binding too.
+//! Handles `SUBSCRIBE` and `UNSUBSCRIBE`. Each subscription is a binding of the session's queue, with its options as
+//! arguments. A shared one consumes from the queue of its group; a persistent session remembers it by a binding too.
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU16, NonZeroU32};

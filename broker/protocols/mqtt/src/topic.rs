@@ -1,4 +1,5 @@
-//! Topics and filters as routing keys. `/` and `.` change places, so `fw/v1.2` keeps its two levels.
+//! Validates topics and filters, and maps them to routing keys. `/` and `.` change places, so `fw/v1.2` keeps its two
+//! levels.
 
 use holdfast_amqp_codec::ShortStr;
 

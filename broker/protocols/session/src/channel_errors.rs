@@ -1,4 +1,4 @@
-//! Channels that end with an error.
+//! Closes a channel with an error, after the confirms of its earlier publishes.
 //!
 //! After `channel.close`, the client ignores everything else that it receives on the channel. The broker ignores the
 //! input that the client had sent before it read the close. An error therefore also loses pending confirms and later

@@ -1,4 +1,4 @@
-//! Executes the methods of a channel, and turns the engine's replies into answers for the client.
+//! Executes the methods of a channel, and turns the engine's replies into responses for the client.
 
 use holdfast_amqp_codec::{Method, MethodId, ReplyCode, ShortStr};
 

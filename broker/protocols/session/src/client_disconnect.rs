@@ -1,4 +1,4 @@
-//! A client that has closed its socket. What it sent before may still wait in the session.
+//! Handles a client that has closed its socket. What it sent before may still wait in the session.
 
 use holdfast_amqp_codec::Method;
 

@@ -1,3 +1,5 @@
+//! The limits of a connection, and the server properties that it announces.
+
 use holdfast_amqp_codec::{FieldTable, FieldValue, ShortStr};
 
 use crate::{Mechanism, Outcome};

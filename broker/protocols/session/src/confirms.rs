@@ -1,3 +1,5 @@
+//! Tracks the publisher confirms of one channel.
+
 use std::collections::BTreeSet;
 use std::ops::Range;
 

@@ -1,3 +1,5 @@
+//! The state machine of one client connection, without I/O.
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;

@@ -1,3 +1,5 @@
+//! The requests that a session sends to the engine, and the engine's replies and deliveries.
+
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Properties, ReplyCode, ShortStr};
 

@@ -1,3 +1,5 @@
+//! The AMQP errors that are reported to clients.
+
 use holdfast_amqp_codec::{MethodId, ReplyCode, ShortStr, WireError};
 
 /// An error that is reported to the client. A soft error closes the channel, a hard error the connection.

@@ -1,3 +1,5 @@
+//! Assembles the frames of a channel into methods and complete messages.
+
 use bytes::Bytes;
 use holdfast_amqp_codec::{
     BASIC_CLASS, ContentHeader, Frame, FrameKind, Method, MethodId, Properties, ReplyCode, ShortStr,

@@ -1,3 +1,5 @@
+//! Decides when to send a heartbeat, and when a silent client has timed out.
+
 /// Heartbeats in both directions (AMQP 0-9-1 §4.2.7). The broker sends a heartbeat after half an interval without other
 /// output. It considers the client lost after two intervals without input.
 #[derive(Debug)]

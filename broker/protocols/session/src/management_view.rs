@@ -1,3 +1,5 @@
+//! Read-only views of a connection, its channels and its consumers, for the management API.
+
 use std::collections::BTreeMap;
 
 use crate::ChannelId;

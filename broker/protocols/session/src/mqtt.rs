@@ -1,4 +1,4 @@
-//! What MQTT needs of the engine beyond the methods of AMQP.
+//! The calls and replies between the MQTT adapter and the engine, beyond the methods of AMQP.
 
 use holdfast_amqp_codec::{FieldTable, ShortStr};
 

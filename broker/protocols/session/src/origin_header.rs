@@ -1,6 +1,6 @@
-//! The header with the original bytes of what an AMQP 1.0 message loses in its stored form. Only AMQP 1.0 consumers get
-//! it, and those that pass messages on: shovels, federation and the console's moves. Any publisher can set it, so its
-//! reader must check it.
+//! The header that preserves the parts of an AMQP 1.0 message which its stored form would lose. Only AMQP 1.0 consumers
+//! get it, and those that pass messages on: shovels, federation and the console's moves. Any publisher can set it, so
+//! its reader must check it.
 
 use bytes::Bytes;
 pub use holdfast_amqp_codec::ORIGIN_HEADER;

@@ -1,3 +1,5 @@
+//! Buffers a connection's output: bytes for the client, requests for the engine, and events for its protocol adapter.
+
 use std::collections::VecDeque;
 
 use bytes::{BufMut, Bytes, BytesMut};

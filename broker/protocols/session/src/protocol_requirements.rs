@@ -1,4 +1,5 @@
-//! What a protocol needs of the session and the engine. They ask for these, and never which protocol it is.
+//! The features that a protocol requires of the session and the engine. They ask for these, and never which protocol it
+//! is.
 
 /// The default is that of AMQP 0-9-1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

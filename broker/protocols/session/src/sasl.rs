@@ -1,3 +1,5 @@
+//! Parses the credentials in a client's SASL response.
+
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, ShortStr};
 

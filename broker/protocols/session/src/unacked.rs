@@ -1,3 +1,5 @@
+//! Tracks the delivery tags and unacknowledged deliveries of one channel.
+
 use std::collections::BTreeMap;
 
 use crate::outbox::{Outbox, extend};

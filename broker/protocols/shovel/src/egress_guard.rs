@@ -1,4 +1,4 @@
-//! Who may point a link where, and which files its URI may name.
+//! Restricts the addresses to which a user's link may connect, and the files that its URI may name.
 //!
 //! Policymakers may name local ends and what `shovels.allow` lists. Administrators may also name any ordinary address.
 //! What is not ordinary (see [`Kind`]), and the ports at which members serve something other than AMQP, are allowed only

@@ -1,4 +1,4 @@
-//! Links between brokers, without I/O: bytes and time go in, bytes come out.
+//! Shovels and federation links between brokers, without I/O: bytes and time go in, bytes come out.
 //!
 //! A *link* is a shovel, or the federation of one exchange or queue from one upstream. Each is a consumer that is joined
 //! to a publisher.

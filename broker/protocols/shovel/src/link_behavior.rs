@@ -1,5 +1,5 @@
-//! What differs between a shovel, an exchange's link and a queue's link. The runner does the rest: connections,
-//! confirms, acknowledgements, and trying again.
+//! The trait [`Route`], for the behaviour that differs between a shovel, a federated exchange and a federated queue.
+//! The runner does the rest: connections, confirms, acknowledgements, and trying again.
 
 use holdfast_amqp_codec::{FieldTable, Method, Properties, ShortStr};
 

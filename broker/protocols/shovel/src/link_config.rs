@@ -1,4 +1,4 @@
-//! What a link is to do: the parameters as types, with their defaults filled in.
+//! The typed configuration of a shovel or federation link, with its defaults filled in.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The route of a shovel: what it declares, and what it changes in messages.
+//! Implements [`Route`] for shovels: declares their queues and bindings, and rewrites the messages that they forward.
 
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Method, Properties, ShortStr};
 

@@ -1,4 +1,4 @@
-//! What a link says about itself.
+//! The status of a link: its state, its message counts, and its current problem.
 
 /// One of the two connections of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

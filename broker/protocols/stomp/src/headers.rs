@@ -1,4 +1,4 @@
-//! Headers as the properties of a message, and as the arguments of a queue or consumer.
+//! Converts STOMP headers to and from message properties, and to the arguments of queues and consumers.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! STOMP 1.0 to 1.2 as a dialect of the session, with RabbitMQ's destinations and headers.
+//! The protocol adapter for STOMP 1.0 to 1.2, with RabbitMQ's destinations and headers.
 //!
 //! # State machine
 //!

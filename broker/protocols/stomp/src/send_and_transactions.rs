@@ -1,4 +1,5 @@
-//! `SEND`, and transactions. A commit publishes through a channel in `tx` mode, and settles once that is durable.
+//! Handles `SEND` frames and transactions. A commit publishes through a channel in `tx` mode, and settles once that is
+//! durable.
 
 use std::collections::BTreeMap;
 

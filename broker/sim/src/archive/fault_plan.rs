@@ -1,4 +1,4 @@
-//! The kinds of runs with an archive, and their strikes.
+//! Generates the scenario and the fault schedule of an archive run from its seed.
 
 use holdfast_archive::Promotion;
 use holdfast_engine::{ArchiveSettings, MaxBacklog};

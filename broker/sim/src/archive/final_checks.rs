@@ -1,4 +1,4 @@
-//! What must hold of the archive once the faults have ended.
+//! Checks the archive after the faults have ended: it must catch up, be restorable, and let a standby take over.
 
 use std::collections::BTreeMap;
 

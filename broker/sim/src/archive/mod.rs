@@ -1,5 +1,5 @@
-//! Runs with an archive (the profile `archive`): the members write to a store that hangs, fails and loses answers,
-//! while standbys follow it, and claim it in some runs.
+//! The simulator's profile `archive`: members write to object storage that hangs, fails and loses responses, while
+//! standbys follow the archive, and take over in some runs.
 //!
 //! | module | holds |
 //! |---|---|

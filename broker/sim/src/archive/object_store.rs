@@ -1,4 +1,4 @@
-//! The store of a run, and its faults.
+//! Simulated object storage, with injected outages, hangs and lost responses.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -1,5 +1,5 @@
-//! Does what an operator does for an archive: repeats requests for backups and hand-overs until they are done, lets the
-//! standbys work, and watches what the members report and keep.
+//! Simulates the operator for an archive: retries requests for backups and hand-overs, drives the standbys, and checks
+//! what the members report and keep.
 
 use std::collections::BTreeSet;
 

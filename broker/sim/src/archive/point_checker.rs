@@ -1,5 +1,5 @@
-//! Rebuilds every point as soon as its page is stored. Each group must equal its source at the same index, and the
-//! messages must be those of the point's time.
+//! Checks each archive point by rebuilding it as soon as its page is stored. Each group must equal its source at the
+//! same index, and the messages must be those of the point's time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -1,5 +1,4 @@
-//! Clients that stay for a short time only: those that create queues and delete them, and those that take messages one
-//! by one.
+//! Short-lived clients, which create and delete queues, or fetch single messages with `basic.get`.
 
 use holdfast_amqp_codec::{Method, ShortStr};
 

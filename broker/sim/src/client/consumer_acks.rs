@@ -1,4 +1,4 @@
-//! How consumers settle the messages that they have received.
+//! The consumer side of a simulated client: acknowledges, rejects or requeues its deliveries.
 
 use holdfast_amqp_codec::Method;
 

@@ -1,5 +1,5 @@
-//! Messages that no consumer ever acknowledges. Their queue dead-letters them, and each must reach the dead-letter
-//! queue exactly once.
+//! Defines poison messages, which no consumer ever acknowledges. Their queue dead-letters them, and each must reach the
+//! dead-letter queue exactly once.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue};
 

@@ -1,4 +1,4 @@
-//! What a producer publishes, and how it handles confirms, refusals and returns.
+//! The producer side of a simulated client: publishes messages, and handles confirms, nacks and returns.
 
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, Method, ShortStr, write_body_frame, write_frame_end};
 

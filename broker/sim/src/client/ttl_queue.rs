@@ -1,4 +1,4 @@
-//! A queue that expires, as do its messages, but only long after any run has ended.
+//! Defines a queue whose queue TTL and message TTL are far longer than any run, so nothing in it may expire.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue};
 

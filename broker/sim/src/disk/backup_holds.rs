@@ -1,4 +1,5 @@
-//! The holds on a simulated disk. Each is a directory with hard links to files of the journal, and is synced by itself.
+//! Implements backup holds, which pin files until they are copied, on a simulated disk. Each is a directory with hard
+//! links to files of the journal, and is synced by itself.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! Damage to the disk of a running process.
+//! Injects bit flips and unreadable sectors into the disk of a running process.
 
 use super::{SECTOR_BYTES, SimDisk};
 use crate::rng::Rng;

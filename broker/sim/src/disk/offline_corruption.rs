@@ -1,4 +1,4 @@
-//! Damage that a disk suffers while its machine is off.
+//! Corrupts a simulated disk while its machine is off.
 
 use holdfast_journal::{Journal, JournalConfig, JournalError, Recovered};
 

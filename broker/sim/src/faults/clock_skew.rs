@@ -1,5 +1,5 @@
-//! Wall clocks that are wrong and jump, under queues that expire. No two wrong clocks agree, so nothing may happen
-//! early.
+//! Generates clock skew and clock jumps, for runs with queues that expire. No two wrong clocks agree, so nothing may
+//! happen early.
 
 use super::{Draft, LEADER, client_faults, down, times};
 use crate::client::{Role, TTL_QUEUE};

@@ -1,5 +1,5 @@
-//! Faults for clients that know exactly which messages they must receive: leaders change, and the metadata on some
-//! members become outdated. No disk is damaged.
+//! Generates faults for runs with model clients: leaders change, and the metadata on some members become stale. No disk
+//! is damaged.
 
 use crate::fault_injection::{Fault, FaultTarget, TimedFault};
 use crate::model_clients::AWAY;

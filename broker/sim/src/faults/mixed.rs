@@ -1,4 +1,4 @@
-//! Faults of all kinds together.
+//! Generates a random sequence of faults of all kinds.
 
 use crate::fault_injection::{Fault, FaultTarget, TimedFault};
 use crate::network::{Slowness, UNTIL_HEALED};

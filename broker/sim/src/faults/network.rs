@@ -1,4 +1,4 @@
-//! The faults of the network: members that are cut off, far away, or behind a line that loses and holds up frames.
+//! Generates network faults: partitions, latency, and lossy or flapping connections.
 
 use super::{Draft, LEADER, times};
 use crate::fault_injection::{Fault, FaultTarget};

@@ -1,4 +1,4 @@
-//! Any fault of the list at any time, so that each fault meets the consequences of earlier ones.
+//! Generates a fault storm: any fault of the list at any time, so that each meets the consequences of earlier ones.
 
 use crate::disk::Damage;
 use crate::fault_injection::{Fault, FaultTarget, TimedFault, TransferHit};

@@ -1,4 +1,4 @@
-//! No member takes a process on a copied disk for the original.
+//! Checks that no member accepts a process on a cloned disk as the original member.
 
 use crate::Violation;
 use crate::broker_process::Process;

@@ -1,5 +1,5 @@
-//! Unneeded records disappear from the disk. An idle member's journal is not much larger than its messages, the last
-//! checkpoints, and the logs after them.
+//! Checks that the journal's garbage collection frees the space of unneeded records. An idle member's journal is not
+//! much larger than its messages, the last checkpoints, and the logs after them.
 
 use holdfast_queue::Machine;
 use holdfast_queue::queue::QueueMachine;

@@ -1,4 +1,4 @@
-//! At most one leader of a group in a term (Raft §5.2, election safety).
+//! Checks that a Raft group has at most one leader in a term (Raft §5.2, election safety).
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! After the answer to a declare, bind or delete, every member with a fresh lease has applied the change. Members
-//! without a fresh lease route no messages (docs/decisions.md, "Leases instead of reads through Raft").
+//! Checks that every member with a fresh lease has applied a declare, bind or delete once the client has its response.
+//! Members without a fresh lease route no messages (docs/decisions.md, "Leases instead of reads through Raft").
 
 use holdfast_queue::Publication;
 use holdfast_queue::arguments::Arguments;

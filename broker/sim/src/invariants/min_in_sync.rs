@@ -1,4 +1,4 @@
-//! When a message is confirmed, it is on the required number of disks (`min-in-sync-replicas`).
+//! Checks that a message is on the required number of disks when it is confirmed (`min-in-sync-replicas`).
 //!
 //! This is judged by the entries that each member's journal reported as durable. Messages that a consumer has received
 //! may be gone from the disks.

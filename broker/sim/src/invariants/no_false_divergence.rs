@@ -1,4 +1,4 @@
-//! No replica is taken for diverged, unless disks were restored from copies of different ages.
+//! Checks that no replica is reported as diverged, unless disks were restored from copies of different ages.
 
 use crate::Violation;
 use crate::broker_process::Process;

@@ -1,4 +1,4 @@
-//! Each voter has the contents of all messages that are needed.
+//! Checks that each Raft voter stores the payloads of all messages that are still needed.
 
 use holdfast_queue::Machine;
 use holdfast_queue::ids::{RaftGroupId, ReplicaId};

@@ -1,5 +1,5 @@
-//! Everything that a member has acknowledged is on its disk when it restarts: its votes and terms, and every committed
-//! entry that a leader knows it to have (Raft §5.1, persistent state; §5.4.2).
+//! Checks that a restarted member still has all that it acknowledged: its votes and terms, and every committed entry
+//! that a leader knows it to have (Raft §5.1, persistent state; §5.4.2).
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Once a cluster is idle, the state machines of each group are equal byte by byte. Members only have groups that the
-//! metadata know.
+//! Checks that the state machines of each Raft group are equal byte by byte once the cluster is idle. Members only have
+//! groups that the metadata know.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Each replica is consistent, as the machines' own `check_invariants` define it.
+//! Checks each replica's internal consistency with its state machine's own `check_invariants`.
 
 use std::collections::BTreeMap;
 

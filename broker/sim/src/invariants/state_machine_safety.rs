@@ -1,4 +1,4 @@
-//! After each index, the state is the same on every member (Raft §5.4, state machine safety).
+//! Checks that all replicas have the same state after the same log index (Raft §5.4, state machine safety).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Packing, moving and copying change no content: the payloads of each replica give the checksums of its streams.
+//! Checks that the payloads of each replica match its streams' checksums, so packing, moving and copying have changed
+//! nothing.
 
 use holdfast_queue::queue::QueueMachine;
 

@@ -1,4 +1,4 @@
-//! A member warns of a stream that can fill its disk.
+//! Checks that a member warns of a stream without limits, which can fill its disk.
 
 use holdfast_queue::queue::{QueueMachine, Stream};
 

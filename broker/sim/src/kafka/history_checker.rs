@@ -1,4 +1,5 @@
-//! What Kafka clients were told, and the promises that follow from it.
+//! Records what Kafka clients have observed, and checks it for lost, duplicated or reordered records and lost offset
+//! commits.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! What transactional producers have asked for and were told, and the promises that follow from it.
+//! Records the requests and responses of transactional producers, and checks the guarantees of Kafka transactions
+//! against them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

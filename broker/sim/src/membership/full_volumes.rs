@@ -1,5 +1,5 @@
-//! Three members have backlogs, and a fourth joins with a volume that is too small for them. Then one of the three fills
-//! up, and its replicas leave while members die. A write that finds no space fails the run.
+//! A scenario in which three members have backlogs, and a fourth joins with a volume that is too small for them. Then
+//! one of the three fills up, and its replicas leave while members die. A write that finds no space fails the run.
 
 use holdfast_engine::admin::AdminAction;
 

@@ -1,5 +1,6 @@
-//! Replication policies change while members die and are cut off. Queues get more or fewer replicas. New replicas wait
-//! to be synchronised (`ha-sync-mode: manual`). Synchronisations are requested, and cancelled halfway.
+//! A scenario in which replication policies change while members crash and are partitioned. Queues get more or fewer
+//! replicas. New replicas wait to be synchronised (`ha-sync-mode: manual`). Synchronisations are requested, and
+//! cancelled halfway.
 //!
 //! No disk is removed or damaged here: a policy may require a single replica, and nobody can restore its data.
 

@@ -1,4 +1,4 @@
-//! Queues with two replicas lose one of their two disks for good, again and again. Their policy
+//! A scenario in which queues with two replicas repeatedly lose one of their two disks for good. Their policy
 //! (`ha-promote-on-failure: always`) lets them continue from the other replica by themselves. Both replicas have every
 //! confirmed message, so nothing may be lost.
 //!

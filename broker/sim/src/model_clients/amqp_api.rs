@@ -1,5 +1,5 @@
-//! The AMQP calls that the simulated client programs make. Each call that awaits an answer ends with [`Stop::Lost`] if
-//! the connection is lost.
+//! The asynchronous AMQP API that the simulated client programs call. Each call that awaits an answer ends with
+//! [`Stop::Lost`] if the connection is lost.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeSet;

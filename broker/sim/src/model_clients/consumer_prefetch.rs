@@ -1,4 +1,4 @@
-//! The only consumer of a queue: it must receive as many messages as its prefetch allows, in order, and no more.
+//! Checks that the only consumer of a queue receives as many messages as its prefetch allows, in order, and no more.
 
 use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 

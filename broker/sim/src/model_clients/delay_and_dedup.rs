@@ -1,6 +1,6 @@
-//! A client program that creates queues which nobody else uses. They are of three kinds: some get their messages from
-//! an exchange that delays them, some delay messages that the client returns, and some drop duplicates. No message may
-//! be delivered too early, and each must be delivered once.
+//! A client that checks delays and deduplication on queues of its own. They are of three kinds: some get their messages
+//! from an exchange that delays them, some delay messages that the client returns, and some drop duplicates. No message
+//! may be delivered too early, and each must be delivered once.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

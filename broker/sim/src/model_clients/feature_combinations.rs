@@ -1,6 +1,6 @@
-//! The only user of queues whose features the seed combines: deduplication, time to live, a length limit, priorities, a
-//! delivery limit, dead letters, and being transient. It publishes along every kind of route, with confirms, without,
-//! and in transactions. `outlook` judges the answers.
+//! A client that checks random combinations of queue features: deduplication, TTL, a length limit, priorities, a
+//! delivery limit, dead-lettering, and transient queues. It publishes along every kind of route, with confirms,
+//! without, and in transactions. `outlook` judges the answers.
 
 use std::collections::{BTreeMap, BTreeSet};
 

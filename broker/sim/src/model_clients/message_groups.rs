@@ -1,4 +1,4 @@
-//! Workers that come and go on a queue with message groups.
+//! A client that checks message groups on a queue whose consumers come and go.
 //!
 //! - **Order**: a message comes only when all earlier ones of its group have come. With one message of a group out at
 //!   a time, they must also be settled, and not requeued.

@@ -1,5 +1,5 @@
-//! The only user of a queue whose messages expire. It must receive every message that has not expired yet, and none
-//! that has. A message that it returns to the queue keeps its expiry time.
+//! A client that checks message TTL on a queue of its own. It must receive every message that has not expired yet, and
+//! none that has. A message that it returns to the queue keeps its expiry time.
 
 use std::collections::BTreeMap;
 

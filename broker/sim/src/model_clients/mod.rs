@@ -1,4 +1,4 @@
-//! Clients that know exactly which messages they must receive.
+//! Simulated clients that check each response and delivery against an exact model of their queues.
 //!
 //! Each client is written like an application: it sends a request, awaits the answer, and continues. Everything that it
 //! receives is compared with the only correct result, whatever faults the members suffer: an order, a count, or a

@@ -1,4 +1,5 @@
-//! What the only user of a queue with several features knows of it: every state that the queue can be in.
+//! A nondeterministic model of a queue with several features: tracks every state that is consistent with what its only
+//! client has seen.
 //!
 //! A client cannot know whether a message expired just before or just after its request. What follows depends on that:
 //! whether the next message is a duplicate, whether the queue is full, which message it drops. So both states are kept,

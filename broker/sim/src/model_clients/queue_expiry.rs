@@ -1,5 +1,6 @@
-//! The only user of a queue with `x-expires`. The queue must stay as long as it is used in time, and go once nobody
-//! uses it any more. Before it goes, its messages that are due must be in their dead-letter queue.
+//! A client that checks queue expiry (`x-expires`) on a queue of its own. The queue must stay as long as it is used in
+//! time, and go once nobody uses it any more. Before it goes, its messages that are due must be in their dead-letter
+//! queue.
 //!
 //! The time of `x-expires` does not run while the queue has no leader, and begins anew with its next leader. The module
 //! [`super::shared_model`] knows when no queue could have a leader.

@@ -1,4 +1,4 @@
-//! What the only user of a queue knows about it: where each message is, and so which message must be delivered next.
+//! A reference model of a queue with one client: tracks each message's state, and predicts the next delivery.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

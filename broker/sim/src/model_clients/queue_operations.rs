@@ -1,5 +1,5 @@
-//! The only user of a queue: it publishes, gets, settles, purges, causes channel errors and opens the channel again,
-//! and always knows what the queue holds.
+//! A client that checks basic operations against the model of its own queue: it publishes, gets, settles, purges,
+//! causes channel errors and reopens the channel.
 
 use holdfast_amqp_codec::{BasicProperties, FieldTable, Method, ShortStr};
 

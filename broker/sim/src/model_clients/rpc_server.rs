@@ -1,5 +1,5 @@
-//! Answers the requests of all askers, through whichever member it is connected to. Like many servers, it sometimes asks
-//! first whether the client still waits.
+//! An RPC server that responds to all RPC clients by direct reply-to, through whichever member it is connected to. Like
+//! many servers, it sometimes asks first whether the client still waits.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

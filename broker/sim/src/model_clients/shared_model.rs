@@ -1,5 +1,5 @@
-//! What all clients together know about routes: to which queue each route leads, and which messages each queue must
-//! have as a result. Also, which answers were sent to which requests.
+//! The model that all clients share: the queue that each route leads to, the messages that each queue must have as a
+//! result, and the RPC responses that were sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Several consumers of several queues that share the prefetch of their channel. Together they must not receive more
-//! than the prefetch allows, and each message must be delivered in the end, whichever queue it is in.
+//! Checks consumers of several queues that share the prefetch limit of their channel. Together they must not receive
+//! more than the prefetch allows, and each message must be delivered in the end, whichever queue it is in.
 
 use holdfast_amqp_codec::{FieldTable, Method};
 

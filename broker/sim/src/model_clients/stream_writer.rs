@@ -1,4 +1,4 @@
-//! Publishes to all streams, and notes in their book what was sent and confirmed.
+//! A client that publishes to all streams, and records in their history what was sent and confirmed.
 
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;

@@ -1,5 +1,6 @@
-//! Members with little CPU get far more work than they can do. Once the load falls, the cluster must recover: all
-//! devices are back with their sessions, their groups quiesce, and other clients are served as before.
+//! A scenario in which members with little CPU get far more work than they can do. Once the load falls, the cluster
+//! must recover: all devices are back with their sessions, their groups quiesce, and other clients are served as
+//! before.
 
 mod mqtt_devices;
 

@@ -1,4 +1,5 @@
-//! Hundreds of MQTT 3.1.1 devices with persistent sessions. They reconnect without backoff, and soon give up a login.
+//! Simulates hundreds of MQTT 3.1.1 devices with persistent sessions. They reconnect without backoff, and soon give up
+//! a login.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Replication alone: three hosts with production journals, and a machine that remembers its whole history. These runs
-//! are fast enough for thousands of seeds.
+//! Simulates Raft replication alone: three replica hosts with production journals, and a state machine that remembers
+//! its whole history. These runs are fast enough for thousands of seeds.
 
 mod node;
 mod safety_checker;

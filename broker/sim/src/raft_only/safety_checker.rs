@@ -1,4 +1,4 @@
-//! What replication promises.
+//! Checks Raft's safety properties, such as one leader in a term and the same applied entries everywhere.
 
 use std::collections::BTreeMap;
 

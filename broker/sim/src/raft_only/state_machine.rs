@@ -1,4 +1,5 @@
-//! A machine whose state is its whole history. So any lost, repeated or reordered command stays visible for ever.
+//! A test state machine whose state is the list of all applied commands. So any lost, repeated or reordered command
+//! stays visible for ever.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
-//! A shovel from a local exchange is paused, changed and restarted, and its member is killed, while its destination
-//! refuses messages. Afterwards it must deliver all that was confirmed, except what was published during a pause.
+//! A scenario in which a shovel from a local exchange is paused, changed and restarted, and its member is killed, while
+//! its destination refuses messages. Afterwards it must deliver all that was confirmed, except what was published
+//! during a pause.
 
 use holdfast_shovel::status::State;
 

@@ -1,4 +1,4 @@
-//! Both clusters and the line between them, in one virtual time.
+//! Runs both clusters, and the WAN between them, in one virtual time.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The faults of links, and of the members that have a part in them.
+//! Injects faults into shovels and federation links, and into the members that they involve.
 
 use holdfast_engine::admin::AdminAction;
 use holdfast_queue::arguments::{Arguments, Value};

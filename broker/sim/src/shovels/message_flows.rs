@@ -1,4 +1,5 @@
-//! The ways that messages take from producers to consumers. The name of each queue begins with its region.
+//! Defines the shovel and federation topologies through which messages flow from producers to consumers. The name of
+//! each queue begins with its region.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Two clusters that shovels and federation join.
+//! Simulates two clusters that are connected by shovels and federation.
 //!
 //! A message that was confirmed at a source must reach each of its destinations exactly once, whatever fails. Once the
 //! faults have ended, all links must run again, and no message may be left at a source.

@@ -1,4 +1,5 @@
-//! The flows and strikes of a seed. Its last digit selects one flow, and chance adds up to two others.
+//! Generates the message flows and the faults of a seed. Its last digit selects one flow, and chance adds up to two
+//! others.
 
 use super::link_faults::{LinkFault, LinkRole, MemberFault, NO_LIMIT};
 use super::message_flows::{FLOWS, Flow, Link, Region};

@@ -1,5 +1,5 @@
-//! The connections that members dial to the other cluster, like those of TCP. Each direction is a stream that may be
-//! delayed for any time, and may lose its end. What a process has sent can arrive long after the process has ended.
+//! Simulates the TCP connections between the two clusters. Each direction is a stream that may be delayed for any time,
+//! and may lose its end. What a process has sent can arrive long after the process has ended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;

@@ -1,5 +1,5 @@
-//! Backups of streams under load. Each must have what clients were told before it was asked for. If it has a reader's
-//! result or a stored offset, it must have the message too.
+//! Takes backups of streams under load, and checks them. Each must have what clients were told before it was asked for.
+//! If it has a reader's result or a stored offset, it must have the message too.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The kinds of runs with streams, and their strikes.
+//! Generates the scenario and the fault schedule of a run with streams from its seed.
 
 use holdfast_engine::admin::AdminAction;
 use holdfast_queue::arguments::{Arguments, Value};

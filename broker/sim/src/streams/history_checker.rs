@@ -1,4 +1,5 @@
-//! What clients were told about streams: which message each offset names, and which offsets readers did not get.
+//! Records and checks what stream clients have observed: the message at each offset, and the offsets that readers
+//! skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
-//! Runs with streams (the profile `streams`). Publishers, readers and named consumers keep one book of what each offset
-//! names. In some runs, other clusters then begin from a backup, an archive or a forced recovery, and are judged by the
-//! same book.
+//! The simulator's profile `streams`. Publishers, readers and named consumers keep one history of the message at each
+//! offset. In some runs, other clusters then begin from a backup, an archive or a forced recovery, and are checked
+//! against the same history.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The members' jobs for their archive, as the threads of a real member carry them out: one at a time in each lane.
+//! Runs the members' archive I/O jobs as the threads of a real member do: one at a time in each lane.
 
 use holdfast_engine::{ArchiveJob, ArchiveJobResult, ArchiveLane, Input};
 

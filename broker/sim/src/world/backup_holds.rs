@@ -1,4 +1,4 @@
-//! Holds for backups on simulated disks: carries out the members' orders, as the node does with real files.
+//! Creates and removes backup holds on simulated disks for the members, as the server does with real files.
 
 use holdfast_engine::Input;
 use holdfast_engine::backup::{HoldCommand, HoldResult, RaftGroupCut};

@@ -1,5 +1,5 @@
-//! Records that are damaged on the disk of a running member, and the ways in which the damage is found: a scrub, a
-//! delivery, a read of the log, or in the end a check of everything.
+//! Corrupts records on the disk of a running member, and checks their repair once they are found: by a scrub, a
+//! delivery, a read of the log, or a final full scan.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -1,4 +1,4 @@
-//! Clients and their connections to members.
+//! Connects simulated clients to members, and carries their bytes.
 
 use bytes::Bytes;
 use holdfast_engine::{ConnId, Input, Protocol};

@@ -1,5 +1,5 @@
-//! Members whose work takes time. Inputs wait while a round lasts, and its outputs leave at its end, so a member with
-//! much work is late for its timers and its peers.
+//! Models the CPU time of a member's work. Inputs wait while a round lasts, and its outputs leave at its end, so a
+//! member with much work is late for its timers and its peers.
 
 use std::collections::{BTreeMap, VecDeque};
 

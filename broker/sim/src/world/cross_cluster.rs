@@ -1,4 +1,4 @@
-//! What leaves a cluster for another one. [`crate::shovels`] carries it there.
+//! Collects the traffic that a simulated cluster sends to another one. [`crate::shovels`] carries it there.
 
 use holdfast_engine::admin::{AdminReply, ManagementReply};
 use holdfast_engine::{Input, Output};

@@ -1,4 +1,4 @@
-//! Faults of disks, and of transfers of Raft snapshots.
+//! Runs the members' journal writes, and injects faults into disks and into transfers of Raft snapshots.
 
 use holdfast_engine::{Input, Memory};
 use holdfast_journal::Op;

@@ -1,4 +1,4 @@
-//! Checks during a run: of members after each event, and of clients after each answer.
+//! Checks invariants during a run: those of members after each event, and those of clients after each response.
 
 use std::collections::BTreeMap;
 

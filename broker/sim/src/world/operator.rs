@@ -1,5 +1,4 @@
-//! Does what the Kubernetes operator does for a real cluster: adds machines, and sends requests to the admin API, first
-//! the one that founds the cluster.
+//! Simulates the Kubernetes operator: adds machines, bootstraps the cluster, and sends requests to the admin API.
 
 use holdfast_engine::admin::{AdminAction, AdminRequest, ExpectedMember, UserCredentials};
 use holdfast_engine::{AdminRequestId, Input};

@@ -1,4 +1,4 @@
-//! Dials, delays, cuts and breaks the links between members.
+//! Simulates the connections between members: dials, delays, partitions and breaks them.
 
 use bytes::Bytes;
 use holdfast_engine::{FRAME_OVERHEAD_BYTES, Input, LinkId, LinkOrigin};

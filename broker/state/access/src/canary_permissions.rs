@@ -1,4 +1,4 @@
-//! The permissions of a member's canary in its virtual host.
+//! The permissions of a member's canary (its built-in health check client) in the canary's virtual host.
 
 use holdfast_queue::meta::mqtt_sessions::ClientId;
 use holdfast_queue::meta::{CANARY_TOPIC_PREFIX, CANARY_VHOST, Permission, TOPICS_EXCHANGE};

@@ -1,4 +1,4 @@
-//! Names that an issuer, Kubernetes or a directory vouches for, and how they relate to the cluster's stored users.
+//! Users authenticated by a token issuer, Kubernetes or LDAP, and how their names relate to the cluster's stored users.
 
 use holdfast_queue::meta::UserInfo;
 

@@ -1,4 +1,4 @@
-//! Permissions that the HTTP back end decides, one at a time.
+//! Delegates permission checks to the HTTP auth back end, and caches its decisions for each connection.
 //!
 //! The gate never waits. It denies what is not decided, and notes the question. So a request is first *rehearsed*: its
 //! checks run without any effect, and it is held back while they leave an [`AuthorizationRequest`].

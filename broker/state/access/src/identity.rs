@@ -1,4 +1,5 @@
-//! An authenticated client. Its permissions are checked by the [`crate::Gate`], and never by a user's name alone.
+//! The identity of an authenticated client. Its permissions are checked by the [`crate::Gate`], and never by a user's
+//! name alone.
 
 use std::sync::Arc;
 

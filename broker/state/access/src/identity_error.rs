@@ -1,4 +1,4 @@
-//! Why somebody whom a provider vouches for gets no identity.
+//! Errors in mapping an externally authenticated user to an identity.
 
 use crate::external_users::PROVIDER_TAG;
 use crate::scopes::{MAX_BYTES, MAX_SCOPES};

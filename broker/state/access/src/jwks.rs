@@ -1,4 +1,4 @@
-//! An issuer's public keys, from a JSON Web Key Set (RFC 7517).
+//! Parses a token issuer's public keys from a JSON Web Key Set (RFC 7517).
 
 use jsonwebtoken::{Algorithm, DecodingKey};
 use serde_json::Value;

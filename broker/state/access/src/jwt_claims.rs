@@ -1,4 +1,4 @@
-//! From the claims of a verified token to a name and permissions.
+//! Maps the claims of a verified JWT to a user name and permissions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! `ring` as the cryptography of `jsonwebtoken`. It only verifies, and has no HMAC.
+//! Checks JWT signatures with `ring`, as the crypto provider of `jsonwebtoken`. It only verifies, and has no HMAC.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::ErrorKind;

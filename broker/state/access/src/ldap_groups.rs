@@ -1,4 +1,4 @@
-//! From a user's groups in an LDAP directory to permissions.
+//! Maps a user's LDAP groups to permissions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Who a client is, and what it may do. Every login, over any protocol, ends in an [`Identity`] or a [`LoginRefusal`].
-//! Every operation then passes the [`Gate`].
+//! Authentication and authorization of clients. Every login, over any protocol, ends in an [`Identity`] or a
+//! [`LoginRefusal`]. Every operation then passes the [`Gate`].
 
 mod canary_permissions;
 mod external_users;

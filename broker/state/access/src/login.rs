@@ -1,4 +1,4 @@
-//! A login before and after its password is checked.
+//! Login attempts, their check against a stored user, and the reasons for refusing them.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -1,4 +1,5 @@
-//! MQTT and Kafka have no virtual hosts, so their clients log in as `VHOST:USER`. Both names may have colons themselves.
+//! Parses login names of the form `VHOST:USER`, which MQTT and Kafka clients use because their protocols have no
+//! virtual hosts. Both names may have colons themselves.
 
 use holdfast_queue::meta::MetaMachine;
 

@@ -1,4 +1,5 @@
-//! One pattern of a scope. Only a `*` in the scope itself is a wildcard: `%2A` and the value of a `{variable}` are text.
+//! Matches names against one wildcard pattern of a permission scope. Only a `*` in the scope itself is a wildcard:
+//! `%2A` and the value of a `{variable}` are text.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! A sorted map of byte strings that takes little more than its values, and the parts in which its keys differ.
+//! A memory-efficient sorted map of byte strings, with prefix-compressed keys.
 //!
 //! Entries lie in blocks. Each block has a lower bound, and its entries leave out what their keys share with it.
 

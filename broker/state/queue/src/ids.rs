@@ -1,4 +1,4 @@
-//! The ids of groups, queues, members, sessions and messages. No id is ever reused.
+//! The ids of Raft groups, queues, members, sessions and messages. No id is ever reused.
 
 use std::fmt;
 

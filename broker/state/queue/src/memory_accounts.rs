@@ -1,5 +1,5 @@
-//! Who holds what. Whatever clients make a member keep is charged to an [`Owner`] in a [`MemoryAccounts`], and one rule says who
-//! is refused when a limit is reached: those who have filled it.
+//! Accounts for memory usage by virtual host and user. Whatever clients make a member keep is charged to an [`Owner`]
+//! in [`MemoryAccounts`], and one rule says who is refused when a limit is reached: those who have filled it.
 //!
 //! ```text
 //! 0                                          limit          + 1/4          + 1/2

@@ -1,4 +1,5 @@
-//! The steps of a restore in place. The process that reads the backup sends them to a member of the running cluster.
+//! The steps of an in-place restore, which restores a queue or virtual host into a running cluster. The process that
+//! reads the backup sends them to a member of the running cluster.
 //!
 //! Each step can be repeated, at any member. Messages are numbered from 0, and those that were already restored are
 //! skipped.

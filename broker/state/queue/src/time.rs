@@ -1,4 +1,4 @@
-//! Points in time for crates that read no clock: their callers pass the time as an argument.
+//! Time types for crates that read no clock: their callers pass the time as an argument.
 
 pub use std::time::Duration;
 

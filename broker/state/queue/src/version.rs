@@ -1,4 +1,4 @@
-//! Machine versions: which commands exist, and what they do.
+//! State machine versions, which gate new commands and behaviour during rolling upgrades.
 //!
 //! All replicas of a group must apply its log in the same way. This is also true while members run different builds
 //! during a rolling update, and when a newer build replays an old log. Every new command, and every change of what a

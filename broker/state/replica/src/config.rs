@@ -1,3 +1,5 @@
+//! The limits and timeouts of a replica host.
+
 use std::time::Duration;
 
 use crate::log::replay_progress::ReplayProgress;

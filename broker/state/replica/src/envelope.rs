@@ -1,4 +1,4 @@
-//! The messages between members about groups, and their encoding.
+//! The wire messages (envelopes) between the replicas of a Raft group, and their encoding.
 //!
 //! The encoding is our own, so that network bytes never reach raft-rs' protobuf parser (CVE-2025-53605). Every length
 //! is checked against the remaining bytes. Arbitrary bytes give an error, never a panic.

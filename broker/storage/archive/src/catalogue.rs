@@ -1,4 +1,4 @@
-//! From when to when a restore is possible.
+//! Lists the time range in which point-in-time recovery is possible, for status and listings.
 
 use crate::{Backup, Gap, Head, PointRef};
 

@@ -1,4 +1,5 @@
-//! The writer's description of its own settings, which a standby compares with its own. No restore depends on it.
+//! Stores a description of the writing cluster's settings, which a standby compares with its own. No restore depends on
+//! it.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! SHA-256.
+//! The SHA-256 digest type of the archive.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Named encryption keys, as people save them in a Secret or a file.
+//! Parses the named encryption keys that users store in a Secret or a file.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Why an archive cannot be read or written.
+//! The errors of reading and writing an archive.
 
 use crate::{Plan, StoreError};
 

@@ -1,4 +1,4 @@
-//! The state of an archive after a page, and how each page changes it.
+//! The head of an archive: its state after a page (a commit record), and how each page changes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Keeps a writer from using a new value under the name of an existing key.
+//! Detects that an encryption key has changed under an existing name, before a writer uses it.
 //!
 //! Before a key first encrypts anything, it seals an empty, create-only *record*. So members agree on its value even
 //! while they see different versions of a Secret. For keys without a record, the pages are asked.

@@ -1,4 +1,4 @@
-//! What the archive has of one incarnation of a group.
+//! Tracks the log indexes at which one incarnation of a Raft group can be rebuilt from the archive.
 
 use crate::encoding::{codec_enum, codec_struct};
 use crate::{Kind, Range};

@@ -1,4 +1,4 @@
-//! A store in memory, for tests and the simulator.
+//! An in-memory object store, for tests and the simulator.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;

@@ -1,4 +1,4 @@
-//! Pages: the commits of the archive.
+//! Pages: the commit records of the archive, which list its data and its recovery points.
 
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 

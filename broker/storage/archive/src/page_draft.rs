@@ -1,4 +1,5 @@
-//! The coordinator's decisions: what to order, and what the next page says.
+//! Drafts the archive's next page (its commit record), and decides which data the coordinator must request from
+//! replicas.
 
 use holdfast_queue::ids::{Incarnation, RaftGroupId};
 

@@ -1,4 +1,4 @@
-//! Reads the records of a shipment, with one part in memory.
+//! Reads the records of a shipment (one member's upload), with one part in memory at a time.
 
 use bytes::{Buf, Bytes};
 

@@ -1,4 +1,4 @@
-//! Packs entries and states into sealed parts.
+//! Packs log entries and snapshots into parts, the archive's compressed and optionally encrypted data objects.
 
 use std::collections::VecDeque;
 

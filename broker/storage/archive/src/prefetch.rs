@@ -1,4 +1,4 @@
-//! Fetches parts ahead of their reader, several at once.
+//! Prefetches the archive's data objects (parts) for a reader, several at once.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,5 @@
-//! Reads groups up to a point, and on from there.
+//! Reads the snapshots and log entries of Raft groups from an archive up to a recovery point, and incrementally from
+//! there.
 
 use std::collections::{BTreeMap, BTreeSet};
 

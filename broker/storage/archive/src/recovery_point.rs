@@ -1,4 +1,4 @@
-//! Points: cuts through the logs of all groups.
+//! Recovery points: consistent cuts through the logs of all Raft groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Chooses the point and the base for a restore.
+//! Chooses the recovery point and the base backup for a restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! When a base is made, what is given up, and its deletion.
+//! Archive retention: decides when a new base backup is due and which objects have expired, and deletes them.
 
 use std::ops::RangeInclusive;
 

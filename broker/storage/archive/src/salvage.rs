@@ -1,4 +1,4 @@
-//! Finds the way to earlier points past pages that are damaged, missing, or encrypted with a lost key.
+//! Finds earlier recovery points when pages are damaged, missing, or encrypted with a lost key.
 
 use crate::{Archive, Error, Head, PointRef, Target, object_names};
 

@@ -1,4 +1,4 @@
-//! What one member has stored for one order of the coordinator.
+//! Describes a shipment: the log ranges and snapshots that one member has uploaded for one request of the coordinator.
 
 use std::collections::BTreeMap;
 

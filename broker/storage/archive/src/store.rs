@@ -1,4 +1,4 @@
-//! What the archive needs of an object store.
+//! The object storage interface that the archive uses.
 
 use bytes::Bytes;
 

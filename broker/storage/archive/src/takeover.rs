@@ -1,4 +1,5 @@
-//! Who may write the next page: hand-over, the claim of a successor, and the tail behind it.
+//! The ownership of an archive, which fences its writers: hand-over, takeover by a successor, and the former writer's
+//! final pages.
 
 use crate::PointRef;
 use crate::encoding::{codec_enum, codec_struct};

@@ -1,4 +1,4 @@
-//! Reads everything that an archive keeps.
+//! Verifies an archive by reading everything that it retains.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! Checks for every [`FileSystem`], and for a journal on it. The real and the simulated file system run the same
-//! checks. Each check panics if it fails.
+//! Conformance tests for every [`FileSystem`], and for a journal on it. The real and the simulated file system run the
+//! same checks. Each check panics if it fails.
 
 pub use crate::maintenance::accounting::recount::recount;
 

@@ -1,4 +1,4 @@
-//! The log of one member: all its Raft groups write to it, and it is also the message store.
+//! The write-ahead log of one member: all its Raft groups write to it, and it is also the message store.
 //!
 //! The *prefix* of a group's log ends at the last compacted entry. Entries are *above* the prefix, bodies *below* it. A
 //! *body* is the payload of a compacted entry, kept because a queue still holds the message. A record is *live* as long

@@ -1,4 +1,4 @@
-//! The operations that the journal takes, and what it returns.
+//! The journal's public types: operations, results, configuration and errors.
 
 use bytes::Bytes;
 use rustix::io::Errno;

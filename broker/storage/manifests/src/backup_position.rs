@@ -1,4 +1,4 @@
-//! Where a backup cuts the log of a group.
+//! The position at which a backup cuts the log of a Raft group.
 
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_queue::ids::{Incarnation, RaftGroupId};

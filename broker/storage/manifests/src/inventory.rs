@@ -1,4 +1,5 @@
-//! How the plans of forced recoveries describe replicas, queues and losses, for a whole cluster and for single queues.
+//! The types with which disk inventories and forced recovery plans describe replicas, queues and losses, for a whole
+//! cluster and for single queues.
 
 use holdfast_journal::RaftGroupKey;
 use holdfast_queue::ids::Incarnation;

@@ -1,5 +1,6 @@
-//! What a running member (`holdfast-engine`) and the offline tools (`holdfast-recovery`) both read and write. Neither of
-//! those crates depends on the other, so they compile in parallel.
+//! The formats of backup manifests, member identities and disk inventories, which a running member (`holdfast-engine`)
+//! and the offline tools (`holdfast-recovery`) share. Neither of those crates depends on the other, so they compile in
+//! parallel.
 
 mod backup_position;
 pub mod identity;

@@ -1,4 +1,4 @@
-//! The UUID by which members know a disk.
+//! The UUID that identifies a member's data directory.
 
 /// The UUID of a data directory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -1,5 +1,5 @@
-//! Work on journals, backups and archives that needs no running member. Files and object storage are behind traits, so
-//! the simulator runs this code too.
+//! Offline forced recovery, restores and backup verification, which need no running member. Files and object storage
+//! are behind traits, so the simulator runs this code too.
 //!
 //! | module | holds |
 //! |---|---|

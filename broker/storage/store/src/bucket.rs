@@ -1,4 +1,4 @@
-//! A store in a bucket of object storage.
+//! Implements the archive's store on an object storage bucket.
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicBool, Ordering};

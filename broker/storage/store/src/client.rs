@@ -1,4 +1,4 @@
-//! What the clients of all services have in common.
+//! The trait and the retry settings that the S3, Google Cloud Storage and Azure clients share.
 
 use std::time::Duration;
 

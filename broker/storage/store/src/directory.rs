@@ -1,4 +1,4 @@
-//! A store in a directory, with a file for each object.
+//! Implements the archive's store on a local directory, with a file for each object.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Write};

@@ -1,4 +1,5 @@
-//! Where an archive is kept: [`holdfast_archive::Store`] in object storage or a directory (docs/object-storage.md).
+//! The storage back ends of an archive: [`holdfast_archive::Store`] in object storage or a directory
+//! (docs/object-storage.md).
 //!
 //! [`Settings::open`] gives a store. Its calls block, so they must not be made in an asynchronous task.
 

@@ -1,4 +1,5 @@
-//! Why a request to object storage, or for credentials, has failed: in the service's own words, without secrets.
+//! Classifies and describes failed requests to object storage or for credentials, with the service's own message and
+//! without secrets.
 
 use http::StatusCode;
 

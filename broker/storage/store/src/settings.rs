@@ -1,4 +1,4 @@
-//! A store in the broker's configuration.
+//! The object storage settings in the broker's configuration, and their validation.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! HTTP for `object_store`, on hyper and rustls, with time limits.
+//! The HTTP transport for `object_store`, on hyper and rustls, with timeouts.
 
 use std::cell::RefCell;
 use std::error::Error;

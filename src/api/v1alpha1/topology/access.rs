@@ -1,4 +1,4 @@
-//! `Vhost`, `User`, `Permission` and `TopicPermission`.
+//! The CRDs for access control: `Vhost`, `User`, `Permission` and `TopicPermission`.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The CEL rules of the kinds of topology, as changes of a field's schema.
+//! Adds CEL validation rules to the field schemas of the topology CRDs.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{CustomResourceDefinition, ValidationRule};
 use schemars::Schema;

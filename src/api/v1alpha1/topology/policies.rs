@@ -1,4 +1,4 @@
-//! `Policy` and `OperatorPolicy`.
+//! The CRDs `Policy` and `OperatorPolicy`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

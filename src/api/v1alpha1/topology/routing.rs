@@ -1,4 +1,4 @@
-//! `Queue`, `Exchange`, `Binding` and `SuperStream`.
+//! The CRDs `Queue`, `Exchange`, `Binding` and `SuperStream`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! `Shovel` and `Federation`.
+//! The CRDs `Shovel` and `Federation`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! `Topic`.
+//! The CRD `Topic`, which declares a Kafka topic.
 
 use super::{Table, cel_rules, default_vhost, yes};
 use crate::api::v1alpha1::schema;

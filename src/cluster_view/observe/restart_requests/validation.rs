@@ -1,4 +1,5 @@
-//! Why a request is refused when it is made. An accepted one still waits at each step until that step is safe.
+//! Decides whether a new restart or replacement request is rejected. An accepted one still waits at each step until
+//! that step is safe.
 
 use kube::ResourceExt;
 

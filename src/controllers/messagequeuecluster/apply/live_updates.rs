@@ -1,4 +1,5 @@
-//! Changes running members: their live settings, the metadata of their pods, and their CPU and memory.
+//! Updates running members without a restart: their live settings, the metadata of their pods, and their CPU and
+//! memory.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::{

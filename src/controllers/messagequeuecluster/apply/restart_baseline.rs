@@ -1,4 +1,4 @@
-//! Marks each StatefulSet once, so that only a later `kubectl rollout restart` counts.
+//! Annotates each StatefulSet once, so that only a later `kubectl rollout restart` counts as a restart request.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! The CAs that the connection Secret has after the cluster's own: those of `listeners.clientTLS`, and the former ones
-//! until every member serves the present certificate.
+//! Builds the list of CAs that the connection Secret has after the cluster's own: those of `listeners.clientTLS`, and
+//! the former ones until every member serves the present certificate.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a running member gets of a live change.
+//! Renders the settings and pod patches that running members get without a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 

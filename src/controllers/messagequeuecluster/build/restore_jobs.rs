@@ -1,4 +1,4 @@
-//! The Jobs that send the contents of snapshots to the first member of a new cluster.
+//! Renders the Jobs (loaders) that send the contents of snapshots to the first member of a new cluster.
 
 use super::{
     super::{

@@ -1,4 +1,4 @@
-//! The Secrets: certificates, the generated user, and the cluster's id.
+//! Renders a cluster's Secrets: certificates, the generated user, and the cluster's id.
 
 use std::collections::BTreeMap;
 

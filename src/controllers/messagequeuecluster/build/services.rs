@@ -1,4 +1,4 @@
-//! ServiceAccount, Services and PodDisruptionBudget.
+//! Renders a cluster's Services, ServiceAccount, NetworkPolicy and PodDisruptionBudget.
 
 use k8s_openapi::api::{
     core::v1::{Service, ServiceAccount},

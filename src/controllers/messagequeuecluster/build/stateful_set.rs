@@ -1,4 +1,4 @@
-//! One member's objects: its ConfigMap, and its StatefulSet of at most one pod.
+//! Renders one member's ConfigMap, and its StatefulSet of at most one pod.
 
 use holdfast_admin::LIVE_SETTINGS_FILE;
 use k8s_openapi::api::{

@@ -1,4 +1,5 @@
-//! The Job that runs `archive check-demotion`, with the image and the Secrets that the standby will have.
+//! Checks that a demotion is safe, by a Job that runs `archive check-demotion` with the image and the Secrets that the
+//! standby will have.
 //!
 //! Its name depends on the object's UID and generation, so a result counts for one spec only. Kubernetes deletes it two
 //! minutes after its success, so an operator that was down for longer checks again.

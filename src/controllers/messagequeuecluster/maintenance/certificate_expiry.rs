@@ -1,5 +1,5 @@
-//! Whether the certificates that a waiting change would replace last until the next window. Renewals in the same Secret
-//! need no restart, and so never wait.
+//! Checks whether the certificates that a deferred change would replace stay valid until the next maintenance window.
+//! Renewals in the same Secret need no restart, and so never wait.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! A member that cannot run gets a waiting change at once: it has no clients, and the change may be its fix. The others
-//! go on waiting.
+//! Applies a deferred change at once to a member that cannot run: it has no clients, and the change may be its fix. The
+//! others go on waiting.
 
 use std::collections::{BTreeMap, BTreeSet};
 

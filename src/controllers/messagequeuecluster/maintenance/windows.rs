@@ -1,4 +1,4 @@
-//! Whether a maintenance window is open.
+//! Computes whether a maintenance window is open, and when the next one opens.
 
 use jiff::{SignedDuration, Timestamp};
 

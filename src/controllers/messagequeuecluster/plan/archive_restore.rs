@@ -1,4 +1,5 @@
-//! Plans how a new cluster begins with a point of an archive. The founder reads it by itself, so there are no Jobs.
+//! Plans the point-in-time recovery of a new cluster from an archive. The bootstrap member reads it by itself, so there
+//! are no Jobs.
 
 use super::{
     super::{observe::ObservedCluster, validate::ValidatedCluster},

@@ -1,4 +1,4 @@
-//! What a restore from an archive and a standby have in common: one blank member reads the source.
+//! Plans how one blank member reads a source archive, both for a restore and for a standby.
 
 use super::super::{
     archives::{BootstrapMode, knows_archives},

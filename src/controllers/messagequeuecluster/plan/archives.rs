@@ -1,4 +1,4 @@
-//! All decisions about archives: the source that a new cluster reads, and the hand-over of a founded one.
+//! Plans all steps that involve archives: the source that a new cluster reads, and the hand-over of a bootstrapped one.
 
 use super::{
     super::{

@@ -1,4 +1,4 @@
-//! A cluster is founded only once (docs/decisions.md, "Founding happens once").
+//! Ensures that a cluster is bootstrapped only once (docs/decisions.md, "Founding happens once").
 //!
 //! ```text
 //! nothing known, all disks blank ──► Record: PVC annotations and Secret, then status.clusterID

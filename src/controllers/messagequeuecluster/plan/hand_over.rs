@@ -1,4 +1,4 @@
-//! Plans `archive.handOver`.
+//! Plans `archive.handOver`, the primary's half of a switchover to a standby.
 //!
 //! It acts only if the operator has seen it false on this object, with this store, after the founding. The status then
 //! has the id of the next attempt. Brokers make one attempt for each id, so a manifest that is applied again repeats

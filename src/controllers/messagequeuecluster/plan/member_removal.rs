@@ -1,5 +1,5 @@
-//! How members are removed, one at a time. If the spec asks for fewer members, `surplus` chooses the one that leaves.
-//! If a member is replaced (`replacement`), its successor joins first.
+//! Plans the removal of members, one at a time. If the spec asks for fewer members, `scale_down` chooses the one that
+//! leaves. If a member is replaced (`member_replacement`), its successor joins first.
 //!
 //! ```text
 //! Note ──► Ask ──► Watch ──► NoteLeft ──► Delete ──► Forget

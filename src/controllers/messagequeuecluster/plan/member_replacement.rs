@@ -1,4 +1,4 @@
-//! Which members are replaced by new ones: those that cannot return, those whose zone is to be emptied, those that a
+//! Decides which members are replaced by new ones: those that cannot return, those whose zone is drained, those that a
 //! user has named, and those of another storage class.
 
 use std::collections::BTreeSet;

@@ -1,5 +1,5 @@
-//! When the operator recovers a cluster without a majority. The queues' policies must allow that
-//! (`ha-promote-on-failure: always`).
+//! Decides when the operator automatically recovers a cluster that has lost quorum. The queues' policies must allow
+//! that (`ha-promote-on-failure: always`).
 //!
 //! A forced recovery begins a new epoch from the disks that are left. It is safe only if the other disks never run
 //! again. So a disk counts as lost only if its member runs on a blank disk instead. A silent member may return with its

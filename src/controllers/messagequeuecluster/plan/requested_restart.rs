@@ -1,5 +1,5 @@
-//! Which pod is restarted next on request. Its template stays, so a change that waits for a maintenance window or for
-//! the canary goes on waiting.
+//! Chooses the next pod to restart at a user's request. Its template stays, so a change that waits for a maintenance
+//! window or for the canary goes on waiting.
 
 use jiff::Timestamp;
 

@@ -1,5 +1,5 @@
-//! Plans how a new cluster begins with a backup. Jobs, the loaders, send the contents of the snapshots to the founder,
-//! whose disk is blank. The founder then founds the cluster with this data.
+//! Plans the restore of a backup into a new cluster. Jobs, the loaders, send the contents of the snapshots to the
+//! bootstrap member, whose disk is blank. That member then bootstraps the cluster with this data.
 
 use super::super::{
     observe::{ObservedCluster, restore::RestoreFacts},

@@ -1,4 +1,4 @@
-//! Which member leaves if the spec asks for fewer members.
+//! Chooses the member to remove when the spec asks for fewer members.
 
 use std::collections::BTreeMap;
 

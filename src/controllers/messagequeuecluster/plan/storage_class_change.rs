@@ -1,4 +1,4 @@
-//! Which member is replaced next because it has another storage class than the spec names.
+//! Chooses the next member to replace because it has another storage class than the spec names.
 
 use super::super::{
     observe::{MemberFacts, ObservedCluster},

@@ -1,5 +1,5 @@
-//! Moves a member to a zone that has too few, by a replacement. Nothing is wrong with that member, so in case of
-//! trouble it stays, and its successor leaves.
+//! Plans the move of a member to a zone that has too few, by a replacement. Nothing is wrong with that member, so after
+//! a failure it stays, and its successor leaves.
 
 use std::time::Duration;
 

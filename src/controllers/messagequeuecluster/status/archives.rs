@@ -1,4 +1,4 @@
-//! `status.archive`, `status.standby`, and `status.restore` of a restore from an archive, with their Events.
+//! Computes `status.archive`, `status.standby`, and `status.restore` of a restore from an archive, with their Events.
 
 use jiff::Timestamp;
 use kube::runtime::events::{Event, EventType};

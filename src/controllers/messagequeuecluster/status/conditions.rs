@@ -1,4 +1,4 @@
-//! One pure function for each condition.
+//! Computes a cluster's status conditions, with one pure function for each.
 
 use jiff::Timestamp;
 

@@ -1,4 +1,4 @@
-//! Is the file of `spec.definitions` in effect?
+//! Reports why the file of `spec.definitions` has not been imported.
 
 use super::super::{apply::ApplyOutcome, observe::ObservedCluster, validate::ValidatedCluster};
 use crate::api::v1alpha1::{MessageQueueClusterStatus, Reason};

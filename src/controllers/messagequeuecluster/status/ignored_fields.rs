@@ -1,4 +1,4 @@
-//! Parts of a valid spec that have no effect, and are probably mistakes.
+//! Warns of fields of a valid spec that have no effect, and are probably mistakes.
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use serde::Deserialize;

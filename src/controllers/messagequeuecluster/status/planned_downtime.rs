@@ -1,4 +1,5 @@
-//! Members that are not ready because the operator adds, restarts or removes them. Nobody has to act on that.
+//! Identifies members that are not ready only because the operator adds, restarts or removes them. Nobody has to act on
+//! that.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Is the spec in effect, and does a change make progress?
+//! Tracks whether the spec is in effect, and detects a change that makes no progress.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The archive that a restore is to read.
+//! Finds the archive that a restore is to read, and checks its Secrets.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;

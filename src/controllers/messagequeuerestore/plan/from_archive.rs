@@ -1,4 +1,4 @@
-//! A restore from an archive: one Job, which is created again until it has succeeded or cannot succeed. The lost
+//! Plans a restore from an archive: one Job, which is created again until it has succeeded or cannot succeed. The lost
 //! messages of a failover take two: the first lists them, and the second appends them.
 
 use serde::Deserialize;

@@ -1,4 +1,5 @@
-//! What narrows the access that a permission grants: a topic permission, or the limits of a user or virtual host.
+//! Describes a restriction of the access that a permission grants: a topic permission, or the limits of a user or
+//! virtual host.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,5 @@
-//! A binding. All its fields identify it, so it either exists or is missing.
+//! Declares, compares and deletes the binding of a `Binding` resource. All its fields identify it, so it either exists
+//! or is missing.
 
 use http::Method;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! How a thing in a cluster differs from its spec.
+//! Describes how a broker object differs from its spec.
 
 use serde_json::{Map, Value};
 

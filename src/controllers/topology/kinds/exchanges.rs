@@ -1,4 +1,4 @@
-//! An exchange.
+//! Declares, compares and deletes the exchange of an `Exchange` resource.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Why an object's spec, or the Secret that it names, cannot be declared. No text shows a value of a Secret.
+//! The errors for a topology resource whose spec or Secret is invalid. No text shows a value of a Secret.
 
 use super::queues::TYPE;
 

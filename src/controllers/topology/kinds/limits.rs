@@ -1,4 +1,4 @@
-//! The limits of virtual hosts and users, as the management API lists them.
+//! Converts the limits of virtual hosts and users to the form of the management API.
 
 use serde_json::{Value, json};
 

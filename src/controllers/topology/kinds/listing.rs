@@ -1,4 +1,4 @@
-//! What a cluster has, as the management API lists it, and the keys by which a thing is found there.
+//! Holds the management API's lists of broker objects, indexed by the keys that identify them.
 
 use std::{collections::HashMap, fmt};
 

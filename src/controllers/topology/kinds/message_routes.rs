@@ -1,5 +1,5 @@
-//! Which queues of a virtual host hold messages, and where those messages can still go: when their delay ends, or as
-//! dead letters. The messages' routing keys are not known, so every binding of an exchange counts.
+//! Finds the queues of a virtual host that hold messages, and the routes that those messages may still take: when their
+//! delay ends, or as dead letters. The messages' routing keys are not known, so every binding of an exchange counts.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,4 +1,4 @@
-//! A user's name and password in a Secret, and the password's hash in the cluster.
+//! Reads a user's name and password from a Secret, and compares the password with its hash in the cluster.
 //!
 //! The cluster gets RabbitMQ's salted SHA-512 instead of the password. That can be checked against a listing with
 //! nothing remembered, and costs the cluster no argon2 hash for each user and pass.

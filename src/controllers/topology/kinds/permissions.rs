@@ -1,4 +1,4 @@
-//! Permissions and topic permissions.
+//! Declares, compares and deletes permissions and topic permissions.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Policies and operator policies.
+//! Declares, compares and deletes policies and operator policies.
 
 use serde_json::{Value, json};
 

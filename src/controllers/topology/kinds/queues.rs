@@ -1,4 +1,5 @@
-//! A queue or stream, and the check that keeps messages from being deleted with an object.
+//! Declares, compares and deletes a queue or stream, with the check that keeps messages from being deleted with a
+//! resource.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Shovels and upstreams, which are parameters of the cluster.
+//! Declares, compares and deletes shovels and federation upstreams, which are runtime parameters of the cluster.
 
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! A super stream. Its parts are declared one by one, so that it can grow, and a part that is missing comes back.
+//! Declares, compares and deletes a super stream. Its parts are declared one by one, so that it can grow, and a part
+//! that is missing comes back.
 //!
 //! It adopts a topic that a Kafka client has created, whose streams have other names.
 

@@ -1,4 +1,4 @@
-//! A user, with its tags and limits.
+//! Declares, compares and deletes a user, with its tags and limits.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! A virtual host, with its limits.
+//! Declares, compares and deletes a virtual host, with its limits.
 
 use holdfast_admin::percent_encoded;
 use serde_json::{Value, json};

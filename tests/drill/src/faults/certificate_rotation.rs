@@ -1,4 +1,4 @@
-//! Replaces the certificates of running members, and their authority.
+//! Rotates the certificates of running members, and their CA.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Clients and queues that come and go quickly.
+//! Drills in which connections and queues are created and removed at a high rate.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Members whose wall clocks are an hour off, and jump. Libfaketime gives each process its own time, from a file.
+//! A drill in which the members' wall clocks are an hour off, and jump. Libfaketime gives each process its own time,
+//! from a file.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

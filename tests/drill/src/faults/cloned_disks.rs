@@ -1,4 +1,4 @@
-//! Copies of the members' disks that run beside their originals, as after a careless restore test.
+//! A drill in which members on cloned disks run beside their originals, as after a careless restore test.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Journals that were torn by a crash, or damaged by a disk.
+//! Drills with journals that were torn by a crash, or corrupted by a disk.
 
 use std::ops::Range;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Two clusters far from each other, which shovels and federation join.
+//! A drill with two distant clusters that are connected by shovels and federation.
 
 use std::time::{Duration, Instant};
 

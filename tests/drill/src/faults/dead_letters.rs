@@ -1,4 +1,4 @@
-//! Messages that no consumer accepts, and a dead-letter queue that is unavailable.
+//! Drills with poison messages, and with a dead-letter queue that is unavailable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Disks that lose power, fail, are full, or are blank.
+//! Drills with disks that lose power, fail, are full, or are blank.
 
 use std::time::{Duration, Instant};
 

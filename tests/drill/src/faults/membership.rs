@@ -1,4 +1,5 @@
-//! Members that are added, removed and added again. Replicas that are copied while links and leaders fail.
+//! Drills in which members are added, removed and added again, and replicas are copied while connections and leaders
+//! fail.
 
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};

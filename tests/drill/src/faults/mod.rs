@@ -1,4 +1,4 @@
-//! The faults of the fault list, by number, and further drills by name.
+//! Lists all drills: the fault scenarios by number, and further ones by name.
 
 mod certificate_rotation;
 mod churn;

@@ -1,4 +1,4 @@
-//! Links that are cut, flap, lose packets or are slow.
+//! Drills with network partitions, and with connections that flap, lose packets or are slow.
 
 use std::time::{Duration, Instant};
 

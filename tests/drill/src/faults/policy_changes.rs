@@ -1,4 +1,4 @@
-//! Replication policies that change while their queues are in use.
+//! A drill in which replication policies change while their queues are in use.
 
 use std::time::Duration;
 

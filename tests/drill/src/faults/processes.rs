@@ -1,4 +1,4 @@
-//! Members that are killed, paused or restarted.
+//! Drills in which members are killed, paused or restarted.
 
 use std::time::{Duration, Instant};
 

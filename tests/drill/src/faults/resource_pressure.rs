@@ -1,4 +1,4 @@
-//! Slow disks, slow followers, little memory, and long queues.
+//! Drills with slow disks, slow followers, little memory, and long queues.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Rolls a cluster from one build to another while it serves.
+//! A drill that makes a rolling upgrade from one build to another under load.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! A leader that turns slow, and does not fail.
+//! A drill in which a leader turns slow without failing.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The chart's monitoring, as users of the Prometheus Operator have it: in a healthy cluster every panel of the
+//! Tests the chart's monitoring, as users of the Prometheus Operator have it: in a healthy cluster every panel of the
 //! dashboard has data and no alert fires; each fault makes its alert fire, whose text helps, and which ends after the
 //! repair.
 

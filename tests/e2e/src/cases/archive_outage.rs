@@ -1,4 +1,5 @@
-//! The S3 server is away while several times as much is published as members may keep for it.
+//! Tests an outage of the S3 server, during which several times as much is published as members may keep for the
+//! archive.
 
 use std::time::{Duration, Instant, SystemTime};
 

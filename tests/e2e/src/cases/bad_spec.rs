@@ -1,4 +1,4 @@
-//! Specs that the API server must refuse, with a message that says what to write instead.
+//! Checks that the API server rejects invalid specs, with a message that says what to write instead.
 
 use anyhow::{Result, bail, ensure};
 

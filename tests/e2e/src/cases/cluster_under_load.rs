@@ -1,5 +1,5 @@
-//! A cluster with clients, for the cases in which members come, go and move. At each member, one client publishes and
-//! one consumes. They connect again through the Service. Other queues only keep their messages.
+//! A fixture with a cluster under load, for the cases in which members come, go and move. At each member, one client
+//! publishes and one consumes. They connect again through the Service. Other queues only keep their messages.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

@@ -1,5 +1,6 @@
-//! The Gateway API example against that project's CRDs, the rules of `additionalServices`, and a change of the CA that
-//! clients see. No Gateway controller runs, so the case connects to the routes' backends itself.
+//! Tests access from outside Kubernetes: the Gateway API example against that project's CRDs, the rules of
+//! `additionalServices`, and a change of the CA that clients see. No Gateway controller runs, so the case connects to
+//! the routes' backends itself.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The failback drill with `kubectl holdfast`, twice, with one load and one ledger: switch over, demote, switch back, demote.
+//! Tests failback with `kubectl holdfast`, twice, under one continuous load: switch over, demote, switch back, demote.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,5 @@
-//! A series of commits under load, as Flux and Argo CD apply them. No sync may end by its timeout, since the next commit
-//! would wait for that, and under Argo CD for ever.
+//! Applies a series of commits under load, as Flux and Argo CD do. No sync may end by its timeout, since the next
+//! commit would wait for that, and under Argo CD for ever.
 
 mod repository;
 

@@ -1,4 +1,4 @@
-//! The management API and the console through the client Service, and definitions that the operator imports.
+//! Tests the management API and the console through the client Service, and definitions that the operator imports.
 
 use std::time::Duration;
 

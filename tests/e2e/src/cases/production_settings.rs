@@ -1,4 +1,5 @@
-//! The fields that production manifests set: a Secret of one's own, limits, the Service, metadata, and no budget.
+//! Tests the fields that production manifests set: a user-provided Secret, limits, the Service, metadata, and no
+//! PodDisruptionBudget.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Powers off a node for good. One member has its volume on this node and nowhere else.
+//! Tests the replacement of a member by powering off a node for good. One member has its volume on this node and
+//! nowhere else.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! `kubectl rollout restart statefulset` under load, and a replacement that would cost the quorum.
+//! Tests `kubectl rollout restart statefulset` under load, and a replacement that would cost the quorum.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,5 @@
-//! From three members to nine and back, under load. The streams are of very different sizes, and the volumes are small.
+//! Scales from three members to nine and back, under load. The streams are of very different sizes, and the volumes are
+//! small.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

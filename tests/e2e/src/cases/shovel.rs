@@ -1,5 +1,6 @@
-//! A cluster fetches messages from another one, with the authority and the password of a Secret. The member that runs
-//! the shovel is killed. A cluster that is restored from a backup takes no message until its spec resumes the links.
+//! Tests a shovel that fetches messages from another cluster, with the CA and the password of a Secret. The member that
+//! runs the shovel is killed. A cluster that is restored from a backup takes no message until its spec resumes the
+//! links.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Changes to a running cluster: more members, larger volumes, hibernation.
+//! Tests changes to a running cluster: more members, larger volumes, hibernation.
 
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,7 @@
-//! One load and one ledger through three clusters. `east` is the primary, and still serves when its standby `west` fails
-//! over. The way back is a switchover to a new standby, `east-2`. Manifests are applied again, reverted and copied on the
-//! way, as a tool for GitOps would. The failover is made with `kubectl holdfast`, and the switchover with manifests.
+//! Tests failover and switchover to standbys, with one load and one ledger through three clusters. `east` is the
+//! primary, and still serves when its standby `west` fails over. The way back is a switchover to a new standby,
+//! `east-2`. Manifests are applied again, reverted and copied on the way, as a tool for GitOps would. The failover is
+//! made with `kubectl holdfast`, and the switchover with manifests.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Queues and users as resources: the example gives a first message, and all kinds are declared, repaired and
+//! Tests queues and users as resources: the example gives a first message, and all kinds are declared, repaired and
 //! deleted in real brokers. The manifests are in `tests/e2e/topology`.
 
 use std::collections::BTreeSet;

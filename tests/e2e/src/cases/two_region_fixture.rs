@@ -1,4 +1,5 @@
-//! What the cases with archives work in: two namespaces that stand for two regions, and an S3 server that outlives both.
+//! The fixture of the cases with archives: two namespaces that stand for two regions, and an S3 server that outlives
+//! both.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

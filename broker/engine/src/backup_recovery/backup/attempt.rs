@@ -1,5 +1,5 @@
-//! One attempt at a consistent cut through all groups, as the coordinator sees it. This is pure state; `now` is an
-//! argument.
+//! The coordinator's state machine for one attempt at a consistent cut through all Raft groups. This is pure state;
+//! `now` is an argument.
 //!
 //! The coordinator asks the members in rounds. An answer lists the groups that the member leads, their commit indexes,
 //! and whether a majority has proven the leadership. At first, the effect barrier is open, and rounds are repeated

@@ -1,4 +1,4 @@
-//! The coordinator of a barrier is the member that got the request. It makes attempts until one gives a cut. All
+//! Coordinates a backup's barrier, on the member that got the request. It makes attempts until one gives a cut. All
 //! members then *seal* the cut: they hold its files. Finally, every disk stores the manifest.
 
 use std::collections::{BTreeMap, BTreeSet};

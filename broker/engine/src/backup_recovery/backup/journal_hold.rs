@@ -1,4 +1,5 @@
-//! A member's part of a backup after the cut: it makes a hold of the journal's files. This is called sealing the cut.
+//! Pins this member's journal files in a hold after a backup's cut, so that the backup can copy them. This is called
+//! sealing the cut.
 //!
 //! The member first waits until its replicas have applied their entries up to the cut. These entries are then in the
 //! journal. Checkpoints and compaction continue only after the files are held.

@@ -1,4 +1,4 @@
-//! The leader of the metadata decides here whether queues without a majority continue from one copy each.
+//! On the metadata leader: decides whether queues that have lost quorum continue from one surviving replica each.
 //!
 //! A queue may regain its majority at any time, and the messages that it then confirms must not be lost. Its group is
 //! therefore fenced first: new leases do not count for it ([`crate::cluster::metadata::leases`]). Once the earlier

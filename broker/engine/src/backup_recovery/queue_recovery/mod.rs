@@ -1,5 +1,5 @@
-//! Forced recovery of single queues: their groups have lost their majority for good, while the metadata still have a
-//! majority.
+//! Forced recovery of single queues whose Raft groups have permanently lost quorum, while the metadata group still has
+//! it.
 //!
 //! | module | holds |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Plans the recovery of queues from the members' reports: which copy each group continues from, and what is lost.
+//! Plans the recovery of queues from the members' reports: which replica each Raft group continues from, and what is
+//! lost.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,5 @@
-//! Whether the remaining voters of a group can continue, and whether they have everything that was confirmed.
+//! Checks whether the remaining voters of a Raft group have quorum, and whether they have everything that was
+//! confirmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What AMQP 1.0 links ask of the metadata.
+//! Handles the metadata requests of AMQP 1.0 links, such as looking up a queue or declaring a missing one.
 
 use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{FieldTable, ReplyCode, ShortStr};

@@ -1,4 +1,5 @@
-//! The string bodies of AMQP 1.0, such as those of JMS text messages, for clients of other protocols.
+//! Converts the string bodies of AMQP 1.0, such as those of JMS text messages, to plain text for clients of other
+//! protocols.
 
 use holdfast_amqp1::{plain_text, text_properties};
 use holdfast_queue::codec::Message;

@@ -1,4 +1,5 @@
-//! What only one protocol needs of the engine. Nothing else in `clients` asks which protocol it serves.
+//! The engine's side of the protocol adapters: code that only one protocol needs. Nothing else in `clients` asks which
+//! protocol it serves.
 //!
 //! | file | holds |
 //! |---|---|

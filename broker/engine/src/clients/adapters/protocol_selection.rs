@@ -1,4 +1,4 @@
-//! Connections whose session speaks STOMP, MQTT or AMQP 1.0.
+//! Attaches the protocol adapter for STOMP, MQTT or AMQP 1.0 to a connection's session.
 
 use holdfast_amqp1::Amqp1;
 use holdfast_mqtt::Mqtt;

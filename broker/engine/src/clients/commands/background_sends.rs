@@ -1,6 +1,6 @@
-//! Sequences for which no client waits: they only attach again, or tell an idle group that sessions have ended. Each
-//! wakes its group, and there are thousands when a fleet disconnects or a peer connection breaks. They then take turns.
-//! Any other command to the group sends them at once.
+//! Throttles the commands for which no client waits. Their sequences only attach again, or notify an idle Raft group
+//! that sessions have ended. Each wakes its group, and there are thousands when a fleet disconnects or a peer
+//! connection breaks. They then wait for a slot. Any other command to the group sends them at once.
 
 use std::collections::BTreeSet;
 

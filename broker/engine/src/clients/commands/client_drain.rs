@@ -1,4 +1,4 @@
-//! Closes all clients, because the cluster is handed over or superseded.
+//! Drains and closes all client connections when another cluster takes over, in a switchover or a failover.
 //!
 //! An acknowledgement that crosses the broker's `connection.close` is lost, and the successor would deliver its message
 //! again. A hand-over therefore stops the deliveries first, and closes each consumer's connection once it has settled

@@ -1,6 +1,6 @@
-//! The copies of a message for several queues leave under a budget. While they wait in their sequences, they share one
-//! body. Each copy that leaves is encoded, proposed and replicated, and then takes several times its size on this
-//! member and on others.
+//! Paces the fan-out of a message to several queues, with a budget for the copies in flight. While they wait in their
+//! sequences, they share one body. Each copy that leaves is encoded, proposed and replicated, and then takes several
+//! times its size on this member and on others.
 //!
 //! Sequences take turns, a batch at a time. Later commands to a group wait behind its copy, so the order is kept.
 

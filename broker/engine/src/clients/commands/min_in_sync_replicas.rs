@@ -1,4 +1,4 @@
-//! `min-in-sync-replicas` on gateways: refuses publishes that too few disks would store.
+//! Enforces `min-in-sync-replicas` at the gateway: refuses publishes that too few replicas would store.
 
 use holdfast_queue::ids::{QueueId, RaftGroupId, ReplicaId};
 use holdfast_queue::meta::MetaMachine;

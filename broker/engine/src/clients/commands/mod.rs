@@ -1,4 +1,5 @@
-//! Commands that this member sends to groups for its sessions and for itself, and who waits for the answers.
+//! Sends commands to the leaders of Raft groups, for this member's sessions and for itself, and tracks who waits for
+//! the responses.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! This member's sequences of commands to queue groups. There may be thousands of groups, so time limits are checked
-//! only for sequences that are not idle.
+//! The table of this member's outgoing command sequences, one for each queue's Raft group. There may be thousands of
+//! groups, so time limits are checked only for sequences that are not idle.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Where a connection comes from, and what follows from that. What its protocol needs is [`holdfast_session::Needs`].
+//! Classifies a connection by its origin (network, in-process or link), which decides whether it is listed and limited.
+//! What its protocol needs is [`holdfast_session::Needs`].
 
 use crate::io::ConnId;
 use crate::io::in_process_clients::{Move, Purpose};

@@ -1,4 +1,4 @@
-//! Ends a connection or one of its channels, and remembers the queues that must hear of that.
+//! Closes a connection or one of its channels, and tracks the queues that must be notified.
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::ids::{QueueId, RaftGroupId};

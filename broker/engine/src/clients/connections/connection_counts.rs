@@ -1,4 +1,4 @@
-//! Running sums of open connections and their channels, so that a login under a limit need not count them all.
+//! Counts open connections and channels by user and virtual host, so that a login under a limit need not scan them all.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Keys by the time at which they are due, so that a tick need not visit the others.
+//! A queue of keys ordered by deadline, so that a tick visits only those that are due.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What every client connection has, whatever its protocol.
+//! The protocol-independent state of a client connection: its peer, identity, virtual host and traffic.
 
 use std::sync::Arc;
 

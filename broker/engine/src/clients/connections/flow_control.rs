@@ -1,5 +1,6 @@
-//! Byte budgets of a member, shared by all its connections (docs/decisions.md, "Budgets"). When a budget is used up,
-//! the member stops reading from publishers, or leaves deliveries in the journal until clients have read earlier ones.
+//! Flow control by byte budgets that all connections of a member share (docs/decisions.md, "Budgets"). When a budget is
+//! used up, the member stops reading from publishers, or leaves deliveries in the journal until clients have read
+//! earlier ones.
 //!
 //! The bytes are added up at each tick, every 50 ms, and only estimated in between. A budget may therefore be exceeded
 //! by the bytes that arrive between two ticks.

@@ -1,4 +1,5 @@
-//! The publishes and settlements of a channel that are under way. Some answers wait until all of them have ended.
+//! Tracks the publishes and settlements of a channel that are in flight. Some responses wait until all of them have
+//! ended.
 
 use std::collections::{BTreeMap, VecDeque};
 

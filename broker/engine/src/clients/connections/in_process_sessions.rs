@@ -1,5 +1,5 @@
-//! Sessions without a socket: the local ends of shovels and federation links. They count for no limit of connections.
-//! What a driver would get for them waits here, until the part `shovels` takes it.
+//! In-process (*inner*) sessions, which have no socket: the local ends of shovels and federation links. They count for
+//! no limit of connections. What a driver would get for them waits here, until the part `shovels` takes it.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
-//! Connections whose protocol does not use the AMQP session. The part that speaks the protocol gets their bytes, logs
-//! them in through [`crate::clients::Logins`], and reads [`RawConnectionEvent`]s. Limits, lists and closing treat them like all others.
+//! Tracks connections whose protocol, such as Kafka's, does not use the AMQP session. The part that speaks the protocol
+//! gets their bytes, logs them in through [`crate::clients::Logins`], and reads [`RawConnectionEvent`]s. Limits, lists
+//! and closing treat them like all others.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,4 +1,4 @@
-//! A connection with a session: its channels, and the answers that wait for earlier commands.
+//! The state of a connection with an AMQP session: its channels, and the responses that wait for earlier commands.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

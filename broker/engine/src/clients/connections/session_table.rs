@@ -1,5 +1,5 @@
-//! The sessions of a member. It may have tens of thousands of idle ones, which *rest*: ticks do not visit them.
-//! Whatever can change a session wakes it, and so does its next deadline.
+//! The table of a member's sessions. It may have tens of thousands of idle ones, which ticks do not visit. Whatever can
+//! change a session wakes it, and so does its next deadline.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

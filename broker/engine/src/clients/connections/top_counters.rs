@@ -1,4 +1,5 @@
-//! Counts by key, for reports. Their number is limited, so that a client that uses many keys cannot fill the memory.
+//! Counters for the most used keys, for reports. Their number is limited, so that a client that uses many keys cannot
+//! fill the memory.
 
 /// Maximum number of keys that are counted.
 const MAX_KEYS: usize = 32;

@@ -1,4 +1,4 @@
-//! What clients send and get, and how many messages go through each exchange. Only reports use these counts.
+//! Counts the traffic of each connection, channel and exchange. Only reports use these counts.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Settlements of deliveries, including messages that return to their queue because their consumer ends.
+//! Settles deliveries: sends acknowledgements and rejections to their queues, and requeues the messages of consumers
+//! that end.
 
 use holdfast_queue::ids::{ConsumerId, QueueId};
 use holdfast_queue::queue::{Outcome, QueueCommand, Span};

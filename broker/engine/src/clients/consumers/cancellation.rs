@@ -1,4 +1,4 @@
-//! The ends of consumers, one by one or with their channel. Unsettled messages return to their queues.
+//! Cancels consumers, one by one or with their channel. Unsettled messages return to their queues.
 
 use std::collections::BTreeSet;
 

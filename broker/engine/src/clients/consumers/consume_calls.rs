@@ -1,4 +1,4 @@
-//! The calls that take messages from a queue: `basic.consume`, `basic.cancel` and `basic.get`.
+//! Handles `basic.consume`, `basic.cancel` and `basic.get`.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode};
 use holdfast_queue::ids::QueueId;

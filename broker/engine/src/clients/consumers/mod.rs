@@ -1,4 +1,4 @@
-//! Deliveries to clients, and the credit of their consumers: how many messages a queue may send before it gets new
+//! Delivers messages to consumers, and manages their credit: how many messages a queue may send before it gets new
 //! credit ([`QueueCommand::Credit`]).
 //!
 //! | file | holds |

@@ -1,5 +1,6 @@
-//! Pages for clients that browse a queue. Each is requested as a `basic.get` is, and under the same limits. The client's
-//! session has the place, so neither the gateway nor the queue keeps anything between two pages.
+//! Fetches pages of messages for clients that browse a queue without consuming. Each is requested as a `basic.get` is,
+//! and under the same limits. The client's session has the place, so neither the gateway nor the queue keeps anything
+//! between two pages.
 
 use holdfast_amqp_codec::{Properties, ReplyCode, ShortStr};
 use holdfast_queue::codec::Message;

@@ -1,4 +1,4 @@
-//! Consumers that share the prefetch of their channel (`basic.qos` with global=true).
+//! Shares a channel's prefetch limit among its consumers (`basic.qos` with global=true).
 //!
 //! The next message may come from any of their queues, so each consumer's queue may send enough to fill the whole free
 //! part of the prefetch (the consumer has *credit* for it). More messages may therefore arrive than the client may see.

@@ -1,5 +1,5 @@
-//! The deliveries of a channel whose settlements are not carried out. Unlike the session's records, they include those
-//! whose acknowledgements wait for a quota.
+//! Counts the deliveries of a channel that are not settled yet. Unlike the session's records, they include those whose
+//! acknowledgements wait for a quota.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,5 +1,5 @@
-//! Clients that close their socket without waiting for a response. Their sessions stay until the publishes, settlements
-//! and commits that have arrived are carried out, together with the calls before them.
+//! Finishes the work of clients that close their socket without waiting for a response. Their sessions stay until the
+//! publishes, settlements and commits that have arrived are carried out, together with the calls before them.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! The synchronous methods of a channel. They are checked against the local metadata, and then sent to group 0 or to
-//! the queue's group.
+//! Dispatches the synchronous AMQP methods of a channel. They are checked against the local metadata, and then sent to
+//! the metadata group or to the queue's Raft group.
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::codec::Message;

@@ -1,5 +1,5 @@
-//! Requests of clients that wait while this member's view of the metadata may be stale, or for a decision of the HTTP
-//! back end. Later requests of the same client wait behind them.
+//! Defers client requests while this member's view of the metadata may be stale, or until the HTTP authorization back
+//! end has decided. Later requests of the same client wait behind them.
 //!
 //! Without a majority of group 0, this can take long. Publishes that would have too few copies are then refused
 //! ([`crate::clients::commands::min_in_sync_replicas`]).

@@ -1,4 +1,5 @@
-//! The methods of [`super::Clients`] itself. They pass what arrives to the types that handle it.
+//! Dispatches client requests and the responses of Raft groups to the types that handle them. These are the methods of
+//! [`super::Clients`] itself.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The work of clients that is spread over several rounds.
+//! Continues client work that is spread over several rounds of the event loop, such as fan-outs and commits.
 
 use crate::clients::Clients;
 use crate::clients::connections::session_state::Client;

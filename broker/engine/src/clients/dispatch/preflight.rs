@@ -1,5 +1,5 @@
-//! Runs the permission checks of a session's request without its effects, to find what the HTTP back end must decide.
-//! It names no permission itself: it calls the same functions as the request's handler.
+//! Runs the permission checks of a session's request without executing it, to find what the HTTP authorization back end
+//! must be asked. It names no permission itself: it calls the same functions as the request's handler.
 
 use holdfast_access::Gate;
 use holdfast_session::{Call, ChannelId, Publish, Request};

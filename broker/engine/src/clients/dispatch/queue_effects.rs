@@ -1,4 +1,5 @@
-//! Passes what groups send to this gateway to those who wait for it.
+//! Dispatches the effects that Raft groups send to this gateway (confirms, deliveries and replies) to those who wait
+//! for them.
 
 use std::collections::BTreeSet;
 

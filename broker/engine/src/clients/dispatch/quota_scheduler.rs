@@ -1,4 +1,4 @@
-//! Connections that wait for a quota take turns at each tick, one request at a time.
+//! Serves the connections that wait for a quota in round robin at each tick, one request at a time.
 
 use holdfast_queue::queue::QueueMachine;
 

@@ -1,4 +1,4 @@
-//! Takes the requests of sessions, passes each to the type that carries it out, and sends the sessions' bytes.
+//! The request loop of client sessions: takes their requests, dispatches each to its handler, and sends their output.
 
 use holdfast_access::{Identity, LoginRefusal};
 use holdfast_amqp_codec::ReplyCode;

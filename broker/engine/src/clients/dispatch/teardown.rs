@@ -1,4 +1,4 @@
-//! The ends of channels, sessions and connections. Unsettled messages return to their queues.
+//! Tears down channels, sessions and connections. Unsettled messages return to their queues.
 
 use std::collections::BTreeSet;
 

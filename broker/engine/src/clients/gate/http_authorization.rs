@@ -1,4 +1,5 @@
-//! Asks the HTTP back end what the gate will need for a request. See [`holdfast_access::Delegation`].
+//! Queries the HTTP authorization back end for the decisions that the gate will need for a request. See
+//! [`holdfast_access::Delegation`].
 
 use std::sync::Arc;
 

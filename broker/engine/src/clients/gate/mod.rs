@@ -1,4 +1,5 @@
-//! A session's way through the [`Gate`]. Queues and routes are looked up only here, and only with a [`Permit`].
+//! Authorizes a session's requests through the [`Gate`]. Queues and routes are looked up only here, and only with a
+//! [`Permit`].
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! What a client offers for its name, and what the member can decide of that at once.
+//! The credentials that a client presents, and the checks of them that the member can make at once.
 
 use bytes::Bytes;
 use holdfast_access::LoginRefusal;

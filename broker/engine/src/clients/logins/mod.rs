@@ -1,5 +1,5 @@
-//! A login has two steps in every protocol: the client is authenticated, and then enters a virtual host. Both need fresh
-//! metadata.
+//! Logs clients in, with the same two steps in every protocol: the client is authenticated, and then enters a virtual
+//! host. Both need fresh metadata.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! What a login over MQTT adds: a name with the virtual host in it, and a client id that the listener may prescribe.
+//! The MQTT rules of a login: a user name may include the virtual host, and the listener may prescribe the client id.
 
 use std::sync::Arc;
 

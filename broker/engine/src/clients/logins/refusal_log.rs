@@ -1,4 +1,4 @@
-//! The log lines about refused log-ins. Anybody can cause them, so their rate is limited.
+//! Logs refused logins. Anybody can cause them, so their rate is limited.
 
 const LINES: u32 = 10;
 const PERIOD_MS: u64 = 10_000;

@@ -1,4 +1,4 @@
-//! Connections that have logged in with a token: its renewal by `connection.update-secret`, and its expiry.
+//! Handles the expiry of login tokens, and their renewal by `connection.update-secret`.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! Queues that are closed to publishers while the operator counts and deletes them. From the moment of the order, this
-//! member confirms no publish to them. So a count after the order includes every confirmed message.
+//! Rejects publishes to queues that the operator has closed in order to count their messages and delete them. From the
+//! moment of the order, this member confirms no publish to them. So a count after the order includes every confirmed
+//! message.
 
 use std::collections::BTreeMap;
 

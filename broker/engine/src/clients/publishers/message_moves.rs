@@ -1,4 +1,4 @@
-//! The queue of a message that the management API moves under its own routing key.
+//! Finds and checks the target queue of a message that the management API moves with its original routing key.
 
 use holdfast_access::{Operation, Permit, Resource};
 use holdfast_queue::Publication;

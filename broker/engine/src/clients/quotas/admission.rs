@@ -1,4 +1,4 @@
-//! Decides whether a session's request goes on, waits in its line, or is rejected.
+//! Decides by the quotas whether a session's request proceeds, joins its wait queue, or is rejected.
 //!
 //! In a full virtual host, a publish without [headroom](super::storage_headroom) is rejected if its client can be told so and go
 //! on. Other publishes are blocked, unless they are in the way of what could make room.

@@ -1,4 +1,4 @@
-//! The rates at which virtual hosts and users may publish, and this member's part of them.
+//! Limits the publish rates of virtual hosts and users, and computes this member's share of each limit.
 
 use std::collections::BTreeMap;
 

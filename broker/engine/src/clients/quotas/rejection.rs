@@ -1,4 +1,4 @@
-//! Rejects a request in a full virtual host.
+//! Rejects a request in a virtual host that has used up its storage quota.
 //!
 //! A client that gets no nack may acknowledge the job whose result is rejected, or has done so already. If it holds any
 //! deliveries, its connection is closed. They then return to their queues, without counting towards a delivery limit.

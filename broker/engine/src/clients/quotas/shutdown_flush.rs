@@ -1,5 +1,5 @@
-//! Before a shutdown or a hand-over closes all clients, what waits for a quota is stored. A worker may have acknowledged
-//! its job on another connection, so nothing would bring these messages back.
+//! Stores the publishes that wait for a quota before a shutdown or a hand-over closes all clients. A worker may have
+//! acknowledged its job on another connection, so nothing would bring these messages back.
 
 use holdfast_queue::time::{Duration, Instant};
 

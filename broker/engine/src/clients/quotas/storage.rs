@@ -1,4 +1,4 @@
-//! The stored bytes of virtual hosts that have a quota for them.
+//! Tracks the stored bytes of each virtual host against its storage quota.
 //!
 //! Leaders tell all members the sizes of their queues. A queue without a leader keeps its last size. The sum is always a
 //! little old, so each member lets only its part of the free room be on its way, and makes further publishes wait for

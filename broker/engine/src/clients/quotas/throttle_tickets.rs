@@ -1,4 +1,5 @@
-//! Connections without a session keep their requests themselves. A ticket takes their place among those who wait.
+//! Applies quotas to connections without an AMQP session, such as Kafka's. They keep their requests themselves, so a
+//! ticket holds their place among the connections that wait.
 
 use holdfast_queue::memory_accounts::Owner;
 use holdfast_queue::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! One member's token bucket for one rate of the whole cluster.
+//! The token bucket for one member's share of a cluster-wide rate limit.
 //!
 //! At each tick, the rate is divided among the members whose buckets are not full: in equal parts, but none gets more
 //! than it lacks (max-min fairness). So no token is made twice, and none is wasted while a publisher waits.

@@ -1,4 +1,5 @@
-//! What `basic.consume` may ask of a stream, and the calls that streams refuse. The codes are those of RabbitMQ.
+//! Validates the arguments of `basic.consume` on a stream, and refuses the methods that streams do not support. The
+//! codes are those of RabbitMQ.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};

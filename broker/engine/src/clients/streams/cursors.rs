@@ -1,4 +1,4 @@
-//! Gives a cursor its next messages, or lets its reader wait for them.
+//! Advances the cursors of stream readers: returns the next messages, or lets the reader wait for them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeBounds;

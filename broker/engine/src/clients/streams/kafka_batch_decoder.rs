@@ -1,5 +1,5 @@
-//! Kafka batches for readers that take single messages. A batch may have a million records, so it stays unpacked while
-//! readers are in it, and each step converts only what it delivers.
+//! Unpacks Kafka record batches for readers that take single messages. A batch may have a million records, so it stays
+//! unpacked while readers are in it, and each step converts only what it delivers.
 
 use std::collections::VecDeque;
 

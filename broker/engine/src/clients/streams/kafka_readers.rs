@@ -1,5 +1,5 @@
-//! Readers that take batches whole: Kafka connections. Each has a cursor in the streams that it has looked at lately, so
-//! that the cache keeps what was read ahead for it.
+//! Stream cursors for Kafka connections, which read whole record batches. Each has a cursor in the streams that it has
+//! looked at lately, so that the cache keeps what was read ahead for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! The length of a stream as a link is told it: its backlog, and what `src-delete-after: queue-length` waits for.
+//! Computes the length of a stream for a shovel or federation link: its unread backlog, which
+//! `src-delete-after: queue-length` waits for.
 
 use crate::clients::{Connections, Streams};
 use crate::cluster::Cluster;

@@ -1,5 +1,5 @@
-//! Limits what the readers of streams can make a member keep: stored offsets, and records of unsettled deliveries.
-//! Readers do not publish, so the memory alarm does not stop them.
+//! Limits the memory that stream readers use on a member: stored offsets, and records of unsettled deliveries. Readers
+//! do not publish, so the memory alarm does not stop them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! The readers of streams. A reader is a cursor in its gateway, so its deliveries and acknowledgements write nothing.
-//! Only a named consumer is known to the stream's group.
+//! Serves the readers of streams. A reader is a cursor in its gateway, so its deliveries and acknowledgements write
+//! nothing. Only a named consumer is known to the stream's group.
 //!
 //! | file | holds |
 //! |---|---|

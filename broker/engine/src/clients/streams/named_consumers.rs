@@ -1,5 +1,6 @@
-//! The gateway's side of a named consumer. It reads only in its *turn*, which the stream's group gives to one consumer
-//! of a name at a time. Its stored offset is the lowest one that is not settled.
+//! Tracks and stores the offsets of named stream consumers at the gateway. Such a consumer reads only during its
+//! *epoch*: the stream's Raft group makes one consumer of a name active at a time. Its stored offset is the lowest one
+//! that is not settled.
 
 use std::collections::BTreeMap;
 

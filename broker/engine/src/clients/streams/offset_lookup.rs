@@ -1,5 +1,5 @@
-//! Asks a stream's leader where a reader begins, and where the stream ends. No replica may answer that: it may be
-//! behind, or have entries that a backup's cut does not have.
+//! Asks a stream's leader for a reader's start offset, and watches the stream's end offset. No replica may answer that:
+//! it may be behind, or have entries that a backup's cut does not have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,4 +1,5 @@
-//! Shows people the messages of a stream from an offset or a time. A page is read as a consumer would read it.
+//! Reads a page of a stream's messages from an offset or a time, for the management API. A page is read as a consumer
+//! would read it.
 
 use holdfast_queue::codec::Message;
 use holdfast_queue::queue::StreamStart;

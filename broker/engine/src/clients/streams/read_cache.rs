@@ -1,4 +1,4 @@
-//! The messages that were read for this member's readers. Readers at the same place share them. A reader keeps only its
+//! Caches stream messages for this member's readers. Readers at the same place share them. A reader keeps only its
 //! offset, so slow readers together cost no more than the budget here: what was dropped is read again.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! What a gateway reports about its readers.
+//! Reports the counts, offsets and lag of this gateway's stream readers.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Chooses the replica from which messages are read: this member's, then one in its zone, then the leader's, then any
+//! Fetches stream messages from the nearest replica: this member's, then one in its zone, then the leader's, then any
 //! other. Readers that want the same messages wait for one fetch.
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Declares and deletes of exchanges, and bindings. Each becomes one command of the metadata.
+//! Declares and deletes exchanges and bindings. Each change becomes one command to the metadata group.
 
 use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};

@@ -1,4 +1,4 @@
-//! What clients declare, bind and delete.
+//! Handles the client requests that declare, bind and delete queues and exchanges.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Makes `queue.delete` end in bounded time, even if the queue's group has no majority.
+//! Handles `queue.delete` in bounded time, even if the queue's Raft group has lost quorum.
 //!
 //! The queue's own group deletes the queue first. Only the group knows the number of messages, and whether the queue is
 //! unused or empty. If the group does not answer in time, the queue is deleted from the metadata alone. Replicas that

@@ -1,4 +1,4 @@
-//! Declares and purges of queues.
+//! Handles `queue.declare` and `queue.purge`.
 
 use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};

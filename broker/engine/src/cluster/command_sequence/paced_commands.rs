@@ -1,4 +1,4 @@
-//! Commands that leave under the budget of [`crate::clients::commands::fan_out_pacing`].
+//! Counts the in-flight bytes of the commands that [`crate::clients::commands::fan_out_pacing`] throttles.
 //!
 //! A command counts from when it is first sent until it is confirmed, or until the sequence must attach again. A group
 //! that does not answer therefore cannot keep the budget.

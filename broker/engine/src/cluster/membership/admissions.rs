@@ -1,5 +1,4 @@
-//! What the leader of group 0 does for the other members: it admits those that are expected, and declares silent boots
-//! ended.
+//! On the metadata leader: admits expected members to the cluster, and declares the boots of silent members ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 

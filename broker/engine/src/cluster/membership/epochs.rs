@@ -1,5 +1,5 @@
-//! A forced recovery begins a new epoch of the cluster. Members whose disks are still of an earlier epoch take no part
-//! in the cluster.
+//! Detects members of another cluster epoch. A forced recovery begins a new epoch, and members whose disks are still of
+//! an earlier one take no part in the cluster.
 
 use crate::cluster::identity::Membership;
 use crate::cluster::network::handshake::Hello;

@@ -1,4 +1,4 @@
-//! How a blank member joins a cluster, and how a member registers its boot.
+//! Bootstraps or joins a cluster from an empty disk, and registers each boot of this member in the metadata.
 
 use holdfast_journal::BatchId;
 use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId};

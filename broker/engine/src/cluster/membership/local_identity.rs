@@ -1,4 +1,4 @@
-//! The identity on this member's disk, and the boot that runs on it.
+//! This member's persistent identity, and the id of its current boot.
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, BatchId, Op};

@@ -1,4 +1,4 @@
-//! The members as this one sees them, and the names of members and queues for reports and log events.
+//! A read-only view of the members and their liveness, with the names of members and queues for reports and logs.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Who this member is, and who belongs to the cluster.
+//! Cluster membership: this member's identity, joining, readiness, and the list of members.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Whether this member has caught up since its start.
+//! Decides when this member is ready: once it has caught up after its start.
 
 use std::collections::BTreeMap;
 

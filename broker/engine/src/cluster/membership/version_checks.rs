@@ -1,4 +1,5 @@
-//! The cluster's machine version ([`MachineVersion`]): which members support it, and when it rises.
+//! Checks that members support the cluster's state machine version ([`MachineVersion`]), and fences those that are too
+//! old.
 //!
 //! A member's hello tells the newest version that its build supports. Once all present and expected members have
 //! supported a newer version for a while, group 0's leader raises the metadata to it. The leaders of the other groups

@@ -1,4 +1,4 @@
-//! How far this member has applied the metadata, and the lease that proves its copy fresh.
+//! Tracks this member's applied index of the metadata, and the lease that proves that its copy is not stale.
 
 use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
 

@@ -1,5 +1,5 @@
-//! What the leader of group 0 does for all members: it grants their leases, and responds to a change once every member
-//! with a lease has applied it.
+//! The metadata leader's duties: it grants the members' leases, and responds to a change once every member with a lease
+//! has applied it.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! This member's replica of group 0, and what happens if it is lost.
+//! Creates this member's replica of the metadata group, and has it replaced if it is damaged or lost.
 
 use holdfast_queue::AnyMachine;
 use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId};

@@ -1,4 +1,4 @@
-//! This member and group 0, which holds the metadata.
+//! This member's access to the metadata group (Raft group 0): its replica, requests and leases.
 //!
 //! | file | holds |
 //! |---|---|

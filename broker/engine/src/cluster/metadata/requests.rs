@@ -1,4 +1,4 @@
-//! This member's requests to the leader of the metadata. Their sequence numbers them and repeats them until they are
+//! Sends this member's requests to the metadata leader. Their sequence numbers them and repeats them until they are
 //! confirmed.
 
 use holdfast_queue::codec::Codec;

@@ -1,4 +1,4 @@
-//! Tells a member's restart from a second process with its identity, which runs on a copy of its disk.
+//! Distinguishes a member's restart from a duplicate process with the same identity, which runs on a copy of its disk.
 //!
 //! The process that responds at the member's address is always believed. But DNS may lag behind a restart, so a process
 //! that dials this member is believed too, unless there is a [`IdentityDoubt`].

@@ -1,5 +1,6 @@
-//! Ignores a second process with a member's identity. Its votes and acknowledgements would count for a disk that never
-//! made them. [`super::duplicate_detection`] decides which process is the member.
+//! Fences a duplicate process that has another member's identity, by ignoring its messages. Its votes and
+//! acknowledgements would count for a disk that never made them. [`super::duplicate_detection`] decides which process
+//! is the member.
 //!
 //! A doubted link stays open, so that its other end need not dial again and again. Its messages are dropped.
 

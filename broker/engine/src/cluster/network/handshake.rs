@@ -1,4 +1,4 @@
-//! The hello: the first message from each end of a link.
+//! The handshake message (hello) that each end of a peer connection sends first.
 
 use holdfast_queue::MachineVersion;
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};

@@ -1,5 +1,5 @@
-//! A round handles only so many envelopes of queues. The others wait here, as they might in the network, and the
-//! heartbeats of members, leases and the metadata overtake them.
+//! Buffers the incoming Raft messages (envelopes) of queues beyond what one round may handle. They wait here, as they
+//! might in the network, and the heartbeats of members, leases and the metadata overtake them.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,5 @@
-//! Messages of this member to itself. A gateway and a group's leader on the same member exchange the same messages as
-//! two members would, but unencoded.
+//! Loopback messages, which this member sends to itself. A gateway and a group's leader on the same member exchange the
+//! same messages as two members would, but unencoded.
 
 use holdfast_queue::codec::Batch;
 use holdfast_queue::ids::{BootId, MemberId, RaftGroupId, SessionId};

@@ -1,4 +1,4 @@
-//! How this member talks to the others, and to itself.
+//! Sends messages to other members, and to this member itself.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Links with other members: hellos, heartbeats, and refusing members.
+//! Manages peer connections: handshakes, heartbeats, and the refusal and fencing of members.
 
 use bytes::Bytes;
 use holdfast_queue::ids::{BootId, MemberId};

@@ -1,4 +1,4 @@
-//! Which addresses this member dials.
+//! Chooses the peer addresses to which this member connects.
 
 use std::collections::BTreeSet;
 

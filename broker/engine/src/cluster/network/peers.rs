@@ -1,4 +1,4 @@
-//! Links to other members, and which members are up.
+//! The table of peers: their connections, their outgoing messages, and failure detection.
 
 use std::collections::{BTreeMap, BTreeSet};
 

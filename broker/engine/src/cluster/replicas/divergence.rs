@@ -1,5 +1,6 @@
-//! Replicas of this member that have committed entries which their groups lack ([`DivergedReplica`]). They may have the
-//! only copy of confirmed messages. So the identity lists them, and nothing replaces them until a person asks for it.
+//! Quarantines this member's diverged replicas: those with committed entries that their Raft groups lack
+//! ([`DivergedReplica`]). They may have the only copy of confirmed messages. So the identity lists them, and nothing
+//! replaces them until a person asks for it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Who leads each group, as far as this member knows.
+//! Tracks the last known leader and term of each Raft group.
 
 use std::collections::BTreeMap;
 

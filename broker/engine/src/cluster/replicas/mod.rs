@@ -1,4 +1,4 @@
-//! This member's replicas, including that of the metadata.
+//! This member's Raft replicas, including that of the metadata group.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,6 @@
-//! Payloads that deliveries are likely to need again. Message groups take turns, so the backlogs of a hundred groups are
-//! read at a hundred places of the log in turn. Without this, each message would cost the read of its whole entry.
+//! Caches log payloads that deliveries are likely to need again. Message groups are served in round robin, so the
+//! backlogs of a hundred of them are read at a hundred places of the log in turn. Without this, each message would cost
+//! the read of its whole entry.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Decides from the verdicts of many seconds when this member is slow, and when it has recovered.
+//! Decides from the history of per-second comparisons when this member is slow, and when it has recovered.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Collects this member's figures of one second, from ticks and messages that it has anyway.
+//! Collects this member's health sample of each second, from the ticks and messages that it has anyway.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Which members are much slower than their peers (docs/decisions.md, "Slow members"). Each member judges only itself,
-//! and tells the others. `placement` moves the leaders.
+//! Detects members that are much slower than their peers (docs/decisions.md, "Slow members"). Each member judges only
+//! itself, and tells the others. `placement` moves the leaders.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Compares one second of this member with one of its peers, and tells a slow member from a busy one.
+//! Compares this member's health sample of one second with those of its peers, and distinguishes a slow member from a
+//! busy one.
 
 use holdfast_queue::planted_bug;
 

@@ -1,4 +1,4 @@
-//! Asks the other members for their clocks, has them compared ([`clocks`]), and reports those that are off.
+//! Polls the other members' clocks, compares them ([`clocks`]), and reports clock skew.
 
 pub(crate) mod clocks;
 

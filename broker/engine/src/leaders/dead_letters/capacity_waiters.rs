@@ -1,5 +1,5 @@
-//! The leader of a full queue tells those who have dead letters for it when it has room again. The questions are only
-//! in memory, and askers repeat them.
+//! Notifies the senders of dead letters when a full target queue that is led here has capacity again. Their requests
+//! are only in memory, and the senders repeat them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

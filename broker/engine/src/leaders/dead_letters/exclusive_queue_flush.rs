@@ -1,5 +1,5 @@
-//! Exclusive queues end with their connection. Their dead letters can then wait no longer, so they pass the limits of
-//! their targets. The queues stay for the short time that this takes.
+//! Flushes the dead letters of exclusive queues whose connection has ended. They can wait no longer, so they bypass the
+//! limits of their targets. The queues stay for the short time that this takes.
 
 use holdfast_queue::ids::{RaftGroupId, SessionId};
 use holdfast_queue::meta::MetaCommand;

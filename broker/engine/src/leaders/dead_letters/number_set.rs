@@ -1,4 +1,5 @@
-//! A set of numbers of dead letters. Millions may wait for a full queue, so each takes only about a byte.
+//! A compact set of the sequence numbers of dead letters. Millions may wait for a full queue, so each takes only about
+//! a byte.
 
 use holdfast_queue::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};
 

@@ -1,4 +1,4 @@
-//! Dead letters for target queues that refuse messages while they are full (`reject-publish`).
+//! Holds back the dead letters for target queues that refuse messages while they are full (`reject-publish`).
 //!
 //! Each such queue has a backlog: the numbers of the letters that wait for it, in order. Letters are offered until the
 //! queue refuses one. From then on, its leader is asked for room ([`super::capacity_waiters`]), and only as many letters are

@@ -1,4 +1,4 @@
-//! Writes the headers of a dead letter, in which RabbitMQ's clients find the message's history.
+//! Writes `x-death` and the related headers of a dead letter, in which RabbitMQ's clients find the message's history.
 
 use holdfast_amqp_codec::{FieldArray, FieldTable, FieldValue, Properties, ShortStr};
 use holdfast_queue::codec::Message;

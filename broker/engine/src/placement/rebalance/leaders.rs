@@ -1,6 +1,6 @@
-//! Evens out the number of groups that each member leads. The metadata determine the better leaders
-//! ([`holdfast_queue::meta::MetaMachine::next_leader_move`]). This file decides when leaderships move, and which members can
-//! lead.
+//! Balances the number of Raft groups that each member leads. The metadata determine the better leaders
+//! ([`holdfast_queue::meta::MetaMachine::next_leader_move`]). This file decides when leaderships move, and which
+//! members can lead.
 
 use holdfast_queue::ids::{MemberId, RaftGroupId};
 use holdfast_queue::meta::{DiskUsage, MetaCommand, Relocation};

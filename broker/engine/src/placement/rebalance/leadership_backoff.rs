@@ -1,4 +1,4 @@
-//! Members that do not get the leadership of certain groups for a while. These groups can still move to other members.
+//! Bars members from the leadership of certain Raft groups for a while. These groups can still move to other members.
 
 use std::collections::BTreeMap;
 

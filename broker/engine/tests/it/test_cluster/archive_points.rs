@@ -1,4 +1,4 @@
-//! What the members say of their archive, and what its points have.
+//! Reads the archive's status from the members, and the contents of its recovery points.
 
 use holdfast_archive::{Head, Piece, Reader, Target};
 use holdfast_engine::admin::{ArchiveState, ArchiveStatus};

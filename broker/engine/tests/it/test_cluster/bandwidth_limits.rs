@@ -1,4 +1,4 @@
-//! Lines of limited speed. All links of a member share its line.
+//! Simulates network lines of limited bandwidth. All peer connections of a member share its line.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,5 +1,5 @@
-//! `holdfast-broker archive backup|release|hand-over`: what the cluster that writes an archive is asked to do with it.
-//! Each command can be repeated.
+//! `holdfast-broker archive backup|release|hand-over`: asks the primary cluster to take or release a named backup, or
+//! to hand its archive over to a standby. Each command can be repeated.
 
 use std::time::Duration;
 

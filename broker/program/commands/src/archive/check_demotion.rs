@@ -1,4 +1,5 @@
-//! `archive check-demotion`. It asks only the archives, so it also works for a cluster that has lost quorum.
+//! `archive check-demotion`: checks that a former primary may drop its data and become its successor's standby. It asks
+//! only the archives, so it also works for a cluster that has lost quorum.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! `holdfast-broker archive list|verify`: they read the store, and need no cluster.
+//! `holdfast-broker archive list|verify`: lists or verifies an archive directly in object storage, without a cluster.
 
 use clap::Args;
 use holdfast_archive::{ArchiveOwnership, Backup, Gap, Head, PointRef, Promotion, Salvaged, time_text};

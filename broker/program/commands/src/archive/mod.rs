@@ -1,4 +1,4 @@
-//! `holdfast-broker archive` and `standby`, and what `restore` does with an archive.
+//! The commands `holdfast-broker archive` and `standby`, and the parts of `restore` that read an archive.
 //!
 //! | file | holds |
 //! |---|---|

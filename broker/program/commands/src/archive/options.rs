@@ -1,4 +1,4 @@
-//! The options that name a store and a point in it.
+//! Command-line options that select an archive's object storage and a recovery point in it.
 
 use std::path::PathBuf;
 use std::time::Duration;

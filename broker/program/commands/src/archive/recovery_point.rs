@@ -1,4 +1,4 @@
-//! What a restore says about the point that it has chosen.
+//! Checks and reports the recovery point that a restore has chosen.
 
 use holdfast_admin::NamedQueues;
 use holdfast_archive::{Plan, TOLERANCE_MS, time_text};

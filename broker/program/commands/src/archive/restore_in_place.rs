@@ -1,5 +1,6 @@
-//! A restore in place that reads an archive. The metadata and the wanted queues are read first, so nothing is sent
-//! unless all of it is whole. Only the name of a topic is locked before, since its producers would create it again.
+//! Restores queues, streams or a virtual host from an archive into a running cluster. The metadata and the wanted
+//! queues are read first, so nothing is sent unless all of it is whole. Only the name of a topic is locked before,
+//! since its producers would create it again.
 //!
 //! Messages are sent by their position in the queue, so a repeated command must read the same point. The id of the
 //! restore, which the cluster keeps, therefore ends with the number of the point.

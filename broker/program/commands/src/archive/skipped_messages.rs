@@ -1,4 +1,4 @@
-//! The lost messages that a restore appends only on request, and why.
+//! Reports the lost messages that `restore lost-messages` skips unless they are requested, and why.
 
 use std::collections::BTreeMap;
 

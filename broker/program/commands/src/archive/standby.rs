@@ -1,4 +1,4 @@
-//! `holdfast-broker standby status|promote|cancel`: they ask the member that follows an archive.
+//! `holdfast-broker standby status|promote|cancel`: shows a standby's status, promotes it, or cancels the promotion.
 
 use std::time::Duration;
 

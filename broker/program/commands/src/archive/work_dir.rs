@@ -1,4 +1,4 @@
-//! Where a restore in place keeps what it has read from an archive.
+//! The temporary directory in which a restore in place keeps the data that it has read from an archive.
 
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt;

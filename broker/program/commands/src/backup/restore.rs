@@ -1,5 +1,5 @@
-//! `holdfast-broker restore build|push|queue|vhost|abandon`: founds a new cluster from a backup, or restores a part of
-//! one under a new name. For what a new cluster keeps, and why it is never taken for the original, see
+//! `holdfast-broker restore build|push|queue|vhost|abandon`: bootstraps a new cluster from a backup, or restores a part
+//! of one under a new name. For what a new cluster keeps, and why it is never taken for the original, see
 //! [`holdfast_recovery::restore`].
 
 use std::path::{Path, PathBuf};

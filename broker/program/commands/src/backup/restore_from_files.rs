@@ -1,4 +1,5 @@
-//! A restore in place that reads copies of the members' holds. Several commands may share it, each with other copies.
+//! Restores into a running cluster from copies of the members' backup files (holds). Several commands may share it,
+//! each with other copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The options that say what is restored: copies of a backup's files, or an archive.
+//! Command-line options that select the source of a restore: copies of a backup's files, or an archive.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,6 @@
-//! Sends a topic, a stream or the streams of a virtual host to the running cluster: first their names, then what Kafka's
-//! groups had of them, then their messages. If commands share the restore, each sends what it reads, in this order.
+//! Restores a topic, a stream or the streams of a virtual host into the running cluster: first their names, then the
+//! state of Kafka's consumer groups, then their messages. If commands share the restore, each sends what it reads, in
+//! this order.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Which streams a restore in place brings.
+//! Selects and validates the streams that a restore in place includes.
 
 use holdfast_admin::NamedQueues;
 use holdfast_kafka::topics::is_legal;

@@ -1,4 +1,4 @@
-//! The lines that tell where clients connect: one for each protocol.
+//! Formats the client addresses that `dev` prints, one line for each protocol.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;

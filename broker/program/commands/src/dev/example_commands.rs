@@ -1,4 +1,4 @@
-//! Commands that `dev` prints for pasting into another terminal. Each is on an indented line of its own.
+//! Example commands that `dev` prints for pasting into another terminal. Each is on an indented line of its own.
 
 use std::path::Path;
 

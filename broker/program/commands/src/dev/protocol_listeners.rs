@@ -1,4 +1,4 @@
-//! The listeners for MQTT and STOMP.
+//! Plans the MQTT and STOMP listeners of a `dev` cluster.
 
 use std::net::SocketAddr;
 

@@ -1,5 +1,5 @@
-//! Which of the old cluster's definitions are imported. What the new cluster has already is never replaced: so nobody
-//! is locked out, and a second run undoes no change that was made after the first.
+//! Selects which of the old cluster's definitions are imported. What the new cluster has already is never replaced: so
+//! nobody is locked out, and a second run undoes no change that was made after the first.
 
 use std::collections::{BTreeMap, BTreeSet};
 

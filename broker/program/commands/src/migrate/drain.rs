@@ -1,4 +1,4 @@
-//! Gives the queues their turns, a few at a time, until the old cluster has nothing left that can be moved.
+//! Drains the old cluster's queues with shovels, a few at a time, until nothing is left that can be moved.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! A *turn* is the time in which a queue has a shovel. These rules say when it is over.
+//! Tracks one attempt to drain a queue with a shovel, and decides when the attempt is over.
 
 use std::time::{Duration, Instant};
 

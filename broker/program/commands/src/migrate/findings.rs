@@ -1,4 +1,4 @@
-//! What the report says about definitions and queues, and so which queues are drained.
+//! Analyses definitions and queues for the migration report, and decides which queues can be drained.
 
 use std::collections::{BTreeMap, BTreeSet};
 

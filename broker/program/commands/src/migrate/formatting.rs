@@ -1,4 +1,4 @@
-//! Names and numbers as they are printed. Names come from a cluster's users, so none can break a line or steer the
+//! Formats names and numbers for the terminal. Names come from a cluster's users, so none can break a line or steer the
 //! terminal.
 
 use serde_json::Value as Json;

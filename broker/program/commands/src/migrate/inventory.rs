@@ -1,4 +1,4 @@
-//! What both clusters have before anything is changed.
+//! Reads an inventory of both clusters before the migration changes anything.
 
 use std::collections::BTreeSet;
 

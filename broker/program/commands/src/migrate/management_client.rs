@@ -1,4 +1,4 @@
-//! The way to the management API of one of the two clusters.
+//! The HTTP client for the management API of the old or the new cluster.
 
 use std::fmt;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The counts at both ends, with which the command ends.
+//! The table of message counts in both clusters that `migrate` prints at its end.
 
 use std::collections::BTreeMap;
 use std::fmt;

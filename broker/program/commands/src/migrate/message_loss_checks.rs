@@ -1,4 +1,4 @@
-//! The checks that hold a queue back, because Holdfast would drop its messages. A check that lacks a figure fails.
+//! Checks that postpone draining a queue if Holdfast would drop its messages. A check fails if its stats are missing.
 
 use super::formatting::{counted, grouped};
 use super::queue_info::Queue;

@@ -1,4 +1,4 @@
-//! What the old cluster has besides its definitions: plugins, protocols and log-in back ends.
+//! Reports on the old cluster's plugins, client protocols and authentication back ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Shows how far the queues are: redrawn in place on a terminal, and as a line now and then in a log.
+//! Displays the progress of draining: redrawn in place on a terminal, and as an occasional line in a log.
 
 use std::collections::VecDeque;
 use std::io::{IsTerminal, Write};

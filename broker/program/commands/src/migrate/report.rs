@@ -1,4 +1,4 @@
-//! The report: findings in sections, each with the names of what it concerns.
+//! The migration report: findings in sections, each with the names of the affected objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

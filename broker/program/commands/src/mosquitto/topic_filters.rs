@@ -1,5 +1,5 @@
-//! The filter of a rule as a regular expression for routing keys. In a key, `/` and `.` have changed places, and the `+`
-//! of a subscription is `*`.
+//! Converts the topic filter of an ACL rule to a regular expression for routing keys. In a key, `/` and `.` have
+//! changed places, and the `+` of a subscription is `*`.
 
 use holdfast_queue::meta::Permission;
 

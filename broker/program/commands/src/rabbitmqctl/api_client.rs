@@ -1,4 +1,4 @@
-//! Requests to the local member.
+//! The client with which `rabbitmqctl` calls the local member's management API.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The local member's memory and configuration, as scripts for RabbitMQ's image ask for them.
+//! Commands that print the local member's memory usage and configuration, as scripts for RabbitMQ's image expect them.
 
 use holdfast_server::config::Config;
 use serde_json::{Value as Json, json};

@@ -1,4 +1,4 @@
-//! Commands that print a list.
+//! Commands that print a list, such as `list_queues`, and their columns.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Commands that change something.
+//! `rabbitmqctl` commands that change users, virtual hosts, permissions, policies, queues and settings.
 
 use std::io::IsTerminal;
 

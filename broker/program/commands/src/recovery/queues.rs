@@ -1,5 +1,5 @@
-//! `holdfast-broker recover queues plan|apply`: recovers queues that have lost the majority of their replicas for good,
-//! in a running cluster. For the plan see [`holdfast_engine::queue_recovery`].
+//! `holdfast-broker recover queues plan|apply`: recovers queues that have permanently lost quorum, in a running
+//! cluster. For the plan see [`holdfast_engine::queue_recovery`].
 
 use std::fmt::Write;
 use std::time::Duration;

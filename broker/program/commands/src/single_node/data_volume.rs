@@ -1,4 +1,4 @@
-//! The data directory of a single member: that of any member, with a mark, and a folder for `rabbitmqctl`.
+//! Checks and prepares a single member's data directory, which also has a marker file and a folder for `rabbitmqctl`.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;

@@ -1,5 +1,5 @@
-//! `holdfast-broker single`: one member with its console, which founds its own cluster. The image runs it when it gets
-//! no arguments, and then stands in for RabbitMQ's image.
+//! `holdfast-broker single`: one member with its console, which bootstraps its own cluster. The image runs it when it
+//! gets no arguments, and then stands in for RabbitMQ's image.
 //!
 //! - `env_vars`: what the variables of RabbitMQ's image mean here.
 //! - `conf_files`, `settings`: its configuration files, and what their keys mean here.

@@ -1,4 +1,4 @@
-//! What the keys of `rabbitmq.conf` mean here. Variables override them, as in RabbitMQ.
+//! Maps the keys of `rabbitmq.conf` to Holdfast's settings. Variables override them, as in RabbitMQ.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -1,5 +1,5 @@
-//! From the member's start to its first client: the first start founds the cluster, and each start imports the
-//! definitions and says when clients can log in.
+//! Prepares a single member for clients: the first start bootstraps the cluster, and each start imports the definitions
+//! and logs when clients can connect.
 
 use std::io::Write;
 use std::path::Path;

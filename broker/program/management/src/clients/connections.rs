@@ -1,5 +1,5 @@
-//! Connections, channels and consumers of all members. Users without the tag `monitoring` see only their own
-//! connections.
+//! Routes that list the connections, channels and consumers of all members, and close connections. Users without the
+//! tag `monitoring` see only their own connections.
 
 use std::sync::Arc;
 

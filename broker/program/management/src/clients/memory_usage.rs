@@ -1,4 +1,4 @@
-//! Who holds what on each member, and freeing it.
+//! Routes that show each member's memory usage by virtual host and user, and free that memory.
 
 use std::sync::Arc;
 

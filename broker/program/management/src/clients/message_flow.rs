@@ -1,5 +1,5 @@
-//! Who publishes to an exchange or a queue, and who gets the messages: the lists that RabbitMQ adds to the details of
-//! exchanges, queues and channels.
+//! Adds message flow stats to the details of exchanges, queues and channels, as RabbitMQ does: where their messages
+//! come from and go to.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Connections, channels and consumers of all members: who publishes, who gets the messages, and closing them.
+//! Routes for clients: their connections, channels, consumers, message flow and memory usage.
 
 pub(crate) mod close_connections;
 pub(crate) mod connections;

@@ -1,5 +1,5 @@
-//! An import fails closed. Restrictions come before the permissions that they limit, and a user for whom one is rejected
-//! gains no access.
+//! Makes an import fail closed, so that a rejected limit or topic permission never widens a user's access. Restrictions
+//! come before the permissions that they limit, and a user for whom one is rejected gains no access.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Most exports of RabbitMQ contain the administrator `guest` with the password `guest`. There it can log in only from
-//! localhost, by a setting that the export lacks. So an import makes that setting here.
+//! Restricts an imported `guest` user to localhost. Most exports of RabbitMQ contain this administrator with the
+//! password `guest`. There it can log in only from localhost, by a setting that the export lacks.
 
 use holdfast_access::LoopbackUsers;
 use holdfast_queue::meta::NewUser;

@@ -1,5 +1,4 @@
-//! Carries out an import of definitions, kind by kind. What cannot be taken does not stop the rest, except as
-//! [`fail_closed`] says.
+//! Imports definitions, kind by kind. A rejected object does not stop the rest, except as [`fail_closed`] says.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};

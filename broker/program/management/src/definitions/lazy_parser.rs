@@ -1,5 +1,5 @@
-//! The lists of objects in definitions. They stay text, and few objects are parsed at a time: all of them together
-//! would take ten to a hundred times the memory of the text.
+//! Parses the lists of objects in definitions lazily. They stay text, and few objects are parsed at a time: all of them
+//! together would take ten to a hundred times the memory of the text.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Users from Mosquitto's files, whose names can be those of the cluster's own users by chance.
+//! Detects name conflicts between MQTT users imported from Mosquitto's files and the cluster's existing users.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Restarts, deletes, pauses and resumes links.
+//! Routes that restart, delete, pause and resume shovels and federation links.
 
 use std::sync::Arc;
 

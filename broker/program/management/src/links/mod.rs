@@ -1,6 +1,6 @@
-//! Shovels and federation: `parameters` checks, stores and shows what defines them; `status` describes each link;
-//! `control` restarts, deletes, pauses and resumes; `ownership_transfer` changes their author;
-//! `shovel_preflight` finds out beforehand why a shovel cannot run.
+//! Routes for shovels and federation: `parameters` checks, stores and shows their definitions; `status` describes each
+//! link; `control` restarts, deletes, pauses and resumes; `ownership_transfer` changes their author; `shovel_preflight`
+//! finds out beforehand why a shovel cannot run.
 
 pub(crate) mod control;
 pub(crate) mod ownership_transfer;

@@ -1,4 +1,4 @@
-//! Why a valid shovel cannot run, as far as this cluster knows it before the shovel connects.
+//! Preflight checks that find what would block a valid shovel, as far as this cluster can tell before it connects.
 
 use holdfast_amqp_codec::FieldValue;
 use holdfast_engine::admin::typed_request::manage;

@@ -1,4 +1,4 @@
-//! The status of links: as RabbitMQ gives it for shovels and for federation, and in one list with all that is known.
+//! Routes for the status of shovels and federation links: in RabbitMQ's formats, and in one list with all details.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Takes many messages from a queue, and publishes many messages, without waiting for an answer to each.
+//! Consumes and publishes messages in batches, without waiting for a response to each.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Looks at messages without consuming them, deletes chosen ones, and moves messages: to another queue or exchange, or
-//! from a dead-letter queue back to the queue that dead-lettered them.
+//! Routes that browse messages without consuming them, delete selected ones, and move messages: to another queue or
+//! exchange, or from a dead-letter queue back to the queue that dead-lettered them.
 //!
 //! A moved message is removed from its queue only after its copy is stored, so no message is lost. If this process ends
 //! between the two steps, the message is in both queues.

@@ -1,4 +1,4 @@
-//! A queue during an incident: pause and resume, its unacknowledged messages, and its message groups.
+//! Routes that pause and resume a queue's deliveries, and list its unacknowledged messages and its message groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Messages that a person or a program has chosen from the list of waiting messages, by their ids.
+//! The ids by which a request selects ready messages of a queue, to move or delete them.
 //!
 //! An id consists of the place at which the queue's group has stored the message, and of a hash of what the list shows
 //! of it. No two messages of a group have the same place, and a message keeps its place when it is delivered and

@@ -1,4 +1,4 @@
-//! `/health/checks/certificate-expiration`: whether a certificate of this member's listeners ends soon.
+//! `/health/checks/certificate-expiration`: checks whether a certificate of this member's listeners expires soon.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

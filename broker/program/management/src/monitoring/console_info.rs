@@ -1,4 +1,4 @@
-//! What the console asks first: which cluster this is, and what its user may do.
+//! Serves the console's first request: the cluster's identity and the user's permissions.
 
 use std::sync::Arc;
 

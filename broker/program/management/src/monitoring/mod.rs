@@ -1,4 +1,4 @@
-//! The cluster, its members and its archive, and checks for load balancers and monitoring.
+//! Routes for monitoring: the status of the cluster, its members and its archive, and health checks.
 
 pub(crate) mod archive_status;
 pub(crate) mod certificate_expiry;

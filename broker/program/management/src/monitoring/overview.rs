@@ -1,4 +1,4 @@
-//! The cluster as a whole, and its members, which RabbitMQ calls nodes.
+//! Routes for the overview of the cluster and for its members, which RabbitMQ calls nodes.
 
 use std::ops::Add;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! What a request that changes something goes through before its handler: the log-in, the permission, and then the
-//! limits for its body. A handler gets a body that is in memory and safe to parse.
+//! Middleware for mutating requests: authentication, authorization, and then the limits on the body. A handler gets a
+//! body that is in memory and safe to parse.
 //!
 //! The request then runs in a task of its own, so that a move or an import does not stop halfway if its connection
 //! ends.

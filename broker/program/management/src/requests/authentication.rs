@@ -1,5 +1,6 @@
-//! Who sent a request. A user needs one of RabbitMQ's tags: `management` shows the user's own virtual hosts,
-//! `policymaker` can also set policies there, `monitoring` shows everything, and `administrator` may do everything.
+//! Authenticates the caller of a request, and checks the user's tags. A user needs one of RabbitMQ's tags: `management`
+//! shows the user's own virtual hosts, `policymaker` can also set policies there, `monitoring` shows everything, and
+//! `administrator` may do everything.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

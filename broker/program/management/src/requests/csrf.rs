@@ -1,4 +1,4 @@
-//! Refuses requests that pages of other web sites send, since the browser adds the user's stored log-in to them.
+//! CSRF protection: rejects cross-origin requests, since the browser adds the user's stored credentials to them.
 //!
 //! Behind a proxy, `Host` may name the member, and other headers the host that the browser has asked. They need no
 //! setting: a page of another site can add a header only if the member allows it in answer to the browser's `OPTIONS`,

@@ -1,5 +1,5 @@
-//! Requests to the member for a user of the HTTP back end. The member denies what the service has not decided yet, so
-//! the service is asked, and the request is made again.
+//! Authorizes the requests of users whose permissions come from the HTTP auth back end. The member denies what the
+//! service has not decided yet, so the service is asked, and the request is made again.
 
 use holdfast_access::LoginRefusal;
 use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction};

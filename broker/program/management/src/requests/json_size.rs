@@ -1,5 +1,5 @@
-//! How much memory a JSON text takes once it is parsed. `{"":0}` takes a hundred times its size, so the length of a
-//! text is no limit.
+//! Estimates the memory that a JSON text takes once it is parsed. `{"":0}` takes a hundred times its size, so the
+//! length of a text is no limit.
 
 /// A parsed text may take this many times its length, and [`MAX_EXTRA_BYTES`] more. With the text itself and the
 /// parser's buffer, that is five times the length.

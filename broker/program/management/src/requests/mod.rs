@@ -1,4 +1,4 @@
-//! What a request goes through before its handler: who sent it, from which site, and the memory that its body takes.
+//! Checks that run before a request's handler: authentication, the request's origin, and the memory of its body.
 
 pub(crate) mod admission;
 pub(crate) mod authentication;

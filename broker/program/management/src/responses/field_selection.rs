@@ -1,4 +1,4 @@
-//! Writes an object of an answer field by field. Fields that nobody needs are not computed: a list is sorted and
+//! Writes a JSON object of a response field by field. Fields that nobody needs are not computed: a list is sorted and
 //! filtered by a few fields, and a query may ask for only some columns.
 
 use holdfast_engine::admin::Rate;

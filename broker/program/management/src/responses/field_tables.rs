@@ -1,4 +1,4 @@
-//! AMQP tables as JSON, and back. Numbers become 64-bit integers or floats, as in RabbitMQ.
+//! Converts AMQP field tables to and from JSON. Numbers become 64-bit integers or floats, as in RabbitMQ.
 
 use holdfast_amqp_codec::FieldTable;
 use holdfast_engine::{arguments_of, field_of};

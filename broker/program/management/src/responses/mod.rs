@@ -1,4 +1,4 @@
-//! The forms of answers: lists with their sorting, filters and pages, samples for charts, AMQP tables, and errors.
+//! Builds responses: sorted, filtered and paginated lists, time series for charts, AMQP field tables, and errors.
 
 pub(crate) mod errors;
 pub(crate) mod field_selection;

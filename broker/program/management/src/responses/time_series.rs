@@ -1,5 +1,6 @@
-//! Samples of the past, for charts. As in RabbitMQ, a query asks for them with `lengths_age` and `lengths_incr`, or
-//! `msg_rates_age` and `msg_rates_incr`: how far back, and how far apart, in seconds.
+//! Adds time series of queue lengths and message rates to responses, for charts. As in RabbitMQ, a query asks for them
+//! with `lengths_age` and `lengths_incr`, or `msg_rates_age` and `msg_rates_incr`: how far back, and how far apart, in
+//! seconds.
 
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{LeaderQueueStats, Sample};

@@ -1,4 +1,4 @@
-//! Lists of streams, and of their named consumers.
+//! Routes that list streams and their named consumers.
 
 use std::sync::Arc;
 

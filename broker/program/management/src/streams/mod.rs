@@ -1,4 +1,5 @@
-//! What only streams have, below `/api/holdfast`. They are declared, bound and deleted as other queues are.
+//! Routes that are specific to streams, below `/api/holdfast`. Streams are declared, bound and deleted as other queues
+//! are.
 
 pub(crate) mod lists;
 pub(crate) mod offsets;

@@ -1,5 +1,5 @@
-//! The requests that name a place in a stream: they show the messages from there on, move a stored offset there, or
-//! trim the messages before it.
+//! Routes that take a position in a stream: they read messages from it, move a stored offset to it, or trim the
+//! messages before it.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Kafka topics, and a stream's settings as one.
+//! Routes that create Kafka topics, and change a stream's topic settings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Bindings. A binding's `properties_key` distinguishes it from others between the same exchange and destination.
+//! Routes that list, create and delete bindings. A binding's `properties_key` distinguishes it from others between the
+//! same exchange and destination.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Exchanges.
+//! Routes that list, declare and delete exchanges.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Queues. Any member can be asked: the counts come from the leader of each queue.
+//! Routes that list, declare, delete and rebalance queues. Any member can be asked: the counts come from the leader of
+//! each queue.
 
 use std::collections::BTreeSet;
 use std::ops::Add;

@@ -1,4 +1,4 @@
-//! Virtual hosts, users and permissions.
+//! Routes that manage virtual hosts, users and permissions.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Topic permissions, and the limits and descriptions of virtual hosts and users.
+//! Routes for topic permissions, and for the limits and descriptions of virtual hosts and users.
 
 use std::sync::Arc;
 

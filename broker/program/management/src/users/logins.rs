@@ -1,4 +1,4 @@
-//! How to log in, who the caller is, and the console's single sign-on.
+//! Routes for authentication: the available login methods, `whoami`, and the console's single sign-on.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Three broker processes. `holdfast-broker dev` founds the cluster. After that, this program runs, kills and starts
-//! the members itself, so that the duration of a start includes that of the process.
+//! Three broker processes. `holdfast-broker dev` bootstraps the cluster. After that, this program runs, kills and
+//! starts the members itself, so that the duration of a start includes that of the process.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Members that are not where the metadata say.
+//! Members whose addresses differ from those in the metadata.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};

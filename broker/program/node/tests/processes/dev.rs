@@ -1,4 +1,4 @@
-//! What a new user sees of `dev`.
+//! The output and behaviour of `holdfast-broker dev`, as a new user sees them.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,4 +1,4 @@
-//! What a member does before it stops.
+//! The graceful shutdown of a member.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! When an import restricts `guest` to localhost. The table of guards shows the restriction in each protocol.
+//! The cases in which an import of definitions restricts `guest` to localhost. The table of guards shows the
+//! restriction in each protocol.
 
 use http::Method;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! What some tests need of the machine.
+//! Checks whether the machine has the prerequisites of a test.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! A blank member receives a backup through its admin API, as from the operator's loader pods, and founds a cluster
+//! A blank member receives a backup through its admin API, as from the operator's loader pods, and bootstraps a cluster
 //! from it.
 
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What people see of streams and do to them: the management API, `rabbitmq-streams`, metrics and warnings.
+//! Managing and monitoring streams: the management API, `rabbitmq-streams`, metrics and warnings.
 
 use std::ops::Range;
 

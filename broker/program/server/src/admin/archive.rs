@@ -1,4 +1,4 @@
-//! The archive that the cluster writes: its status, its backups, and its hand-over to a standby.
+//! Admin API routes for the cluster's archive: its status, its backups, and its hand-over to a standby.
 
 use std::sync::Arc;
 

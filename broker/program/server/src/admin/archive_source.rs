@@ -1,4 +1,5 @@
-//! Reads an archive into a member that belongs to no cluster yet, and makes it the founder of a new one.
+//! Admin API routes that make a blank member read an archive, as a restore or a standby, and bootstrap a new cluster
+//! from it.
 //!
 //! | path | does |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Connects handlers to calls. A handler returns the [`CallResult`] to one call of [`holdfast_admin::calls`]. That type
-//! decides the handler's method and path, and what it must reply.
+//! Routes admin API calls to their handlers. A handler returns the [`CallResult`] of one call of
+//! [`holdfast_admin::calls`]. That type decides the handler's method and path, and what it must reply.
 
 use std::marker::PhantomData;
 

@@ -1,4 +1,4 @@
-//! Requests about the member's own process.
+//! Admin API routes that reload the configuration, restart the process, and set the memory watermark.
 //!
 //! | path | does |
 //! |---|---|

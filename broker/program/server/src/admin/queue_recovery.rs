@@ -1,4 +1,5 @@
-//! Forced recovery of single queues whose groups have lost their majority for good, while the cluster still has one.
+//! Admin API routes for the forced recovery of queues that have permanently lost quorum, while the metadata group still
+//! has it.
 //!
 //! | path | does |
 //! |---|---|

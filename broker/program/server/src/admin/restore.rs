@@ -1,4 +1,4 @@
-//! Restores a backup into a member that belongs to no cluster yet, and makes it the founder of a new one.
+//! Admin API routes that restore a backup into a blank member, which then bootstraps a new cluster.
 //!
 //! | path | does |
 //! |---|---|

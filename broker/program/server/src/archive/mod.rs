@@ -1,4 +1,4 @@
-//! The member's work with archives.
+//! The I/O for archives: writing the cluster's own, and reading another for a restore or as a standby.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Describes this member's settings, and keeps that description in its cluster's archive.
+//! Publishes a profile of this member's settings to the archive, so that a standby can compare its own.
 
 use std::path::Path;
 use std::time::Duration;

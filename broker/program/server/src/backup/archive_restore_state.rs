@@ -1,4 +1,5 @@
-//! The small files of a member that reads an archive: what it was told to do, and what its cluster was founded with.
+//! The state files of a member that reads an archive: its orders, and the record of what its cluster was bootstrapped
+//! from.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};

@@ -1,4 +1,4 @@
-//! Copies of members' holds, and the manifest to compare them with.
+//! Opens copies of the members' backup files (holds), and reads the manifest that they must match.
 
 use std::io;
 use std::path::Path;

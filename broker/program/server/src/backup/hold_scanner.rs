@@ -1,5 +1,5 @@
-//! Reads the files of a hold to describe them for a backup. This takes as long as reading the whole disk, so it is done
-//! by a thread of its own. The thread stops soon after the hold has ended.
+//! Scans the files that a member holds for a backup, to describe them in the manifest. This takes as long as reading
+//! the whole disk, so it is done by a thread of its own. The thread stops soon after the hold has ended.
 
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

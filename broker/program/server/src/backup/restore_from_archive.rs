@@ -1,4 +1,4 @@
-//! Builds the journal of a new cluster's founder from an archive, in an empty data directory.
+//! Builds the journal of a new cluster's bootstrap member from an archive, in an empty data directory.
 //!
 //! As with a backup ([`super::restored_journal`]), it is built beside the empty journal, and replaces that at the end.
 //! But what was read outlives the process.

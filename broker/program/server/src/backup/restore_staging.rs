@@ -1,5 +1,5 @@
-//! What an empty member has received of a backup, in the directory `restore`: the manifest, and *copies*. The copy of a
-//! backed-up member consists of the files of its hold. A file gets its name only when it is complete, verified and
+//! Stages the backup that a blank member receives, in the directory `restore`: the manifest, and *copies*. The copy of
+//! a backed-up member consists of the files of its hold. A file gets its name only when it is complete, verified and
 //! durable, so a restart can continue with what is there.
 
 use std::collections::{BTreeMap, BTreeSet};

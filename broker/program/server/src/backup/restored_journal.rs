@@ -1,4 +1,4 @@
-//! Builds the journal of a new cluster's founder from a backup, in an empty data directory.
+//! Builds the journal of a new cluster's bootstrap member from a backup, in an empty data directory.
 //!
 //! The journal is built beside the empty one, read again and compared with the manifest, and then replaces it
 //! ([`crate::storage::journal_replacement`]). The process may end at any moment. The directory is then either that of the

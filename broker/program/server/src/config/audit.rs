@@ -1,4 +1,4 @@
-//! The key `audit`. Its variable replaces the file's level.
+//! The configuration section `audit`. Its environment variable overrides the file's level.
 
 use holdfast_engine::AuditLevel;
 use serde::{Deserialize, Serialize};

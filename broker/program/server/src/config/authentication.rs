@@ -1,4 +1,5 @@
-//! The key `authentication`: identity providers and SCRAM. Its variable replaces the file's section.
+//! The configuration section `authentication`: identity providers and SCRAM. Its environment variable replaces the
+//! file's section.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The variable that replaces the key `peerCompression`.
+//! Reads the environment variable that overrides the setting `peerCompression`.
 
 use holdfast_engine::Compression;
 

@@ -1,4 +1,4 @@
-//! The section `clients.kafkaTopics`: what new Kafka topics get.
+//! The configuration section `clients.kafkaTopics`: the defaults of new Kafka topics.
 
 use holdfast_engine::TopicDefaults;
 use holdfast_queue::meta::MAX_PARTITIONS;

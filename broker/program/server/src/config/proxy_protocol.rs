@@ -1,4 +1,5 @@
-//! The key `clients.proxyProtocol`. Its variable replaces the file's section.
+//! The configuration section `clients.proxyProtocol`, for load balancers that use the PROXY protocol. Its environment
+//! variable replaces the file's section.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! Which keys can change while the member runs, and how the operator's [`LiveSettings`] override them.
+//! Lists the settings that can be reloaded without a restart, and applies the operator's [`LiveSettings`] to them.
 
 use std::collections::BTreeSet;
 use std::path::Path;

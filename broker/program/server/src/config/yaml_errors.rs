@@ -1,4 +1,4 @@
-//! The text of a configuration file: finds the line of each key, for error messages.
+//! Parses the configuration file's YAML, and finds the line of each key for error messages.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The memory that this process uses, and its limit.
+//! Measures this process's memory usage and limit, and keeps the memory high watermark.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};

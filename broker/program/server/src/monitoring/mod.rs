@@ -1,4 +1,4 @@
-//! What a member tells about itself: log, probes, metrics and memory.
+//! A member's observability: logs, probes, metrics and memory usage.
 
 mod archive_metrics;
 pub(crate) mod audit;

@@ -1,4 +1,4 @@
-//! Use against quota. Every member reports the figures of the whole cluster, so queries take their `max`.
+//! Metrics of quotas and their usage. Every member reports the stats of the whole cluster, so queries take their `max`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Tells the engine how much CPU and disk this process uses, so that it can tell a slow member from a busy one.
+//! Reports this process's CPU and disk usage to the engine, which uses it to distinguish a slow member from a busy one.
 
 use std::fs::read_to_string;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Detects connections on which nothing is acknowledged any more, because the network is cut or the other machine is
-//! gone.
+//! Detects TCP connections on which nothing is acknowledged any more, because the network is partitioned or the other
+//! machine is gone.
 //!
 //! The system repeats unacknowledged packets for a quarter of an hour, at growing intervals: after a cut of 8 s a
 //! connection carries nothing for another 5 s. The system's own limit, `TCP_USER_TIMEOUT`, also ends connections whose

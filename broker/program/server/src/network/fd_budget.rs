@@ -1,5 +1,5 @@
-//! Divides the file descriptors, so that clients can never take those that the journal and the links need. Without a
-//! descriptor for its next segment the journal would end the process.
+//! Budgets the file descriptors, so that clients can never take those that the journal and the peer connections need.
+//! Without a descriptor for its next segment the journal would end the process.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

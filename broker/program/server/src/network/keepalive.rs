@@ -1,4 +1,5 @@
-//! Finds peer connections that carry nothing although TCP is healthy, as behind a proxy that hangs.
+//! Sends keepalives on peer connections, and detects those that carry nothing although TCP is healthy, as behind a
+//! proxy that hangs.
 //!
 //! Each side begins with an empty frame, and repeats it while it has nothing else to send. The socket's task does this,
 //! so a busy core thread does not look like a silent connection. Older builds ignore empty frames and send none, so their

@@ -1,4 +1,4 @@
-//! Listening sockets.
+//! Binds listening sockets, accepts connections, and sets their TCP options.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -1,5 +1,5 @@
-//! Frames of the peer links: `length: u32` (of the payload, big-endian), `checksum: u32` (crc32c over the length and
-//! the payload), then the payload.
+//! The framing of peer connections: `length: u32` (of the payload, big-endian), `checksum: u32` (crc32c over the length
+//! and the payload), then the payload.
 //!
 //! TLS already protects the bytes on the wire; the checksum also covers this program's own buffers, so that a fault
 //! there ends a link and never reaches a journal.

@@ -1,4 +1,4 @@
-//! Reads a socket in pieces whose size follows its traffic.
+//! Reads from a socket, with a buffer size that adapts to its traffic.
 
 use std::io;
 use std::sync::{Arc, Weak};

@@ -1,4 +1,5 @@
-//! The periodic checks of all sockets share their wake-ups. Waking a thread costs more than such a check.
+//! Aligns the periodic checks of all sockets to common ticks, so that they share their wake-ups. Waking a thread costs
+//! more than such a check.
 
 use std::sync::LazyLock;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The TLS handshakes of clients take turns, because they use the threads that serve connected clients.
+//! Limits the concurrent TLS handshakes of clients, because they use the threads that serve connected clients.
 
 use std::io;
 use std::time::Duration;

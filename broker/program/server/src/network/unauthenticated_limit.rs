@@ -1,5 +1,5 @@
-//! Connections whose peers have not proven their identity yet. Anybody can open such a connection, and each takes a
-//! file descriptor, so their number is limited. A new connection replaces the oldest. Somebody who opens many and sends
+//! Limits the connections that have not authenticated yet. Anybody can open such a connection, and each takes a file
+//! descriptor, so their number is limited. A new connection replaces the oldest. Somebody who opens many and sends
 //! nothing can therefore not keep others away.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -1,4 +1,4 @@
-//! What a member derives from its live settings and its memory limit, and the parts that get it.
+//! Derives limits from the live settings and the memory limit, and applies them to the running member's components.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

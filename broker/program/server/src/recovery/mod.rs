@@ -1,4 +1,4 @@
-//! Forced recovery after a lost majority, as the admin API and the command `recover` both do it.
+//! Forced recovery after a loss of quorum: the code that the admin API and the command `recover` share.
 
 pub mod data_dirs;
 pub mod plan;

@@ -1,4 +1,4 @@
-//! Renews certificates while the member runs.
+//! Reloads TLS certificates when their files change, while the member runs.
 //!
 //! Kubernetes replaces all files of a mounted Secret in one step, with a symbolic link; other tools write them one by
 //! one. So new contents are only used after two looks in a row have found the same contents. New connections use the

@@ -1,4 +1,4 @@
-//! Certificates for a cluster on one machine, with an authority in its data directory.
+//! A private CA in the data directory, which issues the certificates of a cluster on one machine.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;

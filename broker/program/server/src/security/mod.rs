@@ -1,4 +1,4 @@
-//! Who is at the other end: TLS, certificates, passwords and identity providers.
+//! Authentication and encryption: TLS, certificates, passwords and identity providers.
 
 pub mod authenticator;
 pub mod certificate_reload;

@@ -1,4 +1,5 @@
-//! Whose password is hashed next. Anybody can ask for hashes, so they are not made in the order of arrival:
+//! Schedules the hashing of passwords at login. Anybody can ask for hashes, so they are not made in the order of
+//! arrival:
 //!
 //! - One at a time for each user and door. Wrong passwords for one user do not hold up other users.
 //! - Of these, the newest first. A log-in does not wait for the wrong passwords that came before it.

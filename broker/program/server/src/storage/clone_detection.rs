@@ -1,5 +1,5 @@
-//! Where a data directory is used. A copy elsewhere must not act as its original: it would dial the original's members,
-//! run its shovels, and write to its archive.
+//! Detects a data directory that was copied to another host, path or namespace. A copy elsewhere must not act as its
+//! original: it would dial the original's members, run its shovels, and write to its archive.
 
 use std::fs::read_to_string;
 use std::path::Path;

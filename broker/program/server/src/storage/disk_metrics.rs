@@ -1,4 +1,4 @@
-//! The journal's directory with counters: how often and how long the disk syncs, and how much is written. While a
+//! Wraps the journal's file system with metrics: the number and duration of syncs, and the bytes written. While a
 //! member starts, failed reads are repeated.
 
 use std::fs::File;

@@ -1,4 +1,5 @@
-//! Threads for what Kafka clients wait for: compressed batches, and the patterns of subscriptions.
+//! A thread pool for the CPU-heavy parts of Kafka requests: checking compressed batches, and matching subscription
+//! patterns.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 

@@ -1,5 +1,5 @@
-//! The threads that serve sockets. Each kind of traffic has threads of its own, so that work for one kind holds up no
-//! other. Above all, a member whose heartbeats wait behind an HTTP request is soon taken for dead.
+//! The Tokio runtimes that serve sockets. Each kind of traffic has threads of its own, so that work for one kind holds
+//! up no other. Above all, a member whose heartbeats wait behind an HTTP request is soon taken for dead.
 
 use std::io;
 use std::time::Duration;

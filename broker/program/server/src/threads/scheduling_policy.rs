@@ -1,4 +1,5 @@
-//! Under heavy traffic, a woken thread of the member lets the running one finish first.
+//! Switches the OS scheduling policy under heavy traffic, so that a woken thread of the member does not preempt the
+//! running one.
 //!
 //! See docs/decisions.md, "Heavy traffic waits for a core".
 

@@ -1,5 +1,5 @@
-//! Views of encoded values. The upper half of a format code gives a value's size, so skipping one costs the same
-//! whatever it contains.
+//! Decodes values and frames as zero-copy views of the input. The upper half of a format code gives a value's size, so
+//! skipping one costs the same whatever it contains.
 //!
 //! | format codes (§1.2) | what follows |
 //! |---|---|

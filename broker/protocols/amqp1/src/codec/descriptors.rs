@@ -1,4 +1,4 @@
-//! The descriptors that the broker knows. A peer may send the number or the name.
+//! The descriptors of the AMQP 1.0 types that the broker knows. A peer may send the number or the name.
 
 macro_rules! kinds {
     ($($variant:ident $code:literal $name:literal)*) => {

@@ -1,4 +1,4 @@
-//! From the stored form to sections.
+//! Converts a stored message to AMQP 1.0 sections for delivery.
 
 use std::collections::BTreeSet;
 

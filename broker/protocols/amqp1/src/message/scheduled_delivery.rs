@@ -1,5 +1,5 @@
-//! The ways in which ActiveMQ, Artemis and Azure Service Bus are asked to deliver a message later. Queues here cannot
-//! do that, and a message that comes early does more harm than an error.
+//! Rejects messages that ask for scheduled delivery in the style of ActiveMQ, Artemis or Azure Service Bus. Queues here
+//! cannot do that, and a message that comes early does more harm than an error.
 
 use holdfast_session::Refusal;
 

@@ -1,4 +1,4 @@
-//! A stored message whose body is a string, as plain text.
+//! Converts a stored message whose body is an AMQP 1.0 string to plain text.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, Properties, ShortStr};

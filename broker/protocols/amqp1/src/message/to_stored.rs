@@ -1,4 +1,4 @@
-//! From sections to the stored form.
+//! Converts the sections of a published AMQP 1.0 message to the stored form, which is that of AMQP 0-9-1.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, JMS_GROUP_HEADER, ReplyCode, ShortStr};

@@ -1,4 +1,4 @@
-//! The records that earlier rounds of a pass have found replaced, with one bit for each record.
+//! Bitmaps of the records that earlier rounds of a compaction pass have found replaced by newer ones.
 
 use std::collections::BTreeMap;
 

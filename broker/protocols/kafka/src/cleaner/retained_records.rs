@@ -1,5 +1,6 @@
-//! What survives of a chunk, as messages that cover all its offsets. Surviving records merge into batches that end at
-//! their last record, with their own codec. AMQP messages keep their format, and empty batches cover the rest.
+//! Rebuilds a compacted chunk from its surviving records, as messages that cover all its offsets. Surviving records
+//! merge into batches that end at their last record, with their own codec. AMQP messages keep their format, and empty
+//! batches cover the rest.
 
 use holdfast_queue::codec::{Codec, Message};
 use holdfast_queue::queue::{BatchHeader, StreamMessage};

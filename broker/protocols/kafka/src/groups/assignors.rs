@@ -1,4 +1,5 @@
-//! Computes the targets of a group's members.
+//! The server-side assignors `uniform` and `range`, which compute the target assignment of each member of a consumer
+//! group.
 
 use std::collections::{BTreeMap, BTreeSet};
 

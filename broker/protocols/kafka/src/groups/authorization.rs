@@ -1,4 +1,5 @@
-//! Permissions for groups. Only the client's gateway knows them, so it sends its findings with each request.
+//! Authorizes requests for consumer groups and transactional ids. Only the client's gateway knows them, so it sends its
+//! findings with each request.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! A group. It has members of only one protocol at a time.
+//! The state of one consumer group. It has members of only one protocol at a time.
 
 use super::CoordinatorContext;
 use super::classic_protocol::Classic;

@@ -1,5 +1,5 @@
-//! The memory of groups. A group belongs to the user who last made it grow. Members and offsets have separate limits,
-//! so that the offsets which random group ids leave behind keep nobody from joining an existing group.
+//! Limits the memory of consumer groups. A group belongs to the user who last made it grow. Members and offsets have
+//! separate limits, so that the offsets which random group ids leave behind keep nobody from joining an existing group.
 
 use holdfast_queue::memory_accounts::{MemoryAccounts, Owner, Shares};
 

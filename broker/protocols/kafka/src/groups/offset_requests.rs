@@ -1,4 +1,4 @@
-//! The offsets of groups.
+//! Handles the requests that commit, fetch and delete the offsets of consumer groups.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

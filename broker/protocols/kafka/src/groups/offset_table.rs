@@ -1,4 +1,5 @@
-//! The offsets of one group. Groups with random ids leave many behind, so they are kept in one row for each topic.
+//! The in-memory table of one consumer group's committed offsets. Groups with random ids leave many behind, so they are
+//! kept in one row for each topic.
 
 use std::collections::BTreeMap;
 

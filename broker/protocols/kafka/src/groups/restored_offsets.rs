@@ -1,4 +1,4 @@
-//! The offsets that return with a topic that is restored in place.
+//! Restores the committed offsets of a topic that is restored in place.
 
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::queue::ConsumerGroupChange;

@@ -1,5 +1,5 @@
-//! How groups and offsets are stored: one record for each. A later release may only add tagged fields, since any member
-//! may become the coordinator.
+//! The storage format of consumer groups and offsets: one record for each. A later release may only add tagged fields,
+//! since any member may become the coordinator.
 
 use bytes::Bytes;
 use holdfast_queue::queue::{ConsumerGroupChange, TRANSACTIONS_KEY};

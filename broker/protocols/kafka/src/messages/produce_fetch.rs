@@ -1,4 +1,4 @@
-//! Messages that write and read partitions.
+//! The requests and responses that write and read partitions, such as Produce and Fetch.
 
 use super::OfTopic;
 use crate::Code;

@@ -1,5 +1,6 @@
-//! `LogAppendTime`. The time of a batch is that of its log entry, so it never goes back within a partition, whichever
-//! members the producers use. The gateway only marks the batch, and whoever reads it from the log fills in the time.
+//! Implements the timestamp type `LogAppendTime`. The time of a batch is that of its log entry, so it never goes back
+//! within a partition, whichever members the producers use. The gateway only marks the batch, and whoever reads it from
+//! the log fills in the time.
 
 use holdfast_queue::codec::Message;
 use holdfast_queue::queue::{BatchHeader, StreamMessage};

@@ -1,4 +1,4 @@
-//! Writes a batch.
+//! Builds a record batch.
 
 use bytes::{BufMut, Bytes};
 use holdfast_queue::packed_map::put_varint;

@@ -1,4 +1,4 @@
-//! The codecs of batches.
+//! Compresses and decompresses record batches.
 
 use std::io::{self, ErrorKind, Read, Write};
 

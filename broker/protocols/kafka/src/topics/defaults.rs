@@ -1,4 +1,4 @@
-//! What a new topic gets unless its creator says otherwise.
+//! The default settings of new topics.
 
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::TopicDefault;

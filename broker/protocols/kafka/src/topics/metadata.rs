@@ -1,5 +1,6 @@
-//! The cluster as clients see it: one broker, with id 0, that leads and coordinates everything. Every member responds as
-//! that broker, so any load balancer works and clients never see a leader change.
+//! Handles Metadata, FindCoordinator and DescribeCluster, which show the cluster as one broker, with id 0, that leads
+//! and coordinates everything. Every member responds as that broker, so any load balancer works and clients never see a
+//! leader change.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

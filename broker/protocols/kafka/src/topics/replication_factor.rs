@@ -1,5 +1,6 @@
-//! The replicas that clients see. Tools compare the replication factor with the one that they asked for, and some create
-//! the topic again if it differs. So it is stored and shown, while the cluster and its policies place the real replicas.
+//! The replication factor and the replicas that are reported to Kafka clients. Tools compare the replication factor
+//! with the one that they asked for, and some create the topic again if it differs. So it is stored and shown, while
+//! the cluster and its policies place the real replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,5 +1,5 @@
-//! What AMQP 1.0 needs beyond the methods of 0-9-1. Each of its links is a channel, whose errors never close the
-//! connection, and whose consumer gets only what the client has granted.
+//! The calls and events that AMQP 1.0 needs beyond the methods of 0-9-1. Each of its links is a channel, whose errors
+//! never close the connection, and whose consumer gets only what the client has granted.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Method, MethodId, PROTOCOL_HEADER, ReplyCode, ShortStr};

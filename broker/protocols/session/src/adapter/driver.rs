@@ -1,4 +1,4 @@
-//! Runs the dialect of a connection.
+//! Drives a connection's protocol adapter: feeds it the client's bytes and the session's events.
 
 use bytes::BytesMut;
 use holdfast_amqp_codec::ShortStr;

@@ -1,4 +1,4 @@
-//! What a dialect gets instead of the frames that an AMQP client would.
+//! The events that a protocol adapter gets in place of AMQP 0-9-1 frames.
 
 use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
 

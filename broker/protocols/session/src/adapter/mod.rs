@@ -1,5 +1,6 @@
-//! Other protocols than AMQP 0-9-1. A [`ProtocolAdapter`] translates between a protocol's bytes and the typed methods of the
-//! session's channels, which are never encoded. So confirms, permissions, limits and alarms hold for every protocol.
+//! Protocol adapters, for protocols other than AMQP 0-9-1. A [`ProtocolAdapter`] translates between a protocol's bytes
+//! and the typed methods of the session's channels, which are never encoded. So confirms, permissions, limits and
+//! alarms hold for every protocol.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Publishes with confirms, whose results are taken in the order of the publishes.
+//! Publishes with confirms for a protocol adapter, and returns the results in the order of the publishes.
 
 use std::collections::VecDeque;
 

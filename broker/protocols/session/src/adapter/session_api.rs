@@ -1,4 +1,5 @@
-//! What a dialect can do. Channels open at their first use, and carry out their methods in order.
+//! The interface through which a protocol adapter uses its session. Channels open at their first use, and carry out
+//! their methods in order.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Method, MethodId, ReplyCode, ShortStr};

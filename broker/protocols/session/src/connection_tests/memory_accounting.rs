@@ -1,4 +1,4 @@
-//! What a client makes its session keep is counted, and keeps no receive buffer in memory.
+//! The memory that a session keeps for a client is counted, and pins no receive buffer.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, Properties};
 

@@ -1,4 +1,5 @@
-//! A scripted engine for the table tests of dialects. Their crates include this file, so no build of the broker has it.
+//! A scripted engine for the table tests of protocol adapters. Their crates include this file, so no build of the
+//! broker has it.
 //!
 //! A row of a table is what happens, the requests that the engine must then get, and what the client must then read.
 //! Calls succeed at once, unless they name something `missing` or `denied`. Publishes wait for a row that resolves them.

@@ -1,4 +1,4 @@
-//! From `connection.start` to `connection.open-ok`.
+//! The client's side of the AMQP handshake, from `connection.start` to `connection.open-ok`.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, LongStr, Method, ShortStr};
 

@@ -1,4 +1,4 @@
-//! The header that says which message of a source a delivery or a publish is.
+//! The header (mark) that identifies a message of a link's source, so that the destination can drop duplicates.
 //!
 //! It is the first header and has a fixed size, so nobody searches for it. No queue stores it.
 

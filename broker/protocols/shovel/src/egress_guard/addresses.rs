@@ -1,4 +1,4 @@
-//! Hosts as URIs write them, and the addresses that need more than an administrator's word.
+//! Parses the hosts of URIs, and classifies sensitive addresses, such as loopback and cloud metadata services.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

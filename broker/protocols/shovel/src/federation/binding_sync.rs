@@ -1,4 +1,4 @@
-//! The bindings that one collector at the upstream should have, and those that it has been given.
+//! Propagates a federated exchange's bindings to the link's internal exchange (the collector) at the upstream.
 
 use std::collections::BTreeMap;
 

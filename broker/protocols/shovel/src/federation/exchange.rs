@@ -1,5 +1,5 @@
-//! An exchange's link. At the upstream it keeps a durable queue, and an internal exchange in front of it, the
-//! *collector*, which is bound to the upstream's exchange as the local queues are to the local one.
+//! The link of a federated exchange. At the upstream it keeps a durable queue, and an internal exchange in front of it,
+//! the *collector*, which is bound to the upstream's exchange as the local queues are to the local one.
 //!
 //! The link keeps no state, and so does not know which stale bindings an earlier run has left. On each connection it
 //! therefore fills the collector A, makes B anew, and deletes A. One of them has all bindings at any time, wherever a run

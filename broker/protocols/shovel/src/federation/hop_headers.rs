@@ -1,4 +1,5 @@
-//! Where a message or a binding has been: `x-received-from` and `x-bound-from`, lists of tables with the newest first.
+//! Reads and extends the headers that record the hops of a message or a binding: `x-received-from` and `x-bound-from`,
+//! lists of tables with the newest first.
 
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Properties};
 

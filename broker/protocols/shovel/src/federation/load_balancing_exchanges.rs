@@ -1,5 +1,5 @@
-//! Exchanges that send each message to one of their bindings. Unless the upstream gives links a copy, a link is one more
-//! candidate there, and takes messages away from the upstream's own queues.
+//! Detects upstream exchanges that send each message to only one of their bindings. Unless the upstream gives links a
+//! copy, a link is one more candidate there, and takes messages away from the upstream's own queues.
 
 use holdfast_amqp_codec::{FieldValue, ShortStr};
 

@@ -1,5 +1,5 @@
-//! A queue's link. It takes messages from the upstream's queue only while they are wanted here, and only those for which
-//! the upstream's own consumers have no room.
+//! The link of a federated queue. It takes messages from the upstream's queue only while they are wanted here, and only
+//! those for which the upstream's own consumers have no capacity.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 

@@ -1,4 +1,4 @@
-//! The keys of the parameter `shovel`.
+//! Parses and validates the parameter `shovel`.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue};
 

@@ -1,4 +1,4 @@
-//! The keys of the parameters `federation-upstream` and `federation-upstream-set`.
+//! Parses and validates the parameters `federation-upstream` and `federation-upstream-set`.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! What a runner does on both connections alike: reading, the route's calls, time limits and failures.
+//! The handling that a link's source and destination connections share: reading, the route's calls, timeouts and
+//! failures.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::Method;

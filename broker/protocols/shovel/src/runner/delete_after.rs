@@ -1,4 +1,4 @@
-//! How long the source's queue is, and how much of it a shovel with `src-delete-after` has left to move.
+//! Implements `src-delete-after`: measures the source queue's length, and counts the messages that are left to move.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The publisher: what it sends, what the answers mean, and when it tries again.
+//! Publishes to a link's destination, handles confirms and returns, and retries.
 
 use holdfast_amqp_codec::Method;
 

@@ -1,4 +1,4 @@
-//! One connection of a link: which URI is tried when, and the calls that wait for replies.
+//! The state of one connection of a link: reconnecting through its URIs, and the calls that wait for replies.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a link says when it cannot move messages. `end` is as in "the source amqp://host".
+//! The error messages and advice of a link that cannot move messages. `end` is as in "the source amqp://host".
 
 use super::message_buffer::Address;
 use crate::client::Failure;

@@ -1,5 +1,5 @@
-//! How a link ends: it cancels its consumer, forwards what it has got, acknowledges, and closes both connections in
-//! order. So a link that is stopped neither repeats a message nor gives one back.
+//! Shuts a link down gracefully: it cancels its consumer, forwards what it has got, acknowledges, and closes both
+//! connections. So a link that is stopped neither repeats a message nor gives one back.
 
 use super::endpoint::Caller;
 use super::io::Action;

@@ -1,4 +1,4 @@
-//! What goes into a runner, and what comes out.
+//! The I/O interface of a link's runner: the events that it takes, and the actions that it returns.
 
 use bytes::Bytes;
 

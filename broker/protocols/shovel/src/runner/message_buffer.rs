@@ -1,4 +1,4 @@
-//! The messages that a link has got from its source, until the destination has them.
+//! Buffers the messages from a link's source until the destination has them.
 //!
 //! Messages with the same exchange and routing key form a *lane*. When the destination does not take one, its lane is
 //! stuck: later messages wait behind it, and other lanes go on. A stuck lane tries its first message alone, and then

@@ -1,4 +1,4 @@
-//! The consumer: what it takes, when it pauses, and its acknowledgements.
+//! Consumes from a link's source, with backpressure and acknowledgements.
 
 use holdfast_amqp_codec::{FieldValue, Method, ShortStr};
 

@@ -1,4 +1,5 @@
-//! A reader. A record's timestamp has its producer and its number.
+//! A Kafka consumer that fetches partitions, and checks their records against the history. A record's timestamp has its
+//! producer and its number.
 
 use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::messages::{FetchRequest, ListOffsetsRequest, ToFetch, ToList};

@@ -1,4 +1,4 @@
-//! Members of consumer groups.
+//! Simulated members of Kafka consumer groups, with the classic protocol or that of KIP-848.
 
 use holdfast_kafka::Code;
 use holdfast_kafka::api::{Request, Response};

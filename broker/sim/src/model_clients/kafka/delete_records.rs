@@ -1,4 +1,5 @@
-//! Deletes records that its own connection is about to read. They must not be served afterwards.
+//! A Kafka client that deletes the records which its own connection is about to fetch. They must not be served
+//! afterwards.
 
 use holdfast_kafka::Code;
 use holdfast_kafka::api::{Request, Response};

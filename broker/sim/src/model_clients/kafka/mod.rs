@@ -1,4 +1,4 @@
-//! Kafka clients. Like real ones, they keep their state when they connect again, and retry.
+//! Simulated Kafka clients. Like real ones, they keep their state when they connect again, and retry.
 //!
 //! `producer` has the producer, `consumer` the reader, `delete_records` the client that deletes records, and `consumer_groups` the
 //! members of both kinds of consumer group. `transactional_producer` writes in transactions, and `read_committed` reads them.

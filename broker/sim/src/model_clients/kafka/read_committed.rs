@@ -1,4 +1,4 @@
-//! Readers of committed records, over Kafka's protocol and over AMQP.
+//! Consumers that check transactions by reading only committed records, over Kafka's protocol and over AMQP.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

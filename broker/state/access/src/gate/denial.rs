@@ -1,4 +1,4 @@
-//! Why the gate has refused an operation, in RabbitMQ's words where it has any.
+//! The error for an operation that the authorization gate has denied, with RabbitMQ's text where there is one.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The one place where permissions are checked, for every protocol.
+//! The authorization gate: the one place where permissions are checked, for every protocol.
 //!
 //! [`Gate::admit`] takes an [`Operation`] and a [`Resource`]. It checks the identity's permissions, its topic permissions,
 //! and the table of internal queues. Only it can make a [`Permit`], from which the code that carries out the operation

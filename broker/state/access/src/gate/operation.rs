@@ -1,4 +1,4 @@
-//! What callers ask for, and the table of what each operation needs.
+//! The operations and resources that are authorized, and the table of the permissions that each operation needs.
 
 use holdfast_queue::meta::{Permission, QueueOperation, TOPICS_EXCHANGE};
 

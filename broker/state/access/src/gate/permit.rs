@@ -1,4 +1,4 @@
-//! What the gate gives to the code that carries out an operation.
+//! The permit: proof that the gate has authorized an operation, required by the code that carries it out.
 
 use super::{Operation, Resource};
 

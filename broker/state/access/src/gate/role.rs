@@ -1,4 +1,4 @@
-//! The table of user tags, for requests that concern the cluster and no queue or exchange.
+//! Maps user tags to management roles, for requests that concern the cluster and no queue or exchange.
 
 use crate::Identity;
 

@@ -1,4 +1,5 @@
-//! The four messages of a login. A name without a verifier gets a challenge like any other, and fails at its proof.
+//! The four messages of a SCRAM handshake. A name without a verifier gets a challenge like any other, and fails at its
+//! proof.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,4 +1,4 @@
-//! What a server keeps to check a SCRAM login. Its text is that of RFC 5803.
+//! The stored SCRAM credential (verifier) against which a login is checked. Its text is that of RFC 5803.
 
 use std::fmt;
 use std::num::NonZero;

@@ -1,4 +1,4 @@
-//! What one connection remembers of the HTTP back end's decisions.
+//! The per-connection cache of the HTTP auth back end's decisions.
 
 use holdfast_access::{
     AccessDecision, AccessSubject, AuthorizationRequest, AuthorizationResponse, Decision, Gate, Identity, Operation,

@@ -1,4 +1,4 @@
-//! The payload of a log entry: batches of commands from gateways.
+//! Encodes and decodes the payload of a Raft log entry: batches of commands from gateways.
 //!
 //! ```text
 //! entry   = version u8 | time_ms u64 le | batch…

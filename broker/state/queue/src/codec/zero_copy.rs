@@ -1,4 +1,4 @@
-//! Encoded bytes that share large byte strings with their source, instead of copying them.
+//! Zero-copy encoding: the output is a list of buffers that shares large byte strings with their source.
 
 use super::{Codec, Writer};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The metadata machine: its state, the execution of commands, and snapshots.
+//! The metadata state machine: its state, the execution of commands, and snapshots.
 
 use super::access::recreated_names::CreationEras;
 use super::access::tenant_settings::Tenants;

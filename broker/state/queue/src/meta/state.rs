@@ -1,4 +1,4 @@
-//! The types of which the metadata consist.
+//! The record types of the metadata: cluster, members, users, virtual hosts, exchanges, queues and Raft groups.
 
 use super::access::permission_map::PermissionMap;
 use super::access::users::Grant;

@@ -1,4 +1,4 @@
-//! Commands to the queues of a group.
+//! The commands of the queue state machine.
 
 use super::browsing::WantedPage;
 use super::consumer_group_store::ConsumerGroupChange;

@@ -1,4 +1,4 @@
-//! What the coordinator of Kafka's consumer groups has stored. The machine does not interpret the records.
+//! The replicated key-value store of Kafka's consumer group coordinator. The machine does not interpret the records.
 
 use super::{QueueMachine, QueueReply};
 use crate::MachineVersion;

@@ -1,4 +1,4 @@
-//! The order in which the consumers of a queue get messages.
+//! Chooses the next consumer of a queue: by priority, and round robin within a priority.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::ConsumerId;

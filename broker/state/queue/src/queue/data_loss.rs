@@ -1,5 +1,5 @@
-//! How a queue group continues from an incomplete copy if no better one is left. Log entries or the contents of some
-//! messages are then lost.
+//! Lets queues continue from an incomplete replica when a forced recovery finds no better one. Log entries or the
+//! contents of some messages are then lost.
 
 use super::command::QueueCommand;
 use super::machine::QueueMachine;

@@ -1,4 +1,4 @@
-//! How many dead letters of each queue wait in its group. The figures are derived, so they are not in snapshots.
+//! Counts the pending dead letters of each queue. The counts are derived, so they are not in snapshots.
 
 use super::dead_letter_store::DeathReason;
 use super::message_record::MessageRecord;

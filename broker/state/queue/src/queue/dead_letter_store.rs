@@ -1,5 +1,5 @@
-//! Dead letters: messages that left their queue for its dead-letter exchange, and each queue's record of the dead
-//! letters that it has received.
+//! Stores dead letters until their target queues have them, and records those that each queue has received, to drop
+//! duplicates.
 //!
 //! **Exactly once from queue to queue.**
 //! - A log entry may reject a message, or return it to its queue more often than the delivery limit allows. The same

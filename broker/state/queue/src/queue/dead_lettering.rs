@@ -1,4 +1,5 @@
-//! Dead letters in a group's machine: those that leave its queues, and those that arrive from other groups.
+//! Dead-lettering in the queue state machine: hands out the dead letters that leave its queues, and stores those that
+//! arrive from other Raft groups.
 
 use super::command::{IfFull, Span};
 use super::dead_letter_store::{DeadLetter, DeadLetterOrigin, DeadMessage};

@@ -1,4 +1,4 @@
-//! Remembers the deleted queues of a group in bounded memory.
+//! Remembers the deleted queues of a Raft group in bounded memory.
 
 use crate::codec::codec_struct;
 use crate::ids::QueueId;

@@ -1,4 +1,5 @@
-//! Effects of commands, for gateways and for the group's leader.
+//! The outputs (effects) of queue commands, such as confirms, deliveries and replies, for gateways and for the Raft
+//! leader.
 
 use super::mqtt::{PacketId, Search};
 use crate::MachineVersion;

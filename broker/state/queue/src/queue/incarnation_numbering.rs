@@ -1,4 +1,4 @@
-//! Keeps the numbers that a group assigns in different incarnations apart.
+//! Gives each incarnation of a Raft group its own range of numbers, so that none is reused after a forced recovery.
 //!
 //! After a forced recovery, a group continues from an older state in a new incarnation. It may not know all numbers
 //! that it assigned before, but other groups and gateways may. The numbers of each incarnation therefore begin above

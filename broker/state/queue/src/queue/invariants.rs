@@ -1,4 +1,4 @@
-//! Invariants of a queue group's machine that hold after every entry, for simulators and tests.
+//! Checks the invariants of the queue state machine that hold after every log entry, for simulators and tests.
 
 use super::machine::QueueMachine;
 use super::message_record::MessageRecord;

@@ -1,4 +1,4 @@
-//! Queues with a limited length: they drop their oldest messages, or refuse new ones.
+//! Enforces queue length limits: a full queue drops its oldest messages, or refuses new ones.
 
 use super::dead_letter_counts::Amount;
 use super::dead_letter_store::{DeadMessage, DeathReason, RemovedMessages};

@@ -1,5 +1,5 @@
-//! The ids of messages that shovels and federation links have brought from Holdfast queues, so that a queue stores
-//! none of them twice (docs/decisions.md, "No duplicates").
+//! Deduplicates, by their ids, the messages that shovels and federation links forward from Holdfast queues
+//! (docs/decisions.md, "No duplicates").
 //!
 //! A message that was sent once has no other copy under way, and its id is forgotten when its source has the
 //! acknowledgement. Of any other message a copy may still come, so its id is kept for a day.

@@ -1,4 +1,4 @@
-//! The machine of a queue group.
+//! The queue state machine of a Raft group: its state, the execution of commands, and snapshots.
 
 use super::channel_index::ChannelIndex;
 use super::command::{QueueCommand, QueueSettings};

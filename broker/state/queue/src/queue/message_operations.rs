@@ -1,4 +1,4 @@
-//! What an operator does to a queue during an incident: pausing its deliveries, and moving or deleting messages.
+//! Administrative operations on a queue: pausing its deliveries, and moving or deleting messages.
 //!
 //! A *mover* is the consumer with which the management API does the latter in a queue that is paused or has message
 //! groups. It gets the messages in the order in which they are browsed, whatever holds them back. It processes none, so

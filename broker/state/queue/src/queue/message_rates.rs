@@ -1,5 +1,5 @@
-//! Message rates of queues and the age of their oldest messages, for monitoring. No command depends on these figures,
-//! so they are not in snapshots, and each replica counts from its own start.
+//! Message rates of queues and the age of their oldest messages, for monitoring. No command depends on these stats, so
+//! they are not in snapshots, and each replica counts from its own start.
 
 use super::machine::QueueMachine;
 use super::message_record::MessageRecord;

@@ -1,4 +1,4 @@
-//! A message in the state of a queue group.
+//! The compact record that a queue keeps in memory for each message, without its content.
 
 use super::message_groups::MessageGroupNumber;
 use crate::ids::MessageRef;

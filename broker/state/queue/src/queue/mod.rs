@@ -1,4 +1,4 @@
-//! The machine of a queue group: its queues, and the command sequences of the gateways that use them.
+//! The queue state machine of a Raft group: its queues, and the command sequences of the gateways that use them.
 
 mod browsing;
 mod channel_index;

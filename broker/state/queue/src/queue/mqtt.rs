@@ -1,4 +1,4 @@
-//! What queues keep for MQTT: the open QoS 2 exchanges of a persistent session, and retained messages. The queue of the
+//! The MQTT state of queues: the open QoS 2 exchanges of a persistent session, and retained messages. The queue of the
 //! latter knows its messages by routing key, as others do by their deduplication header, but the newer message wins.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,6 @@
-//! The queues of MQTT sessions whose clients are far behind. Only a client's connection knows which messages it gets
-//! with QoS 0, so the gateway decides what a clean session drops. A persistent one may have an [`OfflineLimit`].
+//! Finds and limits the backlogs of MQTT sessions whose clients are slow or offline. Only a client's connection knows
+//! which messages it gets with QoS 0, so the gateway decides what a clean session drops. A persistent one may have an
+//! [`OfflineLimit`].
 
 use super::dead_letter_store::{DeathReason, RemovedMessages};
 use super::machine::QueueMachine;

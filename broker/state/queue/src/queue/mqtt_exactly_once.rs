@@ -1,5 +1,5 @@
-//! The QoS 2 messages that a queue has had from persistent MQTT sessions, so that it stores none of them twice
-//! (docs/decisions.md, "MQTT's QoS 2"). Whatever is forgotten here can cause a duplicate, but never a loss.
+//! Deduplicates the QoS 2 messages that a queue receives from persistent MQTT sessions (docs/decisions.md, "MQTT's QoS
+//! 2"). Whatever is forgotten here can cause a duplicate, but never a loss.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The time of a group (docs/decisions.md, "Group time").
+//! The replicated clock of a Raft group, which advances with the timestamps of its log entries (docs/decisions.md,
+//! "Group time").
 //!
 //! A group is *adrift* while its leader knows no agreed time. Its time then lags, and jumps forward with the next agreed
 //! stamp. That jump did not pass for the time limits that began adrift, so these are postponed by it.

@@ -1,4 +1,4 @@
-//! One queue: its ready messages and its consumers.
+//! The state of one queue: its ready messages and its consumers.
 
 use super::command::{Outcome, QueueSettings, Span};
 use super::consumer::{Consumer, Unsettled};

@@ -1,4 +1,4 @@
-//! Picks the few values with the least keys from millions, without collecting these.
+//! Selects the k values with the smallest keys from millions, without collecting them all.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Time limits of queues: messages expire, and unused queues are deleted.
+//! Message and queue TTL: expires messages, and deletes unused queues.
 //!
 //! The leader stamps each entry with the time. Every entry first removes overdue messages from their queues, so that
 //! none is delivered too late. If there is no other entry, the leader proposes [`super::QueueCommand::Expire`] at the

@@ -1,5 +1,5 @@
-//! How a queue is used, for monitoring: the size of its bodies, its first message, how fast it grows, and how well its
-//! consumers keep up. No command depends on these figures.
+//! Queue stats for monitoring: the size of its bodies, its first message, how fast it grows, and how well its consumers
+//! keep up. No command depends on them.
 
 use super::machine::QueueMachine;
 use super::message_rates::Meter;

@@ -1,4 +1,4 @@
-//! The targets of bindings.
+//! The set of queues and exchanges to which bindings route.
 
 use crate::ids::QueueId;
 use std::collections::BTreeMap;

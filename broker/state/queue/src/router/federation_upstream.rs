@@ -1,4 +1,4 @@
-//! Exchanges of the type `x-federation-upstream`, which keep federated messages from travelling in circles.
+//! Exchanges of the type `x-federation-upstream`, which prevent loops of federated messages.
 
 use crate::arguments::{Arguments, Value};
 use crate::meta::{Binding, Destination};

@@ -1,4 +1,4 @@
-//! What the metadata know of the cluster's archive.
+//! The state of the cluster's archive in the metadata.
 
 use crate::support::*;
 use holdfast_queue::Machine;

@@ -1,4 +1,4 @@
-//! Who is charged for queues, exchanges, bindings and MQTT sessions, and who is refused.
+//! Memory accounting and budgets for queues, exchanges, bindings and MQTT sessions.
 
 use crate::support::*;
 use holdfast_queue::codec::{Codec, Message};

@@ -1,4 +1,4 @@
-//! What queues remember of QoS 2 exchanges.
+//! The state that queues keep for MQTT's QoS 2.
 
 use crate::support::*;
 use holdfast_queue::Machine;

@@ -1,4 +1,4 @@
-//! Named consumers of streams: stored offsets, turns, and partitions that workers share.
+//! Named consumers of streams: stored offsets, consumer epochs, and partitions that workers share.
 
 use crate::support::stream::*;
 use crate::support::*;

@@ -1,4 +1,4 @@
-//! The metadata of a cluster that is founded from a backup.
+//! The metadata of a cluster that is bootstrapped from a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What a stream keeps for Kafka clients, also across snapshots.
+//! The Kafka state of a stream, also across snapshots.
 
 use crate::support::stream::*;
 use crate::support::*;

@@ -1,4 +1,4 @@
-//! What a replica gives the archive: its entries, its machine at birth, and states with their payloads.
+//! Reads a replica's data for the archive: its log entries, its initial state, and snapshots with their payloads.
 //!
 //! Nothing is read from disk here, and no group is woken. A caller gets records a few at a time, each with its present
 //! place: the journal moves bodies, so a place holds only for a moment.

@@ -1,5 +1,5 @@
-//! What replicas have reached, for the points of an archive. The host remembers which replicas were active, so that
-//! nobody has to look at the idle ones.
+//! Reports the log positions of replicas, from which the archive's recovery points are made. The host remembers which
+//! replicas were active, so that nobody has to look at the idle ones.
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;

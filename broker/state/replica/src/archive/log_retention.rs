@@ -1,4 +1,4 @@
-//! Keeps what an archive lacks: logs above their archived index, and the replicas of deleted groups.
+//! Retains data that is not archived yet: logs above their archived index, and the replicas of deleted groups.
 //!
 //! The archived index is a floor of compaction on every replica, and outranks the forced compactions. The host does not
 //! limit what it keeps. Its caller measures that with [`Host::count_retained`], and gives up the oldest part.

@@ -1,4 +1,4 @@
-//! What replicas do for the archive.
+//! The replicas' part in continuous archiving: they retain logs, report their positions, and supply the data.
 //!
 //! | file | holds |
 //! |---|---|

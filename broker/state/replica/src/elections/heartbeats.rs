@@ -1,4 +1,4 @@
-//! Keeps a leader from being replaced while large entries are being sent.
+//! Lets heartbeats overtake large entries, so that a leader is not replaced while it sends them.
 //!
 //! An entry may take seconds to reach a follower. Meanwhile the follower must hear its leader, and the leader its
 //! follower. So heartbeats and other small envelopes may overtake all others ([`Envelope::may_overtake`]). Raft allows

@@ -1,5 +1,5 @@
-//! Elections when a member dies. The surviving voters of its groups campaign in a ranked order (docs/decisions.md, "One
-//! Raft group for each queue").
+//! Starts elections when a member is suspected to be down. The surviving voters of its groups campaign in a ranked
+//! order (docs/decisions.md, "One Raft group for each queue").
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;

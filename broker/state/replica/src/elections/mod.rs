@@ -1,4 +1,4 @@
-//! Who leads a group, and when that changes.
+//! Raft leader election, leases and leadership transfer.
 //!
 //! | file | holds |
 //! |---|---|

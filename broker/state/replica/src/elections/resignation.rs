@@ -1,4 +1,5 @@
-//! Tells the peers of a replica that it has resigned: it takes no part any more. The message is repeated regularly.
+//! Notifies the peers of a replica that it has resigned: it no longer takes part in its Raft group. The message is
+//! repeated regularly.
 //!
 //! If the leader of a quiesced group resigns, its followers must be told, even if a link loses the first message.
 //! Otherwise they would stay quiesced for ever, since the leader's member is alive. If a follower resigns, neither the

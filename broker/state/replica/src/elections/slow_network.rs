@@ -1,6 +1,6 @@
-//! Hands over a group if its followers get entries much later than this leader's own disk, because links are slow or
-//! lose packets. Without this, all publishers of the group would wait. The followers hear that the leader is alive, so
-//! they would never replace it.
+//! Transfers leadership if followers get entries much later than the leader's own disk, because peer connections are
+//! slow or lose packets. Without this, all publishers of the group would wait. The followers hear that the leader is
+//! alive, so they would never replace it.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Counts the disks that an entry is on. Some confirms wait for more copies than a majority (`min-in-sync-replicas`).
+//! Counts the in-sync replicas, and the replicas on which an entry is durable. Some confirms wait for more copies than
+//! a majority (`min-in-sync-replicas`).
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;

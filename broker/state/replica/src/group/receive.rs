@@ -1,4 +1,4 @@
-//! Handles envelopes from peers in a running group.
+//! Handles the messages that a running replica receives from its peers.
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::ids::{MemberId, ReplicaId};

@@ -1,4 +1,4 @@
-//! The batches at the journal, and the actions that follow once they are durable.
+//! Tracks the write batches in flight to the journal, and the actions that follow once they are durable.
 //!
 //! Batches finish in the order in which they were handed out, even if the reports come in another order. The action
 //! after a batch may rely on all earlier batches, as raft-rs' `on_persist_ready` does.

@@ -1,4 +1,4 @@
-//! Keeps envelopes for groups that this member does not know yet. A peer may have learned of a new group from the
+//! Buffers messages for Raft groups that this member does not know yet. A peer may have learned of a new group from the
 //! metadata a moment earlier.
 
 use std::collections::BTreeMap;

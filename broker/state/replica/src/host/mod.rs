@@ -1,4 +1,4 @@
-//! All replicas of a member, and the calls that drive them.
+//! The multi-Raft host: all replicas of a member, and the calls that drive them.
 //!
 //! | file | holds |
 //! |---|---|

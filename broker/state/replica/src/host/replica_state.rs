@@ -1,4 +1,4 @@
-//! The states of a member's replica of a group.
+//! The lifecycle states of a member's replica of a Raft group.
 
 use holdfast_journal::{EntryReader, RaftGroupKey};
 use holdfast_queue::Machine;

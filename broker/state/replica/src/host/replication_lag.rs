@@ -1,4 +1,4 @@
-//! How far this member's replicas are behind their leaders, for its log and its status.
+//! Reports how far this member's replicas lag behind their leaders, for its log and its status.
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;

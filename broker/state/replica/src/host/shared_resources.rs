@@ -1,5 +1,5 @@
-//! The resources that several hosts of one member share: batch numbers, memory, the journal's upkeep reports, and the
-//! disk.
+//! The resources that several replica hosts of one member share: batch numbers, memory, the journal's maintenance
+//! reports, and the disk.
 //!
 //! A member may spread its groups over several [`Host`]s, so that several threads can work on them. Each host has its
 //! own groups and its own batches. The only mutable state that hosts share is [`crate::DiskReservations`]. The caller that

@@ -1,4 +1,4 @@
-//! How many pieces of work a member has under way at once.
+//! An adaptive limit on how much work a member has in flight.
 
 use std::time::Duration;
 

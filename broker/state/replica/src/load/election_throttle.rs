@@ -1,5 +1,5 @@
-//! A member's death or return concerns thousands of groups. They wake and elect in turns, so that each election ends
-//! before its timeout, and no round is long.
+//! Limits how many Raft groups wake and elect at once. A member's death or return concerns thousands of them. With the
+//! limit, each election ends before its timeout, and no round is long.
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;

@@ -1,4 +1,5 @@
-//! Bounds the work that a member has under way, so that it ends however much is asked (docs/decisions.md, "Overload").
+//! Overload protection: bounds the work that a member has in flight, so that it makes progress under any load
+//! (docs/decisions.md, "Overload").
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Work for many groups, of which only some may be under way.
+//! A FIFO queue of work for many Raft groups, with a limit on how many are in flight.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

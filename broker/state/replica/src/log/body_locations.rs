@@ -1,5 +1,5 @@
-//! The places of payloads below the prefix of a log. There may be many millions, so each place is packed into about
-//! four bytes.
+//! The disk locations of bodies: payloads that are kept after their log entries were compacted. There may be many
+//! millions, so each location is packed into about four bytes.
 
 use std::iter::Peekable;
 

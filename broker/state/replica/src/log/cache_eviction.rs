@@ -1,5 +1,5 @@
-//! Drops payloads from memory as soon as nobody will ask for them. The allocator then uses the same memory again and
-//! again, which is much faster than going round the whole cache.
+//! Evicts payloads from the cache as soon as nobody will ask for them. The allocator then uses the same memory again
+//! and again, which is much faster than going round the whole cache.
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;

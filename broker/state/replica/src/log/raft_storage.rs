@@ -1,4 +1,4 @@
-//! The interface by which raft-rs reads the log.
+//! Implements the `Storage` trait through which raft-rs reads the log.
 
 use std::ops::Range;
 

@@ -1,4 +1,5 @@
-//! How the last terms of a log began. This outlasts compaction and restarts, and tells two histories of a group apart.
+//! Records how each recent term of a Raft log began. This outlasts compaction and restarts, and tells two histories of
+//! a group apart.
 //!
 //! A history forks when members start from older disks, and these must elect a leader. So each fork is at the start of a
 //! term. The other history lacks that term, or began it at another index, or with other entries.

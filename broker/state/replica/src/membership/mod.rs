@@ -1,4 +1,4 @@
-//! The voters and learners of a group.
+//! Raft membership: the voters and learners of a group, and their changes.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Lists the memberships of a group that may be in force. A forced recovery uses the list to decide whether the
+//! Lists the voter sets that may be in effect for a Raft group. A forced recovery uses the list to decide whether the
 //! remaining voters can continue.
 
 use holdfast_journal::EntryReader;

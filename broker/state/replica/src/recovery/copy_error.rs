@@ -1,4 +1,4 @@
-//! Why a disk's copy of a group cannot be used.
+//! The errors that make a disk's copy of a Raft group unusable.
 
 use holdfast_journal::ReadError;
 use holdfast_queue::codec::DecodeError;

@@ -1,4 +1,4 @@
-//! Continues a group that has lost its majority for good. A running member's copy of the group becomes the first
+//! Continues a Raft group that has permanently lost quorum. A running member's copy of the group becomes the first
 //! replica of the group's next incarnation. `holdfast_queue::meta::NextIncarnation` describes the metadata's part in
 //! this.
 //!

@@ -1,4 +1,4 @@
-//! Finds unsound replicas, and repairs them while their group has quorum.
+//! Detects damaged, diverged and stuck replicas, and repairs them while their Raft group has quorum.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Repairs a replica at a start of its member, after a damaged disk has lost known parts of its log. The replica gets
-//! these parts back from its peers, and continues as the same replica.
+//! Repairs a replica at startup, after a damaged disk has lost known parts of its log. The replica gets these parts
+//! back from its peers, and continues as the same replica.
 //!
 //! This is safe for two reasons:
 //! - Until everything is durable again, the replica neither votes, campaigns nor acknowledges, as if its member were

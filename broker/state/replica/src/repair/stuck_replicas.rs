@@ -1,5 +1,5 @@
-//! A leader notices replicas that lack entries and get no further, although their members are up. They count as no
-//! copies, however few entries they lack.
+//! Detects, on the leader, replicas that lack entries and make no progress although their members are up. They count as
+//! no copies, however few entries they lack.
 
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;

@@ -1,6 +1,6 @@
-//! Reserves room on the disk for copies of groups. A member's process ends when its disk is full, and all publishers
-//! are blocked when it is nearly full. The copy of a long queue must not cause this. Otherwise it would begin again
-//! after each restart, and fill the disk again.
+//! Reserves disk space for incoming copies of Raft groups. A member's process ends when its disk is full, and all
+//! publishers are blocked when it is nearly full. The copy of a long queue must not cause this. Otherwise it would
+//! begin again after each restart, and fill the disk again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! What replicas keep for an archive, and what they give it.
+//! The data that replicas retain and export for an archive.
 
 use std::collections::BTreeMap;
 

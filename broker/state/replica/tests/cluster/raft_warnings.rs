@@ -1,4 +1,4 @@
-//! What raft-rs logs.
+//! The warnings of raft-rs in the member's log.
 
 use std::io::{Read, Seek};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a start replays is limited for all groups together.
+//! The limit on log replay at startup, for all groups together.
 
 use holdfast_queue::ids::{Incarnation, RaftGroupId};
 use holdfast_replica::{HostConfig, RaftGroupSpec, ReplayProgress, group_key};

@@ -1,4 +1,5 @@
-//! How a shared part is recognised: by its content, or, without reading that, by its stream's index.
+//! Fingerprints that identify a shared part: a hash of its content, or of its stream's index, which needs no read of
+//! the content.
 
 use holdfast_queue::queue::{Payload, QueueMachine};
 use holdfast_queue::{Machine, MachineVersion};

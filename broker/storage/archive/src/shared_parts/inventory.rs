@@ -1,4 +1,4 @@
-//! Finds the parts that a new state can refer to.
+//! Finds the already stored parts that a new snapshot can reuse.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

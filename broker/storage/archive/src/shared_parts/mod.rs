@@ -1,4 +1,5 @@
-//! Format 2: the whole states of a stream keep their payloads in *shared parts*, which several bases may list.
+//! Deduplication between base backups (format 2): full snapshots of a stream keep their payloads in *shared parts*,
+//! which several bases may list.
 //!
 //! A state may refer only to the parts of its group's latest state, while that is in the window. So a part that no kept
 //! page lists is never listed again, and may be deleted however late.

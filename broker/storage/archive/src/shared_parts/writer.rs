@@ -1,4 +1,4 @@
-//! Cuts the payloads of a state into shared parts, and seals those that the store does not have.
+//! Splits the payloads of a snapshot into shared parts, and seals those that are not in object storage yet.
 //!
 //! It cuts where the earlier state was cut, so a record that is dropped or rewritten changes only its own part.
 

@@ -1,4 +1,4 @@
-//! Damage is refused by the object's name.
+//! A damaged object is rejected with an error that names it.
 
 use bytes::Bytes;
 use holdfast_archive::*;

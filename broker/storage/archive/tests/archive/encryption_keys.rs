@@ -1,4 +1,4 @@
-//! Keys as people save them.
+//! The formats in which users store encryption keys.
 
 use std::sync::Arc;
 

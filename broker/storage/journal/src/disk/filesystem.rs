@@ -1,4 +1,4 @@
-//! The file operations that the journal needs.
+//! The file system interface of the journal, and its implementation on the operating system's files.
 
 use crate::disk::backup_hold::HoldingFileSystem;
 use rustix::fs::{self, FallocateFlags, FlockOperation, SeekFrom};

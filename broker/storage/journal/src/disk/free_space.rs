@@ -1,4 +1,4 @@
-//! The free space of the disk, and the reserve.
+//! Monitors free disk space for the disk alarm, and manages the reserve that is released when the disk is full.
 
 use crate::disk::filesystem::{DiskSpace, FileSystem};
 use crate::maintenance::task;

@@ -1,4 +1,4 @@
-//! The volume that the journal is on.
+//! The journal's access to its volume: files, free space, backup holds and the member's identity.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Checkpoints: the state of a group's machine at one index.
+//! Stores and loads checkpoints: snapshots of a Raft group's state machine at one index.
 //!
 //! A large checkpoint is a file, written under a temporary name, synced and renamed. A small checkpoint, such as that
 //! of a short queue, is part of the `CheckpointMark` record itself. Thousands of groups can therefore be created with one sync.

@@ -1,4 +1,4 @@
-//! Numbers and index sets as bytes. Fixed-width numbers are little-endian; variable ones are LEB128.
+//! Encodes numbers and index sets. Fixed-width numbers are little-endian; variable ones are LEB128.
 
 use crate::indexes::range_set::RangeSet;
 

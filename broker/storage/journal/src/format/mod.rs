@@ -1,4 +1,4 @@
-//! The bytes of the journal's files.
+//! The on-disk format of the journal's files.
 //!
 //! | file | holds |
 //! |---|---|

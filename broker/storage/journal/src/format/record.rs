@@ -1,4 +1,4 @@
-//! The bytes of records and batch headers.
+//! The on-disk format of records and batch headers.
 //!
 //! ```text
 //! record   magic2 kind1 version1 crc4 len4 counter4 epoch8 group8 nonce8 index8 term8 │ payload

@@ -1,4 +1,4 @@
-//! A map from Raft indexes. It is compact and fast for long runs of neighbours that are added in ascending order.
+//! A map keyed by Raft index. It is compact and fast for long runs of neighbours that are added in ascending order.
 
 use crate::indexes::large_map::LargeMap;
 use crate::indexes::range_set::RangeSet;

@@ -1,4 +1,4 @@
-//! The bodies that remain below the prefix after a compaction.
+//! Tracks the bodies (payloads of live messages) that remain after a compaction of the log.
 //!
 //! In an [`Op::Compact`], the caller lists only the live indexes above the previous prefix. So the list is short even
 //! for a long queue. The record on disk lists all remaining bodies, so that a replay can tell which are missing.

@@ -1,4 +1,4 @@
-//! Sets of Raft indexes. They are small and fast for long runs of neighbours.
+//! Sets of Raft indexes, stored as ranges. They are small and fast for long runs of neighbours.
 
 use crate::indexes::large_map::LargeMap;
 

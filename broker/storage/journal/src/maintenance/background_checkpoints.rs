@@ -1,4 +1,4 @@
-//! Work that commits do not wait for: storing checkpoints, reading them back, and removing files.
+//! Stores checkpoints, reads them back and removes files in the background, so that commits do not wait.
 //!
 //! Creating and syncing a checkpoint file takes as long as hundreds of commits, so a chore ([`crate::maintenance::task`]) does it
 //! in the background. Afterwards the journal writes a `CheckpointMark` record, which makes the checkpoint valid. The mark goes

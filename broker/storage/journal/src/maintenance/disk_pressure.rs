@@ -1,4 +1,4 @@
-//! Frees space before the disk alarm, on a volume that live data fill to a large part.
+//! Speeds up garbage collection on a volume that is largely full of live data, to free space before the disk alarm.
 //!
 //! The *headroom* is the free space above the alarm's limit. The journal is *under pressure* while it has more garbage
 //! than headroom. It then empties fuller segments, and faster. If the headroom still runs out, writes wait for relocation.

@@ -1,4 +1,4 @@
-//! Chooses the segments that relocation empties, and where their bodies go.
+//! Plans a garbage collection pass: chooses the segments to empty, and where their live bodies go.
 //!
 //! Bodies that trickle into the open segment lie among short-lived messages, and are soon moved again. So a *pass* copies
 //! the bodies of several segments, oldest first, into one [cold segment](crate::maintenance::cold_segment). Bodies go to the open

@@ -1,4 +1,4 @@
-//! Background work, which commits do not wait for: freeing space, checkpoints, scrubbing.
+//! Background maintenance, which commits do not wait for: garbage collection, checkpoints and scrubbing.
 //!
 //! | file | holds |
 //! |---|---|

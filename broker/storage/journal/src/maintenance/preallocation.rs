@@ -1,4 +1,4 @@
-//! The next segment's file, created ahead of time and filled with zeros while the open segment fills.
+//! Preallocates the next segment's file (the *spare*), and fills it with zeros while the open segment fills.
 //!
 //! A sync is more than twice as fast if its blocks were written before, because the file system then changes no
 //! metadata of its own. Reserving the blocks is not enough. The zeros are left out while batches are large, since they

@@ -1,4 +1,4 @@
-//! Moves live bodies out of old segments, so that the segments can be removed.
+//! Moves live message bodies out of old segments, so that the segments can be removed.
 //!
 //! One segment, the *source*, is emptied at a time. Its footer lists the records, and the accounting says which are live.
 //! During a [pass](crate::maintenance::gc_pass), chores copy the live bodies to a cold segment. Otherwise they only read them, and

@@ -1,4 +1,4 @@
-//! Background work of the journal, done between writes: choosing the next chore, and taking its outcome.
+//! Schedules the journal's background maintenance between writes: chooses the next task, and handles its outcome.
 
 use crate::disk::filesystem::FileSystem;
 use crate::disk::free_space::SpaceMonitor;

@@ -1,4 +1,5 @@
-//! How far a [scrub](crate::maintenance::scrub) has come. A file keeps this across restarts, since a terabyte takes 37 hours.
+//! The progress of a [scrub](crate::maintenance::scrub). A file keeps this across restarts, since a terabyte takes 37
+//! hours.
 //!
 //! ```text
 //! scrub-progress   next_segment4 end_segment4 next_group8 crc4

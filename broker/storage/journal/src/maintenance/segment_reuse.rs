@@ -1,5 +1,5 @@
-//! Uses the files of dead segments again. Their blocks were written before and are often in the page cache, so they
-//! need neither zeros ([`crate::maintenance::preallocation`]) nor fresh memory.
+//! Recycles the files of dead segments. Their blocks were written before and are often in the page cache, so they need
+//! neither zeros ([`crate::maintenance::preallocation`]) nor fresh memory.
 //!
 //! ```text
 //! segment-7.log ──rename, sync──▶ spare-7.tmp ──new header, sync──▶ ──rename, sync──▶ segment-12.log ──▶ batches

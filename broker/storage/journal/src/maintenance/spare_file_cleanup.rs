@@ -1,4 +1,4 @@
-//! Frees the spare files that a steady load does not need, such as those of a drained backlog.
+//! Frees the spare segment files that a steady load does not need, such as those of a drained backlog.
 //!
 //! On a volume that discards freed blocks, every sync waits while space is freed. So a journal that is being written
 //! frees one small piece for each [`Journal::grant`]. Until its turn, a file can still become a segment.

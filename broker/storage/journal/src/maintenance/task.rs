@@ -1,4 +1,4 @@
-//! Background work of the journal, which commits do not wait for. [`crate::Journal::next_task`] returns one chore at a
+//! The journal's background tasks, which commits do not wait for. [`crate::Journal::next_task`] returns one task at a
 //! time. Any thread may run it. [`crate::Journal::task_done`] takes the outcome.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};

@@ -1,4 +1,4 @@
-//! A single type for every [`EntryReader`]. Code that uses it is compiled once, not once for each kind of disk.
+//! A type-erased [`EntryReader`]. Code that uses it is compiled once, not once for each kind of disk.
 
 use bytes::Bytes;
 

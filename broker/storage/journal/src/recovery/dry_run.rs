@@ -1,4 +1,4 @@
-//! Reading a journal as a start does, without changing it.
+//! Runs the journal's startup recovery read-only, for an inspection.
 
 use super::{Recovery, UnreadableFiles};
 use crate::disk::filesystem::FileSystem;

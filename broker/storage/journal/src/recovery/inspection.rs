@@ -1,4 +1,4 @@
-//! Reading the files of a stopped member without changing them.
+//! Inspects the journal of a stopped member without changing its files.
 
 use crate::disk::filesystem::FileSystem;
 use crate::reading::reader::JournalReader;

@@ -1,4 +1,5 @@
-//! The newest segment. Only this segment may end in a torn write, and no newer header says how long it is.
+//! Finds and replays the newest segment at startup. Only this segment may end in a torn write, and no newer header says
+//! how long it is.
 
 use super::Recovery;
 use crate::disk::filesystem::{FileSystem, StoredFile};

@@ -1,4 +1,4 @@
-//! The segment that batches are written to, and how a new one begins.
+//! The active segment, to which batches are written, and the creation of a new one.
 
 use crate::disk::filesystem::{DIRECT_ALIGNMENT, FileSystem, StoredFile};
 use crate::format::footer::FooterBuilder;

@@ -1,4 +1,4 @@
-//! The bytes of the batch that is being written. Long payloads are written from where they are, and summed only once.
+//! Buffers the batch that is being written. Long payloads are written from where they are, and summed only once.
 
 use crate::disk::filesystem::{DIRECT_ALIGNMENT, StoredFile};
 use crate::format::checksum::Summed;

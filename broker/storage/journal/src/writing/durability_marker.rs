@@ -1,4 +1,4 @@
-//! Proves that the last batch was durable when no other batch follows.
+//! Writes an empty batch when the journal is idle or closes, as proof that the last batch was durable.
 //!
 //! Each batch header says that the previous batch is durable. Nothing says so about the last batch, so damage to it
 //! looks like a torn write. A start would then drop the batch with its confirmed entries and votes. To prevent this,

@@ -1,4 +1,5 @@
-//! Surveys the disk of a stopped member: which copies of groups it has, and in what state.
+//! Takes the inventory of a stopped member's disk (`survey` in the API and the commands): which copies of Raft groups
+//! it has, and in what state.
 
 use std::collections::{BTreeMap, BTreeSet};
 

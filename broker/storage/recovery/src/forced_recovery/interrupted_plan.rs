@@ -1,4 +1,5 @@
-//! Finds messages that were confirmed after a recovery had been interrupted.
+//! Reassesses an interrupted forced recovery: finds the messages that were confirmed since, which finishing it would
+//! lose.
 //!
 //! An interrupted recovery is finished with the surveys with which it was begun, so that all its parts belong to one
 //! plan. Members on which it was not carried out yet may have been started. They may have formed a majority of the old

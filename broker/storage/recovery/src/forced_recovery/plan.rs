@@ -1,4 +1,5 @@
-//! Plans a recovery from the surveys of all remaining disks: which copy each group continues from, and what is lost.
+//! Plans a forced recovery from the inventories of all remaining disks: which copy each Raft group continues from, and
+//! what is lost.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

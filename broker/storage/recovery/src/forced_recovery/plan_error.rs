@@ -1,3 +1,5 @@
+//! The errors that prevent a forced recovery plan, each with its remedy.
+
 /// Why there is no plan. Members are named as in the metadata on the disks.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {

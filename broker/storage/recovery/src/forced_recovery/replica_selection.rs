@@ -1,4 +1,4 @@
-//! Chooses the copy that a group continues from.
+//! Chooses the surviving replica from which a Raft group continues.
 //!
 //! An intact copy with everything that can have been confirmed comes first. Otherwise, the copy with the smallest loss
 //! is chosen. The loss counts its unreadable entries and messages, and the entries that it lacks of the furthest log:

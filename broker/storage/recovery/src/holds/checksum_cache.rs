@@ -1,4 +1,4 @@
-//! Remembers the SHA-256 of the journal's segments from one backup to the next, also across restarts. Streams keep most
+//! Caches the SHA-256 of the journal's segments from one backup to the next, also across restarts. Streams keep most
 //! segments for long, and each backup would read them all again.
 
 use std::collections::BTreeMap;

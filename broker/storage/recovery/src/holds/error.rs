@@ -1,4 +1,4 @@
-//! Why a hold, or a group in it, cannot be read.
+//! The errors of reading a backup hold, or a Raft group in it.
 
 use std::io;
 

@@ -1,5 +1,5 @@
-//! A member's hold: its files, their contents, and its expiry. These functions are slow and must not run on the core
-//! thread.
+//! Describes, verifies and expires holds: the journal files that a member keeps until a backup has copied them. These
+//! functions are slow and must not run on the core thread.
 
 mod checksum_cache;
 mod error;

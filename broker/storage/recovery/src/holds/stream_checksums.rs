@@ -1,5 +1,5 @@
-//! A stream in a backup. Its machine has a checksum of each chunk, so a backup lists it without reading a message. Who
-//! checks a copy, or restores it, reads all messages and computes these checksums anew.
+//! Lists and verifies the streams in a backup. A stream's machine has a checksum of each chunk, so a backup lists it
+//! without reading a message. A verification or a restore reads all messages and computes these checksums again.
 
 use std::collections::BTreeMap;
 

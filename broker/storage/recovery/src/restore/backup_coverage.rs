@@ -1,4 +1,4 @@
-//! Finds out which groups are in the files that a backup has copied from each member.
+//! Determines which Raft groups can be restored from the files that a backup has copied from each member.
 
 use std::collections::BTreeSet;
 

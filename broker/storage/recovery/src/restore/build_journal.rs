@@ -1,5 +1,4 @@
-//! Builds the journal of a new cluster's first member (the founder) from a backup: from its copies of the old members'
-//! files.
+//! Builds the journal of a new cluster's bootstrap member from a backup's copies of the old members' files.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Reads the copy of a member's hold, and the messages of a queue, for a restore into a running cluster.
+//! Reads the metadata and a queue's messages from a backup, for a restore into a running cluster.
 
 use std::collections::BTreeMap;
 

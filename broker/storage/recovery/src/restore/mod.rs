@@ -1,5 +1,5 @@
 //! Restores a new cluster from a backup (docs/decisions.md, "A restored cluster is built, not cloned"): builds the
-//! journal of its founder from the copies of the old members' holds.
+//! journal of its bootstrap member from the copies of the old members' holds.
 //!
 //! | module | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Reads the new cluster's journal again, as the founder will when it starts.
+//! Verifies a restored journal against the manifest, by reading it as the bootstrap member will at startup.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What every store does.
+//! The contract that every store must meet.
 
 use std::sync::{Arc, Barrier};
 

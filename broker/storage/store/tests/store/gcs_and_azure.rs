@@ -1,4 +1,4 @@
-//! What differs for Google Cloud Storage and Azure Blob Storage.
+//! The behaviour that is specific to Google Cloud Storage and Azure Blob Storage.
 
 use std::process::Command;
 use std::sync::LazyLock;

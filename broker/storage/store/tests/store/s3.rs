@@ -1,4 +1,4 @@
-//! What each answer of S3 means.
+//! The handling of each response of S3.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,4 +1,4 @@
-//! Which template each member has during an update, and how it fares with it.
+//! Determines each member's pod template during a rolling update, and its health with that template.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Whether a cluster is founded, depending on its disks.
+//! Tests whether a cluster is bootstrapped, depending on its disks.
 
 use super::*;
 use crate::api::v1alpha1::MemberStatus;

@@ -1,4 +1,4 @@
-//! Which members' templates are written, and which pod is removed.
+//! Tests which templates a rolling restart writes, and which pod it removes.
 
 use super::*;
 

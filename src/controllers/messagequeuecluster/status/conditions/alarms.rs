@@ -1,5 +1,5 @@
-//! Members that are low on disk space or memory. Such a member blocks publishers on all members. All clients can
-//! consume.
+//! Reports members that are low on disk space or memory. Such a member blocks publishers on all members. All clients
+//! can consume.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The conditions `ArchiveHealthy`, `Following` and `Superseded`, and what archives mean for the other conditions.
+//! Computes the conditions `ArchiveHealthy`, `Following` and `Superseded`, and the effect of archives on the other
+//! conditions.
 
 use super::super::{
     super::{

@@ -1,4 +1,5 @@
-//! Conditions about all backup schedules of a cluster together. A cluster without schedules does not have them.
+//! Computes the conditions that summarise all backup schedules of a cluster. A cluster without schedules does not have
+//! them.
 
 use super::super::super::observe::backup_schedules::ScheduleFacts;
 use crate::{

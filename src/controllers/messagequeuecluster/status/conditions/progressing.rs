@@ -1,4 +1,4 @@
-//! What the operator is changing, or what it waits for.
+//! Computes the condition `Progressing`, which says what the operator is changing or waiting for.
 
 use super::{
     super::super::plan::BootstrapGuard, ConditionInputs, awaited, beginning, catching_up, members_not_ready, resizing,

@@ -1,4 +1,4 @@
-//! Members whose node has stopped answering, but which do not count as lost yet.
+//! Reports members whose node is unreachable, but which do not count as lost yet.
 
 use jiff::SignedDuration;
 

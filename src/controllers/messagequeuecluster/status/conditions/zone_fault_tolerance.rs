@@ -1,4 +1,4 @@
-//! What would stop if a zone failed, as all brokers together report it.
+//! Reports the queues that would become unavailable if a zone failed, from the reports of all brokers.
 
 use std::collections::BTreeMap;
 

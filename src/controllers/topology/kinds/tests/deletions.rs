@@ -1,4 +1,4 @@
-//! What is deleted with an object, and what stays.
+//! Tests which broker objects are deleted with a resource, and which stay.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Secrets as people save them.
+//! Tests the parsing of hand-written Secret values.
 
 use super::*;
 

@@ -1,5 +1,5 @@
-//! A folder in Git. Each sync renders it with the kustomize component of the examples, and gives it to the program in
-//! `tests/cluster/go/gitops`.
+//! Simulates a GitOps repository with a folder of manifests. Each sync renders it with the kustomize component of the
+//! examples, and gives it to the program in `tests/cluster/go/gitops`.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

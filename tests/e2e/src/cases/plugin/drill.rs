@@ -1,4 +1,4 @@
-//! `kubectl holdfast drill`: what it refuses, what it removes, and what it leaves behind.
+//! Tests `kubectl holdfast drill`: what it refuses, what it removes, and what it leaves behind.
 
 use std::process::Stdio;
 

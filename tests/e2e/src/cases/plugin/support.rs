@@ -1,4 +1,4 @@
-//! `kubectl holdfast support`: what a bundle has, and what it must not have.
+//! Tests `kubectl holdfast support`: what a bundle has, and what it must not have.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The admin requests about the archive.
+//! Handles the admin requests about the archive: create or release a backup, and hand over to another cluster.
 
 use holdfast_queue::ids::RaftGroupId;
 use holdfast_queue::meta::{ArchiveCommand, MetaCommand};

@@ -1,4 +1,4 @@
-//! Why an archive is not healthy.
+//! Describes the problem that makes an archive unhealthy.
 
 use holdfast_archive::{Error, StoreError};
 use holdfast_queue::time::Duration;

@@ -1,5 +1,5 @@
-//! One term of a coordinator. It works in rounds: orders what the waiting cuts lack, waits for the shipments, and lists
-//! both in a page.
+//! The archive coordinator's main loop, for one Raft term. It works in rounds: orders what the waiting cuts lack, waits
+//! for the shipments, and lists both in a page.
 
 use std::collections::BTreeSet;
 

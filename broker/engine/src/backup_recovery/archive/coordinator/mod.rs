@@ -1,5 +1,6 @@
-//! The leader of the metadata coordinates the archive: it orders what the cuts lack, writes the pages, and tells all
-//! members. It remembers only tokens and the state of a succession in the metadata; the rest is in the store.
+//! The archive's coordinator, on the metadata leader: it has members ship the log entries that the cuts lack, writes
+//! the pages, and broadcasts the status. It keeps only tokens and the state of a takeover in the metadata; the rest is
+//! in object storage.
 //!
 //! | file | holds |
 //! |---|---|

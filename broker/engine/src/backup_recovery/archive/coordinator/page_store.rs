@@ -1,4 +1,4 @@
-//! The coordinator's requests to the store, one at a time, and the head that it knows from their answers.
+//! Reads and writes the archive's pages in object storage, one request at a time, and tracks the archive's head.
 
 use std::sync::Arc;
 

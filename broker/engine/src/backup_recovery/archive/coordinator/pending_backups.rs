@@ -1,5 +1,5 @@
-//! The backups that were asked for and are not kept yet, and the releases that are not stored yet. Neither is
-//! replicated: callers repeat their requests.
+//! Tracks the requests to create or release a backup until the archive has stored them. Neither is replicated: callers
+//! repeat their requests.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The cuts that no page lists yet. They are kept as differences, and thinned out while the store is away for long.
+//! Buffers the consistent cuts that no page of the archive lists as recovery points yet. They are kept as differences,
+//! and thinned out during a long outage of the object storage.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

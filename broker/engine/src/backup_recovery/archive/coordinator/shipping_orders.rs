@@ -1,4 +1,5 @@
-//! Orders what the archive lacks from the members that have it, and keeps their shipments until a page lists them.
+//! Assigns the upload of missing entries and states to members that have them, and keeps their shipments until a page
+//! lists them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

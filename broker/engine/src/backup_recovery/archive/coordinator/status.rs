@@ -1,4 +1,4 @@
-//! The status of the archive as the coordinator sees it, and the log events about it.
+//! Computes the archive's status at the coordinator, and logs its changes.
 
 use holdfast_archive::{Gap, Head, PointRef, TOLERANCE_MS, time_text};
 use holdfast_queue::ids::RaftGroupId;

@@ -1,4 +1,4 @@
-//! The coordinator's bulletins to all members, itself included, and what it knows of them from their receipts.
+//! Broadcasts the archive's status to all members, the coordinator included, and tracks their acknowledgements.
 
 use std::collections::{BTreeMap, BTreeSet};
 

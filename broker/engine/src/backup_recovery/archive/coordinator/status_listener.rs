@@ -1,4 +1,4 @@
-//! What each member knows of the archive from the coordinator's bulletins and from the metadata.
+//! Keeps each member's view of the archive, from the coordinator's status broadcasts and from the metadata.
 
 use holdfast_queue::ids::{MemberId, RaftGroupId};
 use holdfast_queue::meta::{self, ArchiveRecord};

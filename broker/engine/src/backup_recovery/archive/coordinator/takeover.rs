@@ -1,4 +1,5 @@
-//! What the coordinator does next, given the archive's standing in the store and the cluster's own record of it.
+//! Decides whether the coordinator writes the archive, hands it over or stops, from its ownership in object storage and
+//! the cluster's own record of it.
 //!
 //! A hand-over commits `Offered` before it writes its page. From then on the cluster serves again only after it has
 //! won a later page, because a standby may have claimed that one.

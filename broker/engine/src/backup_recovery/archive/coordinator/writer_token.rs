@@ -1,4 +1,5 @@
-//! The token in the coordinator's pages. It is in the metadata before a page has it.
+//! Manages the token that identifies this cluster as the writer of the archive's pages. It is in the metadata before a
+//! page has it.
 //!
 //! Each page with new entries gets a new token. So a copy of the disks that knows the newest page's token also has all
 //! that the archive has, and any other copy finds the archive taken.

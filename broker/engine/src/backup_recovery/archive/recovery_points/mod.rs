@@ -1,4 +1,5 @@
-//! Points: a consistent cut through all groups, once a second (docs/decisions.md, "Points ask members, not groups").
+//! Creates recovery points: a consistent cut through all Raft groups, once a second (docs/decisions.md, "Points ask
+//! members, not groups").
 //!
 //! | file | holds |
 //! |---|---|

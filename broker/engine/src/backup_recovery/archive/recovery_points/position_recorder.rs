@@ -1,5 +1,5 @@
-//! A member's part in a point: it notes what its replicas have reached, but only for those that the coordinator may not
-//! know.
+//! Records the log positions of this member's replicas for a recovery point, but only those that the coordinator may
+//! not know.
 
 use std::collections::BTreeSet;
 

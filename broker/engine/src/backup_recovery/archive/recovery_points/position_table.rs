@@ -1,4 +1,5 @@
-//! The coordinator's table of what the members have noted. Only groups with new notes are judged again.
+//! The coordinator's table of the log positions that members have reported, from which it computes a cut. Only Raft
+//! groups with new positions are evaluated again.
 //!
 //! A group is behind unless a majority of its voters has answered, and one of them leads it in the highest term noted.
 //! That leader has applied all that other leaders have committed: they needed one of this majority, which reads nothing

@@ -1,4 +1,4 @@
-//! When points are attempted, and how long the effect barriers may stay closed for one.
+//! Schedules the attempts at recovery points, and limits how long each may pause confirms and deliveries.
 
 use holdfast_queue::time::{Duration, Instant};
 

@@ -1,5 +1,5 @@
-//! Limits what a member keeps because the archive lacks it. Past the limit the oldest part is given up, and the archive
-//! gets a gap.
+//! Limits the log that a member retains only because it is not archived yet. Past the limit the oldest part is given
+//! up, and the archive gets a gap.
 
 use holdfast_journal::Space;
 use holdfast_queue::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Decides which ranges give the archive what it lacks of a group, and takes their records from the replica.
+//! Chooses the ranges of a Raft group's log or state that the archive lacks, and reads their records from the replica.
 
 use holdfast_archive::{Kind, MissingRange};
 use holdfast_journal::RaftGroupKey;

@@ -1,4 +1,4 @@
-//! A member's side of the archive: carries out the coordinator's orders, and keeps what the archive lacks.
+//! Log shipping on each member: uploads what the archive's coordinator orders, and retains what is not archived yet.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Carries out one order, a job at a time. Each job has the places that its records have just then.
+//! Uploads the data of one shipping order, one I/O job at a time. Each job gets the disk locations that its records
+//! have just then.
 
 use std::collections::VecDeque;
 

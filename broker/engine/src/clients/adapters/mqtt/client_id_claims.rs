@@ -1,4 +1,4 @@
-//! A connection claims its client id in the metadata, and releases it when it ends.
+//! Keeps MQTT client ids unique: a connection claims its id in the metadata, and releases it when it ends.
 
 use holdfast_access::{Identity, Operation, Resource};
 use holdfast_amqp_codec::{ReplyCode, ShortStr};

@@ -1,5 +1,5 @@
-//! What this member's replicas keep for MQTT: the topics of retained messages, open QoS 2 exchanges, and the marks by
-//! which queues know a repeat. Each queue has limits for them, and this bounds their sums. A queue's owner is charged.
+//! Limits the memory that this member's replicas use for MQTT: the topics of retained messages, open QoS 2 exchanges,
+//! and deduplication marks. Each queue has limits for them, and this bounds their sums. A queue's owner is charged.
 //!
 //! A queue is counted when a client here changes it. A slow walk through all queues finds what other members' clients
 //! have done.

@@ -1,4 +1,5 @@
-//! The calls of MQTT sessions. A call that needs a change of the metadata is made again once that is applied here.
+//! Handles the calls that MQTT sessions make to the engine. A call that needs a change of the metadata is made again
+//! once that is applied here.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Sessions that keep no messages with QoS 0 while their clients are absent. Such a message is not routed to them, so
-//! their queues stay idle.
+//! Skips QoS 0 messages for offline MQTT sessions that are configured not to keep them. Such a message is not routed to
+//! them, so their queues stay idle.
 
 use std::cell::LazyCell;
 

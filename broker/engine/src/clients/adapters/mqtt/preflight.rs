@@ -1,4 +1,5 @@
-//! The checks of MQTT's calls without their effects, for the users of the HTTP back end.
+//! Runs the permission checks of an MQTT call without executing it, to find what the HTTP authorization back end must
+//! be asked.
 
 use holdfast_session::mqtt::MqttCall;
 

@@ -1,5 +1,6 @@
-//! Limits the pages of retained messages that are on their way to this member. Each subscriber gets its own copy, so a
-//! fleet that subscribes to one large message at once would take more memory than any connection is charged for yet.
+//! Limits the memory of the pages of retained messages that are in flight to this member. Each subscriber gets its own
+//! copy, so a fleet that subscribes to one large message at once would take more memory than any connection is charged
+//! for yet.
 
 use std::collections::BTreeMap;
 

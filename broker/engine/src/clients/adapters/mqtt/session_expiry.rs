@@ -1,5 +1,6 @@
-//! The leader of the metadata walks through the MQTT sessions, and measures how long each client has been gone. It
-//! publishes a will before it removes it, so a new leader may repeat one. A new leader also starts all times again.
+//! Expires the sessions of disconnected MQTT clients, and publishes their wills. The metadata leader scans the
+//! sessions, and measures how long each client has been gone. It publishes a will before it removes it, so a new leader
+//! may repeat one. A new leader also restarts all timers.
 
 use std::collections::BTreeMap;
 

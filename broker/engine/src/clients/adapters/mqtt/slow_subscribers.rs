@@ -1,5 +1,6 @@
-//! Clean sessions whose clients fall behind. Their queues are in this member's memory, and must block no publisher. The
-//! oldest messages are dropped if the client would get them with QoS 0. Other messages go only with the connection.
+//! Limits the backlogs of clean MQTT sessions whose clients fall behind. Their queues are in this member's memory, and
+//! must block no publisher. The oldest messages are dropped if the client would get them with QoS 0. Other messages go
+//! only with the connection.
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::codec::Message;

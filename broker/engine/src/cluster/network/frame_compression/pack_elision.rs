@@ -1,5 +1,6 @@
-//! The packs that a stream's leader and a follower have both built from their own logs. The leader leaves the messages
-//! out when it first sends the pack's entry, and the follower puts its own in. Both logs get the same bytes.
+//! Avoids replicating a stream's pack (a chunk's messages in one entry) to a follower that has built the same pack from
+//! its own log. The leader leaves the messages out when it first sends the pack's entry, and the follower puts its own
+//! in. Both logs get the same bytes.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,5 @@
-//! Compresses blocks with zstd, and remembers the last ones. A batch travels from its gateway to the leader, and from
-//! there to each follower. It is compressed only once on that way, and its gateway does not decompress it.
+//! Compresses blocks with zstd, and caches the most recent ones. A batch travels from its gateway to the leader, and
+//! from there to each follower. It is compressed only once on that way, and its gateway does not decompress it.
 
 use std::collections::VecDeque;
 

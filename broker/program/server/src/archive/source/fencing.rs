@@ -1,4 +1,5 @@
-//! After a forced failover the founder serves, but the former primary stops only once the store has the claim.
+//! Retries writing the fencing record after a forced failover. The new primary already serves, but the former one stops
+//! only once the archive has the record.
 
 use std::path::Path;
 use std::time::Duration;

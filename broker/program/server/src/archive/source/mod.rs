@@ -1,5 +1,6 @@
-//! The archive that a blank member reads: to restore a cluster, or as a standby. One thread does all of it, so the member
-//! itself stays blank, and serves nobody, until that thread puts a founder's journal in place and ends the process.
+//! Reads an archive into a blank member: to restore a cluster, or as a standby. One thread does all of it, so the
+//! member itself stays blank, and serves nobody, until that thread installs the new cluster's journal and ends the
+//! process.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! What the thread of a standby does: it follows the archive, and claims it when it is promoted.
+//! Runs a standby: follows the primary's archive, and writes the fencing record on promotion.
 
 use std::time::{Duration, Instant};
 

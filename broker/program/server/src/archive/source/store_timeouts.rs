@@ -1,5 +1,5 @@
-//! Opens the source. A store may take minutes to fail, and a directory may hang for ever, so each call runs on a thread
-//! of its own: a forced failover must not wait for it.
+//! Opens the source archive, with a timeout on each call to its store. A store may take minutes to fail, and a
+//! directory may hang for ever, so each call runs on a thread of its own: a forced failover must not wait for it.
 
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};

@@ -1,4 +1,5 @@
-//! The archive that a new cluster would write. One URL is for one cluster, so none is founded on a URL that has pages.
+//! Checks that the archive which the new cluster would write is usable and empty. One URL is for one cluster, so none
+//! is bootstrapped on a URL that has pages.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The thread that reads the source. It alone changes the orders and the journal that is read into.
+//! The thread that reads the source archive. It alone changes the orders and the journal that is read into.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! AMQP 1.0, through the member's queue. The fields of each performative are in the order of §2.7.
+//! The canary's AMQP 1.0 probe, through the member's queue. The fields of each performative are in the order of §2.7.
 
 use holdfast_amqp1::codec::OutValue::{self, Binary, Bool, Composite, Described, Null, Symbol, Text, Ubyte, Uint};
 use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, SASL_HEADER, write_frame};

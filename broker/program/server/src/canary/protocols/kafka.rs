@@ -1,4 +1,4 @@
-//! Kafka's protocol, with the member's stream as the topic.
+//! The canary's Kafka probe, with the member's stream as the topic.
 
 use holdfast_kafka::Code;
 use holdfast_kafka::codec::{Batches, Format, Placed, Reader, Wire, Writer};

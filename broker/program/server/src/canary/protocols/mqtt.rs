@@ -1,4 +1,4 @@
-//! MQTT 3.1.1 with QoS 1, in a clean session.
+//! The canary's MQTT 3.1.1 probe, with QoS 1 in a clean session.
 
 use std::num::NonZeroU16;
 

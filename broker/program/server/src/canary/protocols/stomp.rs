@@ -1,4 +1,4 @@
-//! STOMP 1.2, through the member's queue.
+//! The canary's STOMP 1.2 probe, through the member's queue.
 
 use holdfast_queue::meta::CANARY_VHOST;
 

@@ -1,4 +1,4 @@
-//! The bytes of a probe: on a socket, or in WebSocket frames (RFC 6455).
+//! Sends and receives a probe's bytes: on a socket, or in WebSocket frames (RFC 6455).
 
 use std::io;
 

@@ -1,5 +1,5 @@
-//! From a URI to a socket. The name is resolved once, the guard judges each of its addresses, and the socket is
-//! connected to an address that the guard has passed, never to the name.
+//! Connects to the remote broker that a URI names. The name is resolved once, the guard judges each of its addresses,
+//! and the socket is connected to an address that the guard has passed, never to the name.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,5 @@
-//! The files that a URI names. They are read at each dial, so a changed Secret needs no restart.
+//! Reads the password, certificate and key files that a link's URI names. They are read at each dial, so a changed
+//! Secret needs no restart.
 
 use std::fs::File;
 use std::io::{self, Read};

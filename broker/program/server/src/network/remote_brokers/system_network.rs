@@ -1,4 +1,4 @@
-//! The machine's resolver and sockets.
+//! The operating system's DNS resolver and TCP sockets, for connections to remote brokers.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,5 +1,5 @@
-//! TLS towards other brokers. A link trusts the public authorities, or only those of its `cacertfile`. It never shows
-//! the member's own certificate, which would make it an administrator of this cluster.
+//! TLS for connections to other brokers. A link trusts the public CAs, or only those of its `cacertfile`. It never
+//! presents the member's own certificate, which would make it an administrator of this cluster.
 
 use std::io;
 use std::sync::{Arc, LazyLock};

@@ -1,4 +1,5 @@
-//! Active Directory accepts a bind as `NAME@DOMAIN` or `DOMAIN\name`, and its users type either, or only their name.
+//! Builds the name for a bind to Active Directory. It accepts `NAME@DOMAIN` or `DOMAIN\name`, and its users type
+//! either, or only their name.
 //!
 //! It takes `NAME@DOMAIN` for a `userPrincipalName` first, whose `NAME` can be another account's `sAMAccountName`.
 

@@ -1,4 +1,4 @@
-//! The requests of one login to one LDAP server.
+//! Performs the binds and searches of one login on one LDAP server.
 
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;

@@ -1,4 +1,4 @@
-//! Logins with LDAP: which server is asked, how many at a time, and what is remembered.
+//! LDAP authentication: fails over between servers, limits concurrent logins, and caches their results.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,4 +1,5 @@
-//! Whether each provider works, for the log, the member's health and its metrics. Readiness does not depend on it.
+//! Tracks the health of each identity provider, for the log, the member's health report and its metrics. Readiness does
+//! not depend on it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

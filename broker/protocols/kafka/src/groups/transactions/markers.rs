@@ -1,4 +1,4 @@
-//! From a decision to its completion: each partition gets a marker.
+//! Completes a decided transaction by sending a commit or abort marker to each of its partitions.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! The offsets of groups in a transaction. They wait in its record, and become the groups' own with its decision.
+//! Transactional offset commits of consumer groups. They wait in its record, and become the groups' own with its
+//! decision.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! The partitions of a transaction. A batch is written only once its partition is stored here, so it gets a marker.
+//! Adds partitions to a transaction, and verifies them for Produce requests. A batch is written only once its partition
+//! is stored here, so it gets a marker.
 
 use std::collections::{BTreeMap, BTreeSet};
 

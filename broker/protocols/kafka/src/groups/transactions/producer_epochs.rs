@@ -1,4 +1,5 @@
-//! InitProducerId and EndTxn: who owns a transactional id, and what becomes of its transaction.
+//! Handles InitProducerId and EndTxn: bumps producer epochs, fences old producers, and commits or aborts their
+//! transactions.
 
 use holdfast_queue::planted_bug;
 use holdfast_queue::queue::Decision;

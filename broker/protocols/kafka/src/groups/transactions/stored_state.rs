@@ -1,4 +1,4 @@
-//! What is stored for a transactional id, and how a coordinator continues from that.
+//! The stored record of a transactional id, from which a new coordinator resumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

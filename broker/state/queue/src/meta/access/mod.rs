@@ -1,4 +1,4 @@
-//! Users, and what they may do.
+//! Users, passwords, permissions and quotas in the metadata.
 //!
 //! | file | holds |
 //! |---|---|

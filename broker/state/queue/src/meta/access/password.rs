@@ -1,4 +1,4 @@
-//! What is stored of a user's password.
+//! The stored form of a user's password: its hash and its SCRAM verifiers.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
-//! The permissions of each user of a virtual host. The devices of a fleet have similar names and equal permissions, so
-//! neighbours in the map share one value.
+//! A compact map from each user of a virtual host to that user's permissions. The devices of a fleet have similar names
+//! and equal permissions, so neighbours in the map share one value.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};

@@ -1,5 +1,5 @@
-//! What a virtual host may store, and how fast it or a user may publish. The metadata only keep these numbers. The
-//! gateways enforce them.
+//! Storage quotas of virtual hosts, and publish rate quotas of virtual hosts and users. The metadata only keep these
+//! numbers. The gateways enforce them.
 
 use crate::codec::codec_struct;
 

@@ -1,5 +1,5 @@
-//! Tells a user or virtual host from a deleted one of the same name. A member that lags may apply the deletion and the
-//! creation together, or get a snapshot instead of both, and must still close the old connections.
+//! Detects that a user or virtual host was deleted and created again under the same name. A member that lags may apply
+//! the deletion and the creation together, or get a snapshot instead of both, and must still close the old connections.
 
 use crate::codec::codec_struct;
 use crate::meta::machine::MetaMachine;

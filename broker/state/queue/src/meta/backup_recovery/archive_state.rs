@@ -1,5 +1,5 @@
-//! What the cluster knows of its archive: who may have written to it, and whether the cluster still serves clients.
-//! It exists from [`crate::MachineVersion::ARCHIVE`] on.
+//! The replicated state of the cluster's archive: its possible writers, and whether a hand-over or takeover has closed
+//! the cluster to clients. It exists from [`crate::MachineVersion::ARCHIVE`] on.
 
 use crate::codec::{codec_enum, codec_struct};
 use crate::meta::effect::{MetaReply, Refusal};

@@ -1,6 +1,7 @@
-//! After a restore from an archive, every group begins with one copy. The metadata remember which groups have not had a
-//! majority of their intended voters since. After a switchover their confirms wait for that, because a planned step
-//! must not put a confirmed message on one disk alone. Exists from [`crate::MachineVersion::ARCHIVE`] on.
+//! Tracks initial replication after a restore from an archive, when every Raft group begins with one replica. The
+//! metadata remember which groups have not had a majority of their intended voters since. After a switchover their
+//! confirms wait for that, because a planned step must not put a confirmed message on one disk alone. Exists from
+//! [`crate::MachineVersion::ARCHIVE`] on.
 
 use crate::codec::codec_struct;
 use crate::ids::{QueueId, RaftGroupId};

@@ -1,4 +1,4 @@
-//! The archive, restores and forced recovery.
+//! The metadata's part in archiving, restores and forced recovery.
 //!
 //! | file | holds |
 //! |---|---|

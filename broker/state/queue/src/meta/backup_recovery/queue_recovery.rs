@@ -1,5 +1,5 @@
-//! Continues a queue's group in a new incarnation after the group has lost its majority for good. Group 0 must still
-//! have its own majority.
+//! Forced recovery of a queue: continues its Raft group in a new incarnation after it has permanently lost quorum.
+//! Group 0 must still have quorum.
 //!
 //! A command names the incarnation that has ended, and the member whose replica becomes the only voter of the next one.
 //! The group then gets replicas on its other members. [`crate::meta::Recovery`] does the same offline, for all groups of a

@@ -1,4 +1,5 @@
-//! What a topic or stream of a backup is made of, under the names that it gets in a restore in place.
+//! Describes the partitions and bindings of a backed-up topic or stream, under the names that an in-place restore gives
+//! them.
 
 use crate::arguments::{Arguments, Value};
 use crate::codec::codec_struct;

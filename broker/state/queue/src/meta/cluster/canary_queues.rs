@@ -1,4 +1,5 @@
-//! The queues of the members' canaries. Commands treat them as any other queue, so they need no machine version.
+//! Identifies the queues of the members' canaries, their built-in health check clients. Commands treat them as any
+//! other queue, so they need no machine version.
 
 use crate::meta::machine::MetaMachine;
 use crate::meta::state::{RaftGroupMetadata, Vhost};

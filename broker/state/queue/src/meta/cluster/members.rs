@@ -1,4 +1,4 @@
-//! The cluster and its members.
+//! Cluster membership in the metadata: creates the cluster, adds and removes members, and records their boots.
 
 use crate::ids::{BootId, Incarnation, MemberId, RaftGroupId, SessionId};
 use crate::invariant;

@@ -1,4 +1,4 @@
-//! What belongs to the cluster as a whole.
+//! Cluster-wide metadata: members, the machine version, global parameters and canary queues.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Which exchanges and queues the policies federate, and from which upstreams.
+//! Resolves which exchanges and queues are federated by policies, and from which upstreams.
 
 use crate::arguments::{Arguments, Value};
 use crate::meta::machine::MetaMachine;

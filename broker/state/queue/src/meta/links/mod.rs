@@ -1,4 +1,4 @@
-//! Shovels and federation.
+//! The metadata of links: shovels and federation.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! The replicated queues in which shovels from an exchange of this cluster keep their backlogs. A shovel declares and
-//! binds its own, with its own permissions.
+//! The replicated queues that buffer messages for shovels whose source is an exchange of this cluster. A shovel
+//! declares and binds its own, with its own permissions.
 
 use crate::ids::{QueueId, SessionId};
 use crate::meta::command::{Binding, Destination};

@@ -1,4 +1,4 @@
-//! Patterns with look-around, back-references or Unicode classes.
+//! The backtracking matcher, for regular expressions with look-around, back-references or Unicode classes.
 
 use std::sync::OnceLock;
 

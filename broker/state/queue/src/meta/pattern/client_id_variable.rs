@@ -1,4 +1,4 @@
-//! `{client_id}` in topic permissions.
+//! Expands the variable `{client_id}` in the patterns of topic permissions.
 
 use std::sync::{Mutex, PoisonError};
 

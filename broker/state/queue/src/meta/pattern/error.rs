@@ -1,4 +1,4 @@
-//! Why a text is not accepted as a pattern.
+//! The errors for regular expressions that are rejected.
 
 use super::MAX_TEXT_BYTES;
 use super::backtracking::{MAX_STEPS, USUAL_NAME};

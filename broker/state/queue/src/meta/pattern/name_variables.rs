@@ -1,4 +1,5 @@
-//! `{username}` and `{vhost}` in topic permissions. A name is text, never a part of the regular expression.
+//! Expands the variables `{username}` and `{vhost}` in the patterns of topic permissions. A name is text, never a part
+//! of the regular expression.
 
 use std::borrow::Cow;
 

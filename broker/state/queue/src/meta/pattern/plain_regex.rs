@@ -1,4 +1,4 @@
-//! Patterns without look-around and back-references. `regex_lite` defines what they mean.
+//! Matches regular expressions without look-around and back-references. `regex_lite` defines what they mean.
 
 use regex_automata::meta;
 use regex_automata::nfa::thompson::WhichCaptures;

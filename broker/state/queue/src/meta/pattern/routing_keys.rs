@@ -1,4 +1,4 @@
-//! The patterns of topic permissions, which have variables.
+//! Matches routing keys against the patterns of topic permissions, which may contain variables.
 
 use super::interpreted::{self, Variables};
 use super::name_variables::{Spelling, has_wildcard_word};

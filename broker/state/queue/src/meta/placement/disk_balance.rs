@@ -1,4 +1,4 @@
-//! Moves that depend on the sizes of replicas; `balance` gives their priorities.
+//! Chooses replica moves that balance disk usage; `replica_balance` gives their priorities.
 //!
 //! A member's *share* is the part of its volume that its large replicas take. Unlike the free space, it changes as soon
 //! as a replica has moved. Unless it relieves a nearly full member, a large replica moves only if its new member's share

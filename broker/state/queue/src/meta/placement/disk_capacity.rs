@@ -1,4 +1,4 @@
-//! Decides which of the replicas that groups lack fit on their members, and where the others can go instead.
+//! Checks whether new replicas fit on their members' disks, and finds other members for those that do not.
 //!
 //! Each group's leader begins its own copies. All leaders compute this plan from the same reports, and it hands out
 //! space in the order of the groups. So copies that fit alone do not fill a volume together.

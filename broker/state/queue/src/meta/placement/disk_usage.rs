@@ -1,4 +1,4 @@
-//! What the members report about their volumes and replicas. These stats are not replicated: the coordinator chooses
+//! The volume usage and replica sizes that members report. These stats are not replicated: the coordinator chooses
 //! moves by them, and the metadata only checks the moves.
 
 use crate::codec::codec_struct;

@@ -1,5 +1,5 @@
-//! Backlogs that were consumed recently, and may come back. Balancing leaves space for them. Otherwise each burst would
-//! push a replica off a member, and each pause would bring it back.
+//! Tracks queue backlogs that were consumed recently and may come back. Balancing leaves space for them. Otherwise each
+//! burst would push a replica off a member, and each pause would bring it back.
 
 use crate::ids::{MemberId, RaftGroupId};
 use crate::meta::machine::MetaMachine;

@@ -1,4 +1,5 @@
-//! The members that new replicas avoid. Commands place replicas, so the list is replicated.
+//! Lists the members whose disks are so full that new replicas avoid them. Commands place replicas, so the list is
+//! replicated.
 
 use crate::ids::MemberId;
 use crate::meta::machine::MetaMachine;

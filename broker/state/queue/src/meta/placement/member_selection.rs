@@ -1,4 +1,5 @@
-//! Chooses the members that hold a group's replicas. A pure function of the members, their loads and a wish.
+//! Chooses the members that hold a Raft group's replicas. A pure function of the members, their loads and the placement
+//! constraints.
 
 use crate::ids::{MemberId, RaftGroupId, ReplicaId};
 use crate::meta::state::{MemberInfo, MemberLifecycle, RaftGroupMetadata, Target};

@@ -1,4 +1,4 @@
-//! Where the replicas and leaders of Raft groups are, and where they should be.
+//! Placement and rebalancing of the replicas and leaders of Raft groups.
 //!
 //! | file | holds |
 //! |---|---|

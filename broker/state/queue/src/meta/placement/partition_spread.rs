@@ -1,5 +1,5 @@
-//! How the partitions of each topic, or super stream, are spread over the members. They share its load, so equal numbers
-//! of groups are not enough.
+//! Measures how evenly the partitions of each topic, or super stream, are spread over the members. They share its load,
+//! so equal numbers of groups are not enough.
 
 use crate::ids::{MemberId, QueueId, RaftGroupId};
 use crate::meta::machine::MetaMachine;

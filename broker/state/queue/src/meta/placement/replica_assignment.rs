@@ -1,4 +1,5 @@
-//! The targets of groups, the record of their replicas, and the replacement of members.
+//! Records the target and the current replicas of each Raft group, and reassigns them when members leave or are
+//! replaced.
 
 use crate::ids::{MemberId, RaftGroupId, ReplicaId};
 use crate::meta::effect::{Change, MetaReply, Refusal};

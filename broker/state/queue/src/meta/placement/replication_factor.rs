@@ -1,5 +1,5 @@
-//! How many replicas a queue should have, how many copies a confirm needs, and which members should hold them. Combines
-//! queue arguments, policies and the cluster's defaults.
+//! Computes a queue's replication factor, its minimum of in-sync replicas and its placement constraints. Combines queue
+//! arguments, policies and the cluster's defaults.
 
 use crate::arguments::Value;
 use crate::ids::{MemberId, QueueId, RaftGroupId};

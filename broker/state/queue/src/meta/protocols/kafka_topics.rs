@@ -1,5 +1,5 @@
-//! What the metadata keep for Kafka clients: the settings of topics, and the queue of consumer groups. A topic is a super
-//! stream or a single stream.
+//! The metadata for Kafka clients: topic settings, and the internal queue that stores consumer groups. A topic is a
+//! super stream or a single stream.
 //!
 //! Each partition has its own copy of the settings. Binding a stream to a super stream therefore changes nothing in it.
 

@@ -1,4 +1,4 @@
-//! What single protocols keep in the metadata.
+//! Protocol-specific metadata: MQTT sessions, shared subscriptions and Kafka topics.
 //!
 //! | file | holds |
 //! |---|---|

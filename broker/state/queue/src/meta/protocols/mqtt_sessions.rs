@@ -1,5 +1,5 @@
-//! The client ids of MQTT: which connection has each, and its will. There are no times here: the leader of the metadata
-//! measures how long a client has been gone, and proposes `WillSent` and `Expire`.
+//! The registry of MQTT sessions: the connection that holds each client id, and its will. There are no times here: the
+//! leader of the metadata measures how long a client has been gone, and proposes `WillSent` and `Expire`.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -1,4 +1,5 @@
-//! The arguments that give a queue message groups. Policies cannot set them, since stored messages keep their groups.
+//! Parses the queue arguments that enable message groups. Policies cannot set them, since stored messages keep their
+//! groups.
 
 use crate::arguments::{Arguments, Value};
 use crate::ids::QueueId;

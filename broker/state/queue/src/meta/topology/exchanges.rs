@@ -1,4 +1,4 @@
-//! Virtual hosts, exchanges and bindings.
+//! Declares and deletes virtual hosts, exchanges and bindings.
 
 use crate::arguments::{Arguments, Value};
 use crate::ids::{QueueId, SessionId};

@@ -1,4 +1,4 @@
-//! An administrator frees what an owner holds in the metadata.
+//! Frees the metadata memory that is charged to a user or virtual host, at an administrator's request.
 
 use crate::codec::codec_enum;
 use crate::memory_accounts::{MemoryAccounts, Owner};

@@ -1,5 +1,5 @@
-//! Each queue and exchange is charged to the user who created it, together with the bindings that lead to it. Without
-//! a known creator, it is charged to its virtual host as a whole.
+//! Charges the memory of each queue and exchange, with the bindings that lead to it, to the user who created it.
+//! Without a known creator, it is charged to its virtual host as a whole.
 
 use std::collections::{BTreeMap, BTreeSet};
 

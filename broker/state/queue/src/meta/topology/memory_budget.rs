@@ -1,4 +1,4 @@
-//! The memory that queues, exchanges, bindings and sessions may take together. A gateway checks it before it sends a
+//! The memory budget that queues, exchanges, bindings and sessions share. A gateway checks it before it sends a
 //! declaration. The machine checks it again, since thousands of declarations can be under way at once.
 
 use bytes::Bytes;

@@ -1,4 +1,5 @@
-//! The groups of a queue, by name and by number. There may be millions, so each takes few bytes and no allocation.
+//! Looks up the message groups of a queue by name and by number. There may be millions, so each takes few bytes and no
+//! allocation.
 
 use super::positions::Positions;
 use super::slot_map::{MessageGroupNumber, SlotMap};

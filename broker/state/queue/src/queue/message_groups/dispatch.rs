@@ -1,5 +1,5 @@
-//! Which consumer gets the next message of a queue with groups. A group belongs to a consumer, its *holder*, only while
-//! that has unacknowledged messages of it, so there is nothing to rebalance.
+//! Chooses the consumer that gets the next message of a queue with message groups. A group belongs to a consumer, its
+//! *holder*, only while that has unacknowledged messages of it, so there is nothing to rebalance.
 
 use super::group_key::Grouping;
 use super::ready_messages::{GroupedMessages, Taker};

@@ -1,4 +1,4 @@
-//! The group that a message belongs to. A change here needs a machine version.
+//! Derives the name of a message's message group. A change here needs a machine version.
 
 use crate::codec::{Message, codec_enum, codec_struct};
 use crate::snapshot::digest;

@@ -1,4 +1,4 @@
-//! Order and exclusiveness of message groups, and their bookkeeping, for simulators and tests.
+//! Checks the order, exclusiveness and bookkeeping of message groups, for simulators and tests.
 
 use super::ready_messages::Taker;
 use super::slot_map::MessageGroupNumber;

@@ -1,4 +1,4 @@
-//! The waiting messages of all groups of a queue, and the rule for when a group may deliver.
+//! The ready messages of all message groups of a queue, and the rule for when a group may deliver.
 
 use super::directory::{Directory, MessageGroup};
 use super::group_key::Grouping;

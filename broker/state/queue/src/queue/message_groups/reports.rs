@@ -1,4 +1,4 @@
-//! What people are shown of a queue's groups. No command depends on it.
+//! The monitoring report on a queue's message groups. No command depends on it.
 
 use super::ready_messages::GroupedMessages;
 use super::slot_map::MessageGroupNumber;

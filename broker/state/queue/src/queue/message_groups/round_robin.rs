@@ -1,4 +1,4 @@
-//! The order in which groups deliver: in rounds, with one message of each.
+//! Schedules message groups round robin, with one message of each per round.
 //!
 //! Within a round, the oldest message goes first. A log entry holds many messages and is read as a whole, so in any
 //! other order, a backlog on disk would cost one read for each message.

@@ -1,5 +1,6 @@
-//! Values under small numbers. Unlike a slab, it frees the memory of removed values, and assigns numbers by its content
-//! alone, so a replica that has read a snapshot assigns the same ones as the others.
+//! A deterministic slot map that stores values under small numbers. Unlike a slab, it frees the memory of removed
+//! values, and assigns numbers by its content alone, so a replica that has read a snapshot assigns the same ones as the
+//! others.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Makes the commands that move the survivors of sparse entries into a new one.
+//! Builds the commands that move the live messages of sparse log entries into a new entry.
 
 use super::live_scan::ScannedEntry;
 use crate::codec::{DecodeError, Message, entry_time_ms, message_at};

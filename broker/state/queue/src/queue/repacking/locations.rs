@@ -1,4 +1,5 @@
-//! Where the contents of repacked messages are. This takes about 5 bytes for a message, and 5 for an entry.
+//! Maps repacked messages to the log entries that now hold their contents. This takes about 5 bytes for a message, and
+//! 5 for an entry.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::MessageRef;

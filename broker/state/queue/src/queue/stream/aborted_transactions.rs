@@ -1,5 +1,5 @@
-//! The records of aborted transactions. Each chunk lists its own, so the list goes when retention drops the chunk, or
-//! compaction rewrites it without them.
+//! Indexes the records of aborted Kafka transactions. Each chunk lists its own, so the list goes when retention drops
+//! the chunk, or compaction rewrites it without them.
 
 use super::payload::StreamMessage;
 use super::state::Stream;

@@ -1,4 +1,5 @@
-//! The filter values of messages. Each chunk has a Bloom filter of them, so that a reader skips chunks without reading.
+//! Stream filtering by the filter values of messages. Each chunk has a Bloom filter of them, so that a reader skips
+//! chunks without reading.
 
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer};
 use crate::queue::message_properties::header;

@@ -1,6 +1,6 @@
-//! Packing. A slow publisher makes a log entry for each message, and each entry that stays costs memory and time at
-//! every start. So the leader proposes the messages of a closed chunk again, in one command. The machine compares
-//! them with the chunk's checksum, and gives up the old entries.
+//! Packs the many small log entries of a stream's chunk into one. A slow publisher makes a log entry for each message,
+//! and each entry that stays costs memory and time at every start. So the leader proposes the messages of a closed
+//! chunk again, in one command. The machine compares them with the chunk's checksum, and gives up the old entries.
 
 use super::payload::{Payload, StreamMessage};
 use super::state::{Arrival, Stream};

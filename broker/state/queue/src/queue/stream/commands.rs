@@ -1,4 +1,4 @@
-//! What the machine of a group does with its streams.
+//! Applies stream commands in the queue state machine.
 //!
 //! A stream is a queue with a [`Stream`] in place of ready messages. So it is created and deleted like any queue, and
 //! takes publishes, transactions, dead letters and forwarded messages by the same commands, each of them once.

@@ -1,5 +1,5 @@
-//! The end of a stream, as readers of committed records see it. Behind their last record there may be markers, aborted
-//! records and open transactions. All of this state is empty before [`crate::MachineVersion::COMMITTED_TAILS`].
+//! Tracks the end of a stream as `read_committed` consumers see it. Behind their last record there may be markers,
+//! aborted records and open transactions. All of this state is empty before [`crate::MachineVersion::COMMITTED_TAILS`].
 
 use super::payload::StreamMessage;
 use super::state::Stream;

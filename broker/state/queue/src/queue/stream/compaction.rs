@@ -1,5 +1,5 @@
-//! The machine's side of log compaction. The leader decides which records survive, and proposes them in place of a run
-//! of chunks. They cover the same offsets, since a batch may cover offsets for which it has no records.
+//! The state machine's side of Kafka log compaction. The leader decides which records survive, and proposes them in
+//! place of a run of chunks. They cover the same offsets, since a batch may cover offsets for which it has no records.
 
 use super::chunk::Chunk;
 use super::chunk_packing::Pack;

@@ -1,5 +1,6 @@
-//! Idempotent Kafka producers. A client may retry a batch at another member, which the gateways' command numbers do not
-//! cover. So the stream remembers each producer's last batches, until its leader finds that the producer is idle.
+//! Deduplicates the batches of idempotent Kafka producers. A client may retry a batch at another member, which the
+//! gateways' command numbers do not cover. So the stream remembers each producer's last batches, until its leader finds
+//! that the producer is idle.
 
 use super::producer_state::{LastUse, Producer, Stored, UseTime};
 use super::record_batch::BatchHeader;

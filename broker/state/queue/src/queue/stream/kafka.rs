@@ -1,4 +1,4 @@
-//! The commands for Kafka clients, and their part of a snapshot.
+//! Applies the commands of Kafka clients to a stream, and encodes their state in snapshots.
 
 use super::compaction::Cleaned;
 use super::idempotent_producers::{BatchSender, ProducerState, Producers};

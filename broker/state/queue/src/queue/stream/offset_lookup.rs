@@ -1,4 +1,5 @@
-//! Finds offsets, and the payloads that hold them. Every replica can answer, up to the entry that it has applied.
+//! Looks up offsets in a stream, and the log payloads that hold them. Every replica can answer, up to the entry that it
+//! has applied.
 
 use super::chunk::Chunk;
 use super::named_consumers::NamedConsumer;

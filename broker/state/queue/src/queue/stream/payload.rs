@@ -1,4 +1,4 @@
-//! Where the messages of a stream are in the log, and how they are read from there.
+//! Locates the messages of a stream in Raft log entries, and decodes them.
 
 use crate::codec::{DecodeError, Entry, Message};
 use crate::packed_map::{Packed, Record, difference, follow, put_varint};

@@ -1,4 +1,4 @@
-//! What a stream remembers of one idempotent Kafka producer.
+//! The state that a stream keeps for one idempotent Kafka producer.
 
 use super::record_batch::BatchHeader;
 use super::recovery::JUMP;

@@ -1,4 +1,4 @@
-//! A stream that continues from an older or incomplete state, after a forced recovery or a restore.
+//! Lets a stream continue from an older or incomplete state, after a forced recovery or a restore.
 //!
 //! Readers may have seen offsets that this state has not assigned yet. If new messages got them again, these readers
 //! would skip them. So the next offset jumps beyond all that the stream can have assigned.

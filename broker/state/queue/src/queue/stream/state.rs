@@ -1,4 +1,4 @@
-//! A stream, and how messages are added to it.
+//! The state of a stream, and the appending of messages to it.
 
 use super::chunk::{CHUNK_BYTES, CHUNK_MS, CHUNK_PAYLOADS, CHUNKS_PER_LIMIT, Chunk};
 use super::committed_tail::Tail;

@@ -1,4 +1,4 @@
-//! Which groups have records in which segments, whether live or dead.
+//! Tracks which Raft groups have records in which segments, whether live or dead.
 
 use crate::indexes::large_map::LargeMap;
 use crate::types::RaftGroupKey;

@@ -1,4 +1,4 @@
-//! The live records of one group, and the segment that each is in.
+//! Tracks the live records of one Raft group, and the segment that each is in.
 
 use super::segment_table::SegmentTable;
 use crate::format::record::{CheckpointMark, Summary};

@@ -1,4 +1,4 @@
-//! What is live in each segment, with running totals and ordered sets, so that no question walks all segments.
+//! Tracks the live data of each segment, with running totals and ordered sets, so that no query walks all segments.
 
 use crate::indexes::large_map::LargeMap;
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Turns the reader's journal into that of a new cluster's founder. Only checkpoints are written.
+//! Turns the restored journal into that of a new cluster's bootstrap member. Only checkpoints are written.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! One group in the reader's journal.
+//! Applies one Raft group's archived snapshots and entries to the journal that is being restored, as a follower would.
 
 use bytes::Bytes;
 use holdfast_archive::{LogPosition, Piece};

@@ -1,4 +1,4 @@
-//! The journal's background work, done on the reader's own thread.
+//! Runs the journal's background maintenance on the restore's own thread.
 
 use holdfast_journal::{FileSystem, Op};
 

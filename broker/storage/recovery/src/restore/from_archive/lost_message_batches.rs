@@ -1,4 +1,4 @@
-//! What one queue has lost in a failover, and which of it the successor still lacks.
+//! Selects and batches the messages that one queue has lost in a failover and that the new primary still lacks.
 
 use std::collections::BTreeMap;
 

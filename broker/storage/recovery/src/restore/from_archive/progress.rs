@@ -1,5 +1,5 @@
-//! How far the reader has come. The journal keeps it as the checkpoint of a group that no cluster has, so that it
-//! changes in one batch with the real groups.
+//! The durable progress record of a restore from an archive. The journal keeps it as the checkpoint of a group that no
+//! cluster has, so that it changes in one batch with the real groups.
 
 use std::collections::BTreeSet;
 

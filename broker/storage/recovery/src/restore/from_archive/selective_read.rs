@@ -1,4 +1,4 @@
-//! Reads a part of a point: the metadata, or the groups that a restore into a running cluster needs.
+//! Reads only a part of a recovery point: the metadata, or the Raft groups that a restore into a running cluster needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 

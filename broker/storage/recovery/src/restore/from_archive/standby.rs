@@ -1,4 +1,4 @@
-//! A reader that follows every point of an archive, and claims it in the end.
+//! The standby: continuously applies an archive's recovery points, and fences its writer at promotion.
 
 use holdfast_archive::{Archive, ArchiveOwnership, Commit, Error, FencingRecord, Head, Promotion, Salt, Target};
 use holdfast_journal::FileSystem;

@@ -1,4 +1,5 @@
-//! The service's recent responses. All are kept equally long, so the oldest one is always the next to go.
+//! Caches the responses of the HTTP auth back end. All are kept equally long, so the oldest one is always the next to
+//! go.
 
 use std::collections::{HashMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! The forms that RabbitMQ sends to the service, and what the service responds.
+//! The requests and responses of RabbitMQ's HTTP auth back end protocol.
 
 use holdfast_access::{AccessQuery, AccessSubject, LoginAttempt, RequestedAccess};
 use holdfast_admin::authentication_config::HttpBackend as Settings;

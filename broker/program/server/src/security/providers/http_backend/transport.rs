@@ -1,4 +1,4 @@
-//! Connections to the service, which are kept open. Redirects are not followed.
+//! Persistent connections to the HTTP auth back end. Redirects are not followed.
 
 use std::error::Error;
 

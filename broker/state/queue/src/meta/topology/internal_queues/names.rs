@@ -1,5 +1,4 @@
-//! The names of internal queues: how each is built, and what it tells. They are in logs and snapshots, so they never
-//! change.
+//! Builds and parses the names of internal queues. They are in logs and snapshots, so they never change.
 
 use super::{InternalQueue, QueueKindRules, RestoreRule};
 use crate::ids::QueueId;

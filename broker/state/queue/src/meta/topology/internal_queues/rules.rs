@@ -1,5 +1,6 @@
 //! The table of what clients, policies, links, restores and definitions may do with each kind of queue. A new
-//! difference between kinds is a new field of [`QueueKindRules`]. Each kind spells out every field, so none is forgotten.
+//! difference between kinds is a new field of [`QueueKindRules`]. Each kind spells out every field, so none is
+//! forgotten.
 //!
 //! The machines apply `content`, `publish`, `bind`, `limits` and the two versions. Changing one of those needs a machine
 //! version.
