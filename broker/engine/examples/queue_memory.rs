@@ -16,7 +16,7 @@ mod member_harness;
 use std::process::ExitCode;
 
 use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 use member_harness::{BODY_BYTES, CONSUMER, Driver, PUBLISHER};
 

@@ -18,8 +18,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant as Clock};
 
 use holdfast_amqp_codec::{Method, ShortStr};
-use holdfast_queue::ids::BootId;
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::BootId;
+use holdfast_machines::time::Instant;
 
 use member_harness::{CONSUMER, Driver, Longest, PUBLISHER};
 

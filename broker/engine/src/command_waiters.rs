@@ -2,10 +2,10 @@
 //! The sequence keeps these beside the command, and `member/response_dispatch.rs` passes them back to their parts.
 
 use bytes::Bytes;
-use holdfast_queue::ids::{BootId, QueueId, RaftGroupId, SessionId};
-use holdfast_queue::meta::MetaCommand;
-use holdfast_queue::restore_steps::RestoreTarget;
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{BootId, QueueId, RaftGroupId, SessionId};
+use holdfast_machines::meta::MetaCommand;
+use holdfast_machines::restore_steps::RestoreTarget;
+use holdfast_machines::time::Instant;
 use holdfast_session::ChannelId;
 use holdfast_session::mqtt::{MqttCall, Storage};
 

@@ -32,7 +32,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_access::{AuthorizationRequest, AuthorizationResponse, Identity, LoginAttempt, LoginRefusal};
 use holdfast_journal::{Batch, MaintenanceReport, Written};
-use holdfast_queue::codec::Pieces;
+use holdfast_machines::codec::Pieces;
 use holdfast_replica::{Encoded, Encoding};
 
 use crate::api::{AdminError, AdminReply, AdminRequest};

@@ -1,6 +1,6 @@
 //! The Raft group and the member that a log event concerns: ids in the engine, and names in the log.
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
 
 /// The group and the member that an event concerns, if any.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

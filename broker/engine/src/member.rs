@@ -18,9 +18,9 @@ mod shovel_dispatch;
 mod stream_dispatch;
 
 use holdfast_journal::{AnyReader, EntryReader, Recovered};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{BootId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{BootId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::admin::queue_reports::queues_lacking_replicas;
 use crate::admin::requests::AdminState;

@@ -1,6 +1,6 @@
 //! Fails a run in which the broker has violated one of its own assertions. A release build does not panic there.
 
-use holdfast_queue::invariant::take_violation;
+use holdfast_machines::invariant::take_violation;
 
 use crate::Violation;
 use crate::mutants::Mutation;
@@ -26,7 +26,7 @@ mod tests {
 
     #[test]
     fn a_violated_assertion_fails_its_own_run_only() {
-        let violate = || drop(std::panic::catch_unwind(|| holdfast_queue::impossible!("a rule")));
+        let violate = || drop(std::panic::catch_unwind(|| holdfast_machines::impossible!("a rule")));
         violate();
         assert!(judge(Ok(()), None).is_err_and(|Violation(what)| what.ends_with("a rule")));
         violate();

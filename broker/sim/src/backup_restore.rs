@@ -8,8 +8,8 @@ use holdfast_engine::admin::AdminAction;
 use holdfast_engine::backup::{BarrierRequest, Manifest};
 use holdfast_engine::identity::MemberUuid;
 use holdfast_journal::{FileSystem, HoldingFileSystem, Journal, JournalConfig, StoredFile};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::ExpectedMember;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::ExpectedMember;
 use holdfast_recovery::holds::{MANIFEST, contents, read_file};
 use holdfast_recovery::restore::{HoldCopy, NewCluster, Restored, build, check};
 

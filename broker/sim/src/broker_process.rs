@@ -13,9 +13,9 @@ use holdfast_journal::{
     Batch, EntryReader, Journal, JournalConfig, JournalReader, MaintenanceReport, MaintenanceTask, Op, Recovered,
     Written,
 };
-use holdfast_queue::ids::{BootId, RaftGroupId};
-use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{BootId, RaftGroupId};
+use holdfast_machines::time::Instant;
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_recovery::holds::ChecksumCache;
 use holdfast_replica::HostConfig;
 

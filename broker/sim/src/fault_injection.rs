@@ -2,8 +2,8 @@
 //! them before the run begins, so a failing run can be replayed with fewer faults.
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 
 use crate::Violation;
 use crate::archive::{self, ArchiveFault};

@@ -7,7 +7,7 @@ mod mixed;
 mod network;
 mod storm;
 
-use holdfast_queue::MachineVersion;
+use holdfast_machines::MachineVersion;
 
 use crate::client::{DEAD_LETTER_QUEUE, POISONED, Role};
 use crate::disk::Damage;

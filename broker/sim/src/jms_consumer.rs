@@ -2,8 +2,8 @@
 //! link, as `JmsTemplate.receive()` does, and releases the rest of its prefetch. No message may reach the delivery
 //! limit. Nothing fails meanwhile, since the deliveries of a lost connection do count.
 
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::ApplyTo;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::ApplyTo;
 
 use crate::Violation;
 use crate::client::{JMS_QUEUE, Role};

@@ -15,8 +15,8 @@ mod two_replica_recovery;
 pub(crate) use two_replica_recovery::two_replica_policy;
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{MemberLifecycle, MetaMachine, RaftGroupMetadata};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{MemberLifecycle, MetaMachine, RaftGroupMetadata};
 
 use crate::Violation;
 use crate::client::{Client, Role};

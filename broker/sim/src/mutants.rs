@@ -38,8 +38,8 @@ macro_rules! mutations {
             pub const ALL: &'static [Self] = &[$(Self::$own,)* $(#[cfg(feature = "mutants")] Self::$hooked,)*];
 
             #[cfg(feature = "mutants")]
-            fn hook(self) -> Option<holdfast_queue::mutants::Mutant> {
-                use holdfast_queue::mutants::Mutant;
+            fn hook(self) -> Option<holdfast_machines::mutants::Mutant> {
+                use holdfast_machines::mutants::Mutant;
                 match self {
                     $(Self::$own)|* => None,
                     $(Self::$hooked => Some(Mutant::$hooked),)*
@@ -477,7 +477,7 @@ impl Mutation {
 /// The bug needs the feature `mutants`, and this build lacks it.
 pub fn plant(mutation: Option<Mutation>) {
     #[cfg(feature = "mutants")]
-    holdfast_queue::mutants::plant(mutation.and_then(Mutation::hook));
+    holdfast_machines::mutants::plant(mutation.and_then(Mutation::hook));
     #[cfg(not(feature = "mutants"))]
     assert!(mutation.is_none_or(|it| Mutation::ALL.contains(&it)), "{mutation:?} needs the feature `mutants`");
     crate::assertions::begin_run();

@@ -4,7 +4,7 @@
 //! No member crashes: without confirms, that can lose a result which is past all quotas.
 
 use holdfast_engine::admin::{AdminAction, ManagementAction};
-use holdfast_queue::meta::{Limits, Quotas};
+use holdfast_machines::meta::{Limits, Quotas};
 
 use crate::Violation;
 use crate::client::Role;

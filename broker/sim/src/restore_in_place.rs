@@ -3,11 +3,11 @@
 
 use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, ShortStr};
 use holdfast_engine::admin::{AdminAction, ImportedObject, ManagementAction};
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{Binding, Destination};
-use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{Binding, Destination};
+use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
 
 use crate::Violation;
 use crate::fault_injection::{self, Fault, FaultTarget};

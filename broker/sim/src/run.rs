@@ -1,6 +1,6 @@
 //! Runs one seed: bootstraps a cluster, injects the faults, lets it recover, and checks the result.
 
-use holdfast_queue::MachineVersion;
+use holdfast_machines::MachineVersion;
 
 use crate::Violation;
 use crate::archive;

@@ -1,7 +1,7 @@
 //! Generates the plan of a run from its seed: clients, faults, and expectations. Parts of a plan can be left out, so
 //! that a failing run can be replayed with fewer of them.
 
-use holdfast_queue::MachineVersion;
+use holdfast_machines::MachineVersion;
 
 use crate::archive::{self, ArchivePlan};
 use crate::client::{MQTT_QUEUES, Role, STOMP_QUEUE};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::client::Role;
 use crate::network::{Lag, Slowness, UNTIL_HEALED};

@@ -20,9 +20,9 @@ use std::rc::Rc;
 use bytes::Bytes;
 use holdfast_engine::admin::{AdminAction, AdminRequest, LinkReport};
 use holdfast_engine::{AdminRequestId, Encoded, Input, Output, PayloadReadJob};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::BootId;
-use holdfast_queue::time::Instant;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::BootId;
+use holdfast_machines::time::Instant;
 
 use crate::Violation;
 use crate::archive::ArchiveEnvironment;

@@ -1,7 +1,7 @@
 //! Damages the journal files of a stopped member, as a bad disk would.
 //!
 //! Files consist of blocks of 4096 bytes. Each batch begins at a block, with its magic and its size. Its records follow
-//! one another, each with its kind, size and group (`broker/storage/journal/src/format/record.rs`).
+//! one another, each with its kind, size and group (`broker/journal/src/format/record.rs`).
 
 use std::fs::OpenOptions;
 use std::ops::Range;

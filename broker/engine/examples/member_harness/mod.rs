@@ -11,8 +11,8 @@ use holdfast_engine::admin::{AdminAction, AdminRequest, ExpectedMember, UserCred
 use holdfast_engine::identity::MemberUuid;
 use holdfast_engine::{AdminRequestId, ConnId, Encoded, Encoding, Input, Member, MemberConfig, Output, Start};
 use holdfast_journal::{Batch, CompletedTask, Journal, JournalConfig, MaintenanceTask, RealFileSystem};
-use holdfast_queue::ids::BootId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::BootId;
+use holdfast_machines::time::{Duration, Instant};
 use rustix::time::{ClockId, clock_gettime};
 
 pub const BODY_BYTES: usize = 100;

@@ -1,7 +1,7 @@
 //! Reports of users, virtual hosts and permissions.
 
 use holdfast_access::{Gate, Identity, LoopbackUsers, Operation, Resource};
-use holdfast_queue::meta::{CANARY_VHOST, Limits, MetaMachine, NewUser};
+use holdfast_machines::meta::{CANARY_VHOST, Limits, MetaMachine, NewUser};
 
 use crate::admin::{AccessReport, Caller, NameSelector, PermissionRecord, VhostReport};
 

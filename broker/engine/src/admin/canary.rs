@@ -6,10 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::{QueueId, SessionId};
-use holdfast_queue::meta::{CANARY_TOPIC_PREFIX, CANARY_VHOST, MemberLifecycle, MetaCommand, MetaMachine, QueueType};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::{QueueId, SessionId};
+use holdfast_machines::meta::{
+    CANARY_TOPIC_PREFIX, CANARY_VHOST, MemberLifecycle, MetaCommand, MetaMachine, QueueType,
+};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::api::{AdminError, CanaryNeeds, CanaryReadiness};
 use crate::cluster::Cluster;

@@ -1,9 +1,9 @@
 //! Deletes a queue for an administrator, if it is empty or unused. As for a client, the queue's own group checks the
 //! condition and deletes the queue in one step. Then the queue is removed from the metadata.
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::MetaCommand;
-use holdfast_queue::queue::{QueueCommand, QueueReply};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::MetaCommand;
+use holdfast_machines::queue::{QueueCommand, QueueReply};
 
 use crate::admin::scatter_gather::need_leader;
 use crate::admin::{AdminError, AdminErrorKind};

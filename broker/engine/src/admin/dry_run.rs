@@ -1,8 +1,8 @@
 //! Dry run of a definitions import: applies its changes to a copy of the metadata, with the same checks as a real
 //! import.
 
-use holdfast_queue::Machine;
-use holdfast_queue::meta::{ChargedCommand, MetaCommand, MetaMachine};
+use holdfast_machines::Machine;
+use holdfast_machines::meta::{ChargedCommand, MetaCommand, MetaMachine};
 
 use crate::admin::management_requests::{access_command, declaration};
 use crate::admin::requests::{policy_command, refusal_of_metadata};

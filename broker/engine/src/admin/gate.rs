@@ -1,8 +1,8 @@
 //! Finds the queue or stream that a user of the management API names, and hands it out only with a [`Permit`].
 
 use holdfast_access::{Gate, Identity, Operation, Permit, Permitted, Resource};
-use holdfast_queue::ids::{MemberId, QueueId, RaftGroupId, SessionId};
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId, SessionId};
+use holdfast_machines::meta::MetaMachine;
 
 use crate::admin::scatter_gather::need_leader;
 use crate::api::{AdminError, AdminErrorKind, refused};

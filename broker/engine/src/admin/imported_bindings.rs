@@ -1,8 +1,8 @@
 //! Matches a binding from imported definitions with an equivalent one that already exists. JSON preserves neither the
 //! types of numbers nor the order of fields.
 
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::Binding;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::Binding;
 
 /// Returns an existing binding if it differs from the given one only in number types or field order. Otherwise, returns
 /// the given one. `first_from` returns the first existing binding that is not less than its argument.
@@ -53,7 +53,7 @@ fn forms(value: &Value) -> Vec<Value> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use holdfast_queue::meta::Destination;
+    use holdfast_machines::meta::Destination;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Lists the parameters of shovels and federation.
 
-use holdfast_queue::meta::{Component, LinkParameter, MetaMachine, ParameterName};
+use holdfast_machines::meta::{Component, LinkParameter, MetaMachine, ParameterName};
 
 use crate::admin::Vhosts;
 

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 use holdfast_access::{Gate, ObjectKind, Resource};
-use holdfast_queue::arguments::Arguments;
-use holdfast_queue::codec::Codec;
-use holdfast_queue::ids::{BootId, SessionId};
-use holdfast_queue::meta::{
+use holdfast_machines::arguments::Arguments;
+use holdfast_machines::codec::Codec;
+use holdfast_machines::ids::{BootId, SessionId};
+use holdfast_machines::meta::{
     Binding, CANARY_VHOST, Destination, MetaCommand, MetaMachine, PolicyKind, QueueOperation, QueueType, Vhost,
 };
-use holdfast_queue::queue::QueueCommand;
-use holdfast_queue::{Machine, MachineVersion, Publication};
+use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::{Machine, MachineVersion, Publication};
 
 use crate::admin::access_reports::{access_of, access_report};
 use crate::admin::gate::QueueAccess;
@@ -403,7 +403,7 @@ pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementActio
         ManagementAction::PutUser(user) => Ok(MetaCommand::PutUser { user: super::passwords::checked(user, meta)? }),
         ManagementAction::PutUserWithoutVerifiers(user) => {
             let mut user = super::passwords::checked(user, meta)?;
-            holdfast_queue::meta::StoredPassword::drop_verifiers(&mut user.hash);
+            holdfast_machines::meta::StoredPassword::drop_verifiers(&mut user.hash);
             Ok(MetaCommand::PutUser { user })
         }
         ManagementAction::SetPermissions(PermissionRecord { vhost, user, configure, write, read }) => {

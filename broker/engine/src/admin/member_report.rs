@@ -1,10 +1,10 @@
 //! Builds this member's report for the management API: the stats of the queues that it leads, and its clients.
 
 use holdfast_amqp_codec::ShortStr;
-use holdfast_queue::codec::Codec;
-use holdfast_queue::ids::{QueueId, RaftGroupId, SessionId};
-use holdfast_queue::queue::{Meter, QueueMachine, QueueStats};
-use holdfast_queue::time::Duration;
+use holdfast_machines::codec::Codec;
+use holdfast_machines::ids::{QueueId, RaftGroupId, SessionId};
+use holdfast_machines::queue::{Meter, QueueMachine, QueueStats};
+use holdfast_machines::time::Duration;
 use holdfast_session::{ConsumerView, HandshakeView};
 
 use crate::admin::queue_reports::members_behind;
@@ -208,7 +208,7 @@ impl Member {
                 head_timestamp: Some(None),
                 single_active_tag: machine.single_active_consumer(queue).map(|(_, tag)| tag),
                 exclusive_tag: machine.exclusive_consumer_tag(queue),
-                stream: stream.map(|stream| holdfast_queue::queue::StreamSummary { consumers, ..stream.summary() }),
+                stream: stream.map(|stream| holdfast_machines::queue::StreamSummary { consumers, ..stream.summary() }),
                 lags_ms: lags_ms.unwrap_or_default(),
                 paused_for_ms: machine.paused_since_ms(queue).map(|since_ms| now_ms.saturating_sub(since_ms)),
             };

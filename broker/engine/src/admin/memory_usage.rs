@@ -1,10 +1,10 @@
 //! Reports and frees this member's memory by user and virtual host, and finds the virtual hosts that have caused an
 //! alarm.
 
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
-use holdfast_queue::meta::{MetaCommand, MetaMemoryKind};
-use holdfast_queue::queue::{QueueMachine, QueueStats};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::meta::{MetaCommand, MetaMemoryKind};
+use holdfast_machines::queue::{QueueMachine, QueueStats};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::ManagementAction;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};

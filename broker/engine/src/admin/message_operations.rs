@@ -1,8 +1,8 @@
 //! Handles the admin requests that pause a queue, and that list its unacknowledged messages and its message groups.
 
 use holdfast_access::Operation;
-use holdfast_queue::queue::{QueueCommand, QueueReply};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::queue::{QueueCommand, QueueReply};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::gate::{LedQueue, QueueAccess};
 use crate::admin::management_requests::missing;

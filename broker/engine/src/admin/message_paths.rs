@@ -1,7 +1,7 @@
 //! Reports the flow of messages: from publishers through exchanges and queues to consumers.
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::Meter;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::queue::Meter;
 use holdfast_session::ChannelId;
 
 use crate::admin::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd, Rate};

@@ -62,6 +62,6 @@ pub use crate::stats::{
     SessionReport, StreamDiskUsage, Tenant,
 };
 pub use dry_run::DryRun;
-pub use holdfast_queue::queue::{NamedConsumer, StreamSummary};
+pub use holdfast_machines::queue::{NamedConsumer, StreamSummary};
 pub use request_cost::RequestCost;
 pub use typed_request::TypedRequest;

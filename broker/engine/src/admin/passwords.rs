@@ -1,8 +1,8 @@
 //! Decides which password hashes and SCRAM verifiers the cluster can store for a user.
 
 use holdfast_access::MQTT_ONLY_TAG;
-use holdfast_queue::meta::{MetaMachine, NewUser, StoredPassword};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::meta::{MetaMachine, NewUser, StoredPassword};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::{AdminError, AdminErrorKind, UserCredentials};
 use crate::api::refused;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{MemberId, QueueId, RaftGroupId, ReplicaId};
-use holdfast_queue::meta::{MetaCommand, MetaMachine, Placement, PolicyKind, QueueInfo};
+use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId, ReplicaId};
+use holdfast_machines::meta::{MetaCommand, MetaMachine, Placement, PolicyKind, QueueInfo};
 use holdfast_replica::RaftGroupStatus;
 
 use crate::admin::requests::CAUGHT_UP;
@@ -17,7 +17,7 @@ use crate::cluster::replicas::known_leaders::KnownLeaders;
 
 pub(crate) fn policy_reports(kind: PolicyKind, metadata: Option<&MetaMachine>) -> Vec<PolicyReport> {
     let Some(meta) = metadata else { return Vec::new() };
-    let report = |(vhost, name, policy): (&str, &str, &holdfast_queue::meta::Policy)| PolicyReport {
+    let report = |(vhost, name, policy): (&str, &str, &holdfast_machines::meta::Policy)| PolicyReport {
         vhost: vhost.to_owned(),
         name: name.to_owned(),
         policy: policy.asked().clone(),

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::meta::{MemberLifecycle, MetaMachine, UserInfo};
-use holdfast_queue::{AnyMachine, Machine};
+use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::meta::{MemberLifecycle, MetaMachine, UserInfo};
+use holdfast_machines::{AnyMachine, Machine};
 use holdfast_replica::{PeerStatus, RaftGroupStatus, Role};
 
 use crate::admin::queue_reports::{is_under_replicated, members_behind};

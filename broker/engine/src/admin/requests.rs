@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{
     ApplyTo, MemberLifecycle, MetaCommand, MetaMachine, MetaReply, NewMember, NewPolicy, NewUser, PolicyKind, Refusal,
     keys_not_honoured,
 };
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::canary::{canary_preparation, canary_readiness};
 use crate::admin::management_requests::streams_too_new;

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::{Identity, Operation};
-use holdfast_queue::ids::{ConsumerId, MemberId, QueueId, SessionId};
-use holdfast_queue::meta::{MetaMachine, Placement, Vhost};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{ConsumerId, MemberId, QueueId, SessionId};
+use holdfast_machines::meta::{MetaMachine, Placement, Vhost};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::gate::{LedQueue, QueueAccess};
 use crate::admin::management_requests::exchange_details;

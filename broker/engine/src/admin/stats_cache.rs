@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{MemberId, QueueId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, QueueId};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::admin::scatter_gather::REPORT_TIMEOUT;
 use crate::admin::{LeaderQueueStats, MemberStats, MemberStatus, QueueUsage};

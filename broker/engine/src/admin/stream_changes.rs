@@ -1,7 +1,7 @@
 //! Trims a stream, and moves or deletes a stored consumer offset. The stream's own Raft group makes the change.
 
 use holdfast_access::Operation;
-use holdfast_queue::queue::{QueueCommand, QueueReply, StreamStart};
+use holdfast_machines::queue::{QueueCommand, QueueReply, StreamStart};
 
 use crate::admin::gate::QueueAccess;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, ManagementReply, StreamChange, refused};

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::memory_accounts::MemoryAccounts;
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::queue::Stream;
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{AnyMachine, planted_bug};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::memory_accounts::MemoryAccounts;
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::queue::Stream;
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{AnyMachine, planted_bug};
 
 use crate::cluster::Cluster;
 use crate::cluster::alarms::AlarmState;

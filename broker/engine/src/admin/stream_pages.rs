@@ -1,7 +1,7 @@
 //! Validates and authorizes a management request to read a page of a stream's messages.
 
 use holdfast_access::Operation;
-use holdfast_queue::queue::StreamStart;
+use holdfast_machines::queue::StreamStart;
 
 use crate::admin::gate::QueueAccess;
 use crate::api::AdminError;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use holdfast_access::{Gate, Identity, Operation, Resource};
 use holdfast_kafka::topics::{Catalog, RequestedTopic, View, settings};
-use holdfast_queue::codec::Codec;
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::meta::{MetaCommand, MetaMachine, NewSuperStream, TopicCommand, TopicSettings};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::codec::Codec;
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::meta::{MetaCommand, MetaMachine, NewSuperStream, TopicCommand, TopicSettings};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::management_requests::{MAX_ARGUMENTS_BYTES, bad, missing, streams_too_new};
 use crate::admin::requests::refusal_of_metadata;

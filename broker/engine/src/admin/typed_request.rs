@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::{Identity, ObjectKind, Operation};
 use holdfast_admin_types::{LostProgress, StepDone};
-use holdfast_queue::arguments::Arguments;
-use holdfast_queue::ids::{MessageRef, QueueId, SessionId};
-use holdfast_queue::meta::{Binding, Component, Destination, LinkParameter, ParameterName, PolicyKind};
-use holdfast_queue::queue::{LostBatch, MessageGroupsReport, UnackedPage, UnackedPlace};
-use holdfast_queue::restore_steps;
+use holdfast_machines::arguments::Arguments;
+use holdfast_machines::ids::{MessageRef, QueueId, SessionId};
+use holdfast_machines::meta::{Binding, Component, Destination, LinkParameter, ParameterName, PolicyKind};
+use holdfast_machines::queue::{LostBatch, MessageGroupsReport, UnackedPage, UnackedPlace};
+use holdfast_machines::restore_steps;
 
 use crate::admin::{self, AdminAction, AdminError, AdminErrorKind, AdminReply, ManagementAction, ManagementReply};
 use crate::admin::{Inspection, InspectionResult, NameSelector, PathEnd, Vhosts};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_replica::RaftGroupStatus;
 
 use crate::admin::ZoneRisk;

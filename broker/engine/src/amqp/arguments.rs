@@ -1,7 +1,7 @@
 //! Converts argument tables and errors between their AMQP form and that of the state machines.
 
 use holdfast_amqp_codec::{FieldArray, FieldTable, FieldValue, ReplyCode};
-use holdfast_queue::arguments::{Arguments, Value};
+use holdfast_machines::arguments::{Arguments, Value};
 use holdfast_session::Refusal;
 
 pub fn arguments_of(table: &FieldTable) -> Arguments {
@@ -59,7 +59,7 @@ pub fn field_of(value: &Value) -> FieldValue {
 }
 
 /// Converts a machine's refusal for the session. An unknown reply code is a bug of the broker.
-pub(crate) fn refusal_of(refusal: holdfast_queue::meta::Refusal) -> Refusal {
+pub(crate) fn refusal_of(refusal: holdfast_machines::meta::Refusal) -> Refusal {
     let code = ReplyCode::from_number(refusal.code).unwrap_or(ReplyCode::InternalError);
     Refusal::new(code, refusal.text)
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Properties, ReplyCode, ShortStr};
-use holdfast_queue::codec::{Codec, Message};
+use holdfast_machines::codec::{Codec, Message};
 use holdfast_session::Refusal;
 
 /// The bytes that budgets and batches count for each message besides its body, properties, exchange and routing key.

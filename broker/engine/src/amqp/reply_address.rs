@@ -3,9 +3,9 @@
 use std::fmt;
 
 use bytes::Bytes;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::BootId;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::ids::BootId;
 
 pub(crate) const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to";
 

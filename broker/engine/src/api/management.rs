@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::{Identity, LoopbackUsers, ObjectKind, Operation};
-use holdfast_queue::Machine;
-use holdfast_queue::arguments::Arguments;
-use holdfast_queue::ids::{BootId, MessageRef, QueueId, SessionId};
-use holdfast_queue::meta::{
+use holdfast_machines::Machine;
+use holdfast_machines::arguments::Arguments;
+use holdfast_machines::ids::{BootId, MessageRef, QueueId, SessionId};
+use holdfast_machines::meta::{
     Binding, Component, Destination, ExchangeInfo, Limits, LinkCommand, LinkParameter, MetaMachine, NewSuperStream,
     NewUser, ParameterName, QueueInfo, StreamRules, TopicPermission, TopicSettings, Vhost, VhostDetails,
 };
@@ -145,7 +145,7 @@ pub enum ManagementAction {
         if_unused: bool,
         if_empty: bool,
     },
-    CloseQueues(holdfast_queue::meta::ClosedQueues),
+    CloseQueues(holdfast_machines::meta::ClosedQueues),
     /// Returns exchanges. If `counted` is set, all members are asked how much their clients have published to each.
     Exchanges {
         vhosts: Vhosts,
@@ -371,7 +371,7 @@ pub struct MetadataCopy {
     /// The limits of durable queues in the cluster, and of replicas on a member.
     pub(crate) max_queues: u64,
     pub(crate) max_replicas: u64,
-    pub(crate) budget: holdfast_queue::meta::TopologyBudget,
+    pub(crate) budget: holdfast_machines::meta::TopologyBudget,
 }
 
 impl PartialEq for MetadataCopy {

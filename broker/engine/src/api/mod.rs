@@ -16,10 +16,10 @@ pub(crate) mod queue_recovery_plan;
 mod stream_pages;
 
 use holdfast_admin_types::LostProgress;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{EffectivePolicy, NewPolicy, PolicyKind};
-use holdfast_queue::queue::LostBatch;
-use holdfast_queue::restore_steps::RestoreStep;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{EffectivePolicy, NewPolicy, PolicyKind};
+use holdfast_machines::queue::LostBatch;
+use holdfast_machines::restore_steps::RestoreStep;
 
 use crate::stats::{ArchiveBackup, ArchiveStatus};
 use backup_barrier::{BarrierReport, BarrierRequest};
@@ -29,8 +29,8 @@ pub use holdfast_admin_types::{
     Alarm, Failover, Health, KnownMember, MemberState, Move as MoveReport, MoveState, QueueReplica, RaftGroupCounts,
     RaftGroupInfo as GroupReport, Rebalance as RebalanceReport, Replica as ReplicaReport, ZoneFault,
 };
-pub use holdfast_queue::meta::ExpectedMember;
-pub use holdfast_queue::queue::StreamStart;
+pub use holdfast_machines::meta::ExpectedMember;
+pub use holdfast_machines::queue::StreamStart;
 pub use stream_pages::{StreamChange, StreamPage, StreamPageMessage};
 
 pub use management::{
@@ -272,7 +272,7 @@ pub enum CanaryReadiness {
     /// [`AdminAction::PrepareCanary`] is needed first.
     Unprepared,
     /// The cluster has this version, which decides what can be probed.
-    Ready(holdfast_queue::MachineVersion),
+    Ready(holdfast_machines::MachineVersion),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! The management API's types for paging through a stream, trimming it and changing its stored offsets.
 
-use holdfast_queue::codec::Message;
+use holdfast_machines::codec::Message;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StreamPage {

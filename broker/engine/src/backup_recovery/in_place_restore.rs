@@ -5,13 +5,13 @@
 //! position, and clients cannot use the queue before the restore is complete.
 
 use holdfast_admin_types::LostProgress;
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::meta::{
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::meta::{
     LinkCommand, MetaCommand, MetaMachine, ParameterName, Placement, QueueType, TopicPermission,
 };
-use holdfast_queue::queue::{LostBatch, QueueCommand, QueueReply, RestoredChunk};
-use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::queue::{LostBatch, QueueCommand, QueueReply, RestoredChunk};
+use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::in_place_stream_restore as streams;
 use crate::amqp::messages::OVERHEAD_BYTES;

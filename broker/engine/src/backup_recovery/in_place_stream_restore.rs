@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use holdfast_admin_types::StreamsProgress;
 use holdfast_kafka::groups::restored_record;
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::meta::{MetaCommand, MetaMachine, StreamRestore, StreamRestoreCommand, TopicCommand};
-use holdfast_queue::queue::QueueCommand;
-use holdfast_queue::restore_steps::{RestoreTarget, RestoredOffset};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::meta::{MetaCommand, MetaMachine, StreamRestore, StreamRestoreCommand, TopicCommand};
+use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::restore_steps::{RestoreTarget, RestoredOffset};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::in_place_restore::StepResult;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};

@@ -17,7 +17,7 @@ mod in_place_stream_restore;
 pub mod queue_recovery;
 pub(crate) mod quorum_loss_restart;
 
-use holdfast_queue::ids::BootId;
+use holdfast_machines::ids::BootId;
 
 use archive::Archiver;
 use backup::Backup;

@@ -1,5 +1,5 @@
 //! Restarts a Raft group that has permanently lost quorum, as a new incarnation
-//! (`holdfast_queue::meta::NextIncarnation`). This is each member's part:
+//! (`holdfast_machines::meta::NextIncarnation`). This is each member's part:
 //!
 //! - The member that is named in the metadata turns its copy into the first replica of the new incarnation
 //!   ([`holdfast_replica::NextIncarnation`]). If there is no copy, the queue starts again empty.
@@ -19,10 +19,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::meta::{FROM_A_COPY, RaftGroupMetadata, first_term_of};
-use holdfast_queue::queue::QueueMachine;
-use holdfast_queue::{AnyMachine, Machine};
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::meta::{FROM_A_COPY, RaftGroupMetadata, first_term_of};
+use holdfast_machines::queue::QueueMachine;
+use holdfast_machines::{AnyMachine, Machine};
 use holdfast_replica::{NextIncarnation, TakeoverError, group_key};
 
 use crate::cluster::Cluster;

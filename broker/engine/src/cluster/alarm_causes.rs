@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::memory_accounts::{MemoryAccounts, Shares};
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::memory_accounts::{MemoryAccounts, Shares};
 
 use crate::io::Memory;
 

@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_journal::{MaintenanceReport, Space};
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::memory_accounts::MemoryAccounts;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::memory_accounts::MemoryAccounts;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;

@@ -15,10 +15,10 @@ mod withdrawal;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_queue::codec::{Batch, Codec, Origin};
-use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::invariant;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::codec::{Batch, Codec, Origin};
+use holdfast_machines::ids::{BootId, MemberId};
+use holdfast_machines::invariant;
+use holdfast_machines::time::{Duration, Instant};
 
 /// A gateway attaches again if the group has confirmed nothing for this long.
 pub(crate) const ASK_AGAIN: Duration = Duration::from_secs(2);

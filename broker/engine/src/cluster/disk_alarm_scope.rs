@@ -1,8 +1,8 @@
 //! Decides which messages a disk alarm blocks: only those that the full disk would have to store.
 
-use holdfast_queue::ids::{MemberId, QueueId, RaftGroupId};
-use holdfast_queue::meta::Placement;
-use holdfast_queue::planted_bug;
+use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId};
+use holdfast_machines::meta::Placement;
+use holdfast_machines::planted_bug;
 
 use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;

@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId};
-use holdfast_queue::queue::QueueEffect;
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{impossible, invariant, planted_bug};
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::queue::QueueEffect;
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{impossible, invariant, planted_bug};
 
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;

@@ -1,9 +1,9 @@
 //! The trait through which other parts of the engine send commands to queues. A member has one sequence of commands for
 //! each queue's Raft group, and `clients` keeps it. With this trait, the other parts need not know `clients`.
 
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::queue::QueueCommand;
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::queue::QueueCommand;
 
 use crate::amqp::reply_address::ReplyAddress;
 use crate::cluster::Cluster;

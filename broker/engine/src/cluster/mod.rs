@@ -39,9 +39,9 @@ pub(crate) mod time;
 pub(crate) mod volume_usage;
 
 use holdfast_journal::AnyReader;
-use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::meta::{MetaCommand, MetaMachine};
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{BootId, MemberId};
+use holdfast_machines::meta::{MetaCommand, MetaMachine};
+use holdfast_machines::time::Instant;
 
 use crate::cluster::alarms::AlarmState;
 use crate::cluster::effect_barrier::EffectBarrier;

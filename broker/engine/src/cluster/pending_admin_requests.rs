@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::{Gate, Identity, Operation, Resource};
-use holdfast_queue::meta::{Author, Binding, Component, Limits, LinkCommand, MetaCommand, MetaMachine, ParameterName};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::meta::{
+    Author, Binding, Component, Limits, LinkCommand, MetaCommand, MetaMachine, ParameterName,
+};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_shovel::parameters::added_in_version_10;
 
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};

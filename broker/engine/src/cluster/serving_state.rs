@@ -1,8 +1,8 @@
 //! Decides whether this member may serve clients. It does not once the cluster's archive is handed over or claimed by a
 //! successor, nor after a start while it is unknown whether that has happened meanwhile.
 
-use holdfast_queue::meta::{ArchiveRecord, MetaMachine};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::meta::{ArchiveRecord, MetaMachine};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::api::{AdminError, AdminErrorKind, refused};
 use crate::cluster::Cluster;

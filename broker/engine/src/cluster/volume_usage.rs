@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use holdfast_admin_types::MemberData;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{DiskUsage, SMALL_REPLICA_BYTES, Volume};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{AnyMachine, Machine, MachineVersion};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{DiskUsage, SMALL_REPLICA_BYTES, Volume};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{AnyMachine, Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;

@@ -1,10 +1,10 @@
 //! The configuration of a member, including the part that can change while it runs.
 
+use holdfast_machines::MachineVersion;
 use holdfast_manifests::identity::MemberUuid;
-use holdfast_queue::MachineVersion;
 use std::collections::BTreeMap;
 
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 use holdfast_replica::HostConfig;
 use serde::{Deserialize, Serialize};
 

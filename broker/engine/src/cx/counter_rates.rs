@@ -1,7 +1,7 @@
 //! Computes the rates of some of the member's counters. The counters are sampled at each tick, so that counting stays a
 //! plain addition.
 
-use holdfast_queue::queue::Meter;
+use holdfast_machines::queue::Meter;
 
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;

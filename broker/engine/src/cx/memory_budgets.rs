@@ -1,7 +1,7 @@
 //! The memory budgets that all connections of a member share, and the limit on the number of queues.
 
-use holdfast_queue::meta::{MetaMachine, TopologyBudget};
-use holdfast_queue::queue::MAX_NAMES;
+use holdfast_machines::meta::{MetaMachine, TopologyBudget};
+use holdfast_machines::queue::MAX_NAMES;
 
 use crate::io::Memory;
 

@@ -10,9 +10,9 @@ mod stream_traffic;
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_journal::Batch;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::Meter;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::queue::Meter;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::ConcurrencyWindow;
 
 use crate::io::{Event, Output, Severity};

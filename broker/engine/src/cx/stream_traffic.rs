@@ -1,6 +1,6 @@
 //! Counts the messages that this member has delivered from each stream. A stream's leader does not see its deliveries.
 
-use holdfast_queue::queue::Meter;
+use holdfast_machines::queue::Meter;
 
 use crate::stats::{Rate, ReaderCounts, Sample};
 

@@ -9,8 +9,8 @@ use std::fmt;
 use bytes::Bytes;
 use holdfast_archive::{Archive, EarlierParts, Error, Inventory, Kind, Packer, Salt, Sealed, Shipment};
 use holdfast_journal::{EntryReader, Location, RaftGroupKey, ReadError};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::{AnyMachine, Machine, planted_bug};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::{AnyMachine, Machine, planted_bug};
 use holdfast_replica::{Content, MachineAt, Record};
 
 use super::archive_jobs::ArchiveLane;

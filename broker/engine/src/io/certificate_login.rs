@@ -1,7 +1,7 @@
 //! Decides which users may log in with a client certificate instead of a password (SASL EXTERNAL).
 
 use holdfast_access::belongs_to_provider;
-use holdfast_queue::meta::{MetaMachine, UserInfo};
+use holdfast_machines::meta::{MetaMachine, UserInfo};
 
 /// The names in a client's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]

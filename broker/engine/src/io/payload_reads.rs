@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location, ReadError};
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 /// The bit that is set in the ids of readings for the readers of streams.
 pub(crate) const STREAM_LANE: u64 = 1 << 63;

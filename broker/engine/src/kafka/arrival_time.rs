@@ -1,7 +1,7 @@
 //! Estimates when Kafka requests have reached this member. They wait in their socket while the process stands still, or
 //! the connection is not read. The coordinator needs their true age, since their clients may have gone on elsewhere.
 
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -2,7 +2,7 @@
 //! the log.
 
 use holdfast_kafka::Code;
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CloseReason {

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
-use holdfast_queue::queue::Producers;
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::queue::Producers;
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::soft_memory_limit::SoftLimitAccounts;
 use crate::cluster::Cluster;

@@ -12,10 +12,10 @@ use holdfast_kafka::frames::{Frames, MAX_BYTES, MAX_BYTES_BEFORE_LOGIN};
 use holdfast_kafka::groups::groups_of;
 use holdfast_kafka::messages::{InitProducerIdResponse, ProduceRequest};
 use holdfast_kafka::records::CheckedProduce;
-use holdfast_queue::codec::Pieces;
-use holdfast_queue::meta::MetaReply;
-use holdfast_queue::queue::QueueReply;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::codec::Pieces;
+use holdfast_machines::meta::MetaReply;
+use holdfast_machines::queue::QueueReply;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::arrival_time::{ArrivalTime, ReadGap};
 use super::close_reason::CloseReason;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::Kafka;
 use super::close_reason::CloseReason;

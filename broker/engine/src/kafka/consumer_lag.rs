@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_kafka::groups::Coordinator;
-use holdfast_queue::ids::{ConsumerId, MemberId, QueueId, RaftGroupId};
-use holdfast_queue::queue::{MAX_NAMES, NamedConsumer, Stream};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{ConsumerId, MemberId, QueueId, RaftGroupId};
+use holdfast_machines::queue::{MAX_NAMES, NamedConsumer, Stream};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::pending_queries::leader_of;
 use crate::cluster::Cluster;

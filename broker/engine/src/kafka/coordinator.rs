@@ -10,10 +10,10 @@ use holdfast_kafka::groups::{
     self, Access, BudgetKind, Caller, Coordinator, CoordinatorContext, CoordinatorResponse, Marker, Shortage, Ticket,
     Verdict,
 };
-use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::memory_accounts::{Owner, Shares};
-use holdfast_queue::queue::{ConsumerGroupChange, Decision, QueueCommand, QueueReply};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{BootId, MemberId};
+use holdfast_machines::memory_accounts::{Owner, Shares};
+use holdfast_machines::queue::{ConsumerGroupChange, Decision, QueueCommand, QueueReply};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::connection::ELEMENT_BYTES;
 use super::consumer_lag::{REPORT_EVERY, report};

@@ -6,9 +6,9 @@ use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::groups::{Access, PatternMatcher, groups_of, respond_alone, transactional_ids_of};
 use holdfast_kafka::messages::{EndTxnRequest, ListedTransaction};
 use holdfast_kafka::{Code, audit};
-use holdfast_queue::meta::{CONSUMER_GROUPS_QUEUE, MetaCommand, MetaMachine, TopicCommand};
-use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::meta::{CONSUMER_GROUPS_QUEUE, MetaCommand, MetaMachine, TopicCommand};
+use holdfast_machines::time::Instant;
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::pending_queries::{ANSWER_WITHIN, Leader, leader_of};
 use super::request_context::RequestContext;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_kafka::api::{Header, Request};
 use holdfast_kafka::groups::{Access, Verification};
-use holdfast_queue::memory_accounts::MemoryAccounts;
-use holdfast_queue::time::Instant;
+use holdfast_machines::memory_accounts::MemoryAccounts;
+use holdfast_machines::time::Instant;
 
 use super::leader_responses::Requester;
 use super::work_throttle::WorkThrottle;

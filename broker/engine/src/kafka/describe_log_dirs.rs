@@ -7,7 +7,7 @@ use std::task::Poll;
 use holdfast_access::Operation;
 use holdfast_kafka::api::Response;
 use holdfast_kafka::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, LogDir, OfTopic, PartitionSize};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::leader_responses::machine_of;
 use super::pending_queries::leader_of;

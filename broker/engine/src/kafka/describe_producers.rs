@@ -7,8 +7,8 @@ use holdfast_kafka::api::Response;
 use holdfast_kafka::messages::{
     ActiveProducer, DescribeProducersRequest, DescribeProducersResponse, OfTopic, PartitionProducers, map_partitions,
 };
-use holdfast_queue::MachineVersion;
-use holdfast_queue::queue::ProducerState;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::queue::ProducerState;
 
 use super::request_context::RequestContext;
 use crate::peer_protocol::kafka::{KafkaQuery, QueryResponse};

@@ -11,7 +11,7 @@ use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::{FetchRequest, FetchResponse, Fetched, OfTopic, ToFetch, ToList, map_partitions};
 use holdfast_kafka::records::amqp_conversion::AsRecord;
 use holdfast_kafka::records::{Builder, Compression};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::request_context::RequestContext;
 use crate::clients::streams::kafka_readers::{CURSOR_KEPT_FOR, CachedRecord, PeekResult};

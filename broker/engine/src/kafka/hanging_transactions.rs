@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::planted_bug;
+use holdfast_machines::planted_bug;
 
 use super::coordinator_forwarding::{consumer_groups_queue, declare_consumer_groups_queue};
 use super::leader_responses::machine_of;

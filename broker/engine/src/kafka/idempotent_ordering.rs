@@ -7,8 +7,8 @@ use holdfast_access::{Operation, Permitted};
 use holdfast_kafka::messages::ProduceRequest;
 use holdfast_kafka::records::Checked;
 use holdfast_kafka::{Code, Failure};
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::{BatchHeader, BatchSender, QueueReply};
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::{BatchHeader, BatchSender, QueueReply};
 
 use super::close_reason::CloseReason;
 use super::cluster_memory_usage::ProducerStatus;

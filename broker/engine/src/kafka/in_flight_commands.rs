@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::queue::{QueueCommand, QueueReply};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::queue::{QueueCommand, QueueReply};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::soft_memory_limit::SoftLimitAccounts;
 use crate::amqp::messages::OVERHEAD_BYTES;

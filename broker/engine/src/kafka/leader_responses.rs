@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use holdfast_kafka::groups::BudgetKind;
 use holdfast_kafka::messages::ToList;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::queue::{QueueMachine, QueueReply, Stream};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::queue::{QueueMachine, QueueReply, Stream};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::coordinator::CoordinatorRunner;
 use super::coordinator_forwarding::consumer_groups_queue;

@@ -2,7 +2,7 @@
 
 use std::mem::{Discriminant, discriminant};
 
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cx::Cx;
 use crate::io::Severity;

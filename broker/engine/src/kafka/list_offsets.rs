@@ -8,7 +8,7 @@ use holdfast_kafka::Code;
 use holdfast_kafka::api::Response;
 use holdfast_kafka::messages::{ListOffsetsRequest, ListOffsetsResponse, Listed, OfTopic, ToList, map_partitions};
 use holdfast_kafka::records::Unpacked;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::request_context::RequestContext;
 use crate::clients::streams::kafka_readers::{CachedRecord, PeekResult};

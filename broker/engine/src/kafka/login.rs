@@ -10,8 +10,8 @@ use holdfast_amqp_codec::ShortStr;
 use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use holdfast_kafka::{Code, sasl};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::Refusal;
 
 use super::close_reason::CloseReason;

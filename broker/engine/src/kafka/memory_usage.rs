@@ -1,8 +1,8 @@
 //! Counts the memory that each user's Kafka clients hold, and lets administrators see and free it.
 
 use holdfast_kafka::groups::BudgetKind;
-use holdfast_queue::memory_accounts::MemoryAccounts;
-use holdfast_queue::time::Duration;
+use holdfast_machines::memory_accounts::MemoryAccounts;
+use holdfast_machines::time::Duration;
 
 use super::cluster_memory_usage::broadcast;
 use super::coordinator_forwarding::consumer_groups_queue;

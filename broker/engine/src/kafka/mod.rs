@@ -65,10 +65,10 @@ mod work_throttle;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::meta::MetaReply;
-use holdfast_queue::queue::QueueReply;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::meta::MetaReply;
+use holdfast_machines::queue::QueueReply;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;

@@ -11,9 +11,9 @@ use holdfast_kafka::messages::{
 use holdfast_kafka::records::{Checked, CheckedProduce, append_time};
 use holdfast_kafka::topics::settings::{has_append_time, max_message_bytes};
 use holdfast_kafka::{Code, Failure, audit};
-use holdfast_queue::codec::Message;
-use holdfast_queue::queue::{BatchSender, QueueCommand, QueueReply, TransactionalSender};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::codec::Message;
+use holdfast_machines::queue::{BatchSender, QueueCommand, QueueReply, TransactionalSender};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::close_reason::CloseReason;
 use super::idempotent_ordering::RefusedBatches;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll;
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;

@@ -2,8 +2,8 @@
 //! meanwhile. So a client that ignores the throttle time gains nothing.
 
 use holdfast_kafka::records::CheckedProduce;
-use holdfast_queue::codec::Message;
-use holdfast_queue::memory_accounts::Owner;
+use holdfast_machines::codec::Message;
+use holdfast_machines::memory_accounts::Owner;
 
 use super::request_context::RequestContext;
 use crate::peer_protocol::quotas::Amount;

@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
-use holdfast_queue::queue::{Producers, QueueCommand, Stream, UseTime};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::queue::{Producers, QueueCommand, Stream, UseTime};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::cluster_memory_usage::Usage;
 use super::leader_responses::machine_of;

@@ -6,7 +6,7 @@ use holdfast_access::{Gate, Identity, Permitted};
 use holdfast_kafka::Code;
 use holdfast_kafka::audit::{Event, abridged};
 use holdfast_kafka::topics::{Catalog, View};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::close_reason::CloseReason;
 use super::cluster_memory_usage::Usage;

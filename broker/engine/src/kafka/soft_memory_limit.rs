@@ -1,7 +1,7 @@
 //! Accounts for memory that can overshoot its limit: a response is measured after it is made, and other members report
 //! late.
 
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner, Shares};
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner, Shares};
 
 use crate::io::kafka_jobs::Holder;
 

@@ -4,7 +4,7 @@ use holdfast_kafka::Code;
 use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::audit::{CREATE, Event};
 use holdfast_kafka::topics::{Address, Changes, Pending};
-use holdfast_queue::meta::{MetaCommand, MetaReply, TopicCommand};
+use holdfast_machines::meta::{MetaCommand, MetaReply, TopicCommand};
 
 use super::request_context::RequestContext;
 use crate::clients::topology::declare_limits::{charged, check_capacity_for_queue};

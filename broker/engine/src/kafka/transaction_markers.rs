@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_kafka::groups::Marker;
 use holdfast_kafka::records::Builder;
-use holdfast_queue::codec::Message;
-use holdfast_queue::memory_accounts::Owner;
-use holdfast_queue::queue::{BatchSender, QueueCommand, TransactionalSender};
+use holdfast_machines::codec::Message;
+use holdfast_machines::memory_accounts::Owner;
+use holdfast_machines::queue::{BatchSender, QueueCommand, TransactionalSender};
 
 use super::cluster_memory_usage::ProducerStatus;
 use super::in_flight_commands::{Sender, target_of};

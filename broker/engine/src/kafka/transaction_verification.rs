@@ -8,7 +8,7 @@ use holdfast_kafka::groups::{Enlisted, Verification};
 use holdfast_kafka::messages::{OfTopic, ProduceRequest};
 use holdfast_kafka::records::{Checked, CheckedProduce, Verified};
 use holdfast_kafka::{Code, Failure};
-use holdfast_queue::ids::QueueId;
+use holdfast_machines::ids::QueueId;
 
 use super::coordinator_forwarding::consumer_groups_queue;
 use super::request_context::RequestContext;

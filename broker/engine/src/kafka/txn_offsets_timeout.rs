@@ -6,7 +6,7 @@
 
 use holdfast_kafka::Code;
 use holdfast_kafka::api::Response;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 const WAIT: Duration = Duration::from_secs(3);
 

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_queue::memory_accounts::MemoryAccounts;
+use holdfast_machines::memory_accounts::MemoryAccounts;
 
 use super::soft_memory_limit::SoftLimitAccounts;
 use super::work_throttle::WorkThrottle;

@@ -1,7 +1,7 @@
 //! Detects publishes that are scattered over many quiet queues, in order to batch their writes. Each would cost all
 //! replicas a write of its own, so they wait for each other, as long as that saves writes.
 
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 const JUDGED_EVERY: Duration = Duration::from_millis(100);
 /// With longer pauses between such publishes, few would meet another.

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{BootId, RaftGroupId};
-use holdfast_queue::queue::QueueCommand;
+use holdfast_machines::ids::{BootId, RaftGroupId};
+use holdfast_machines::queue::QueueCommand;
 use holdfast_replica::GroupWorkQueue;
 
 use crate::cluster::Cluster;

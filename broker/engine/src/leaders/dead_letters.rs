@@ -1,7 +1,7 @@
 //! Publishes the dead letters of queues whose leader is this member.
 //!
 //! A queue's machine keeps each dead letter on disk until its target queues have stored it
-//! ([`holdfast_queue::queue::DeadLetter`]). The leader publishes the letter as a gateway would, and then tells the
+//! ([`holdfast_machines::queue::DeadLetter`]). The leader publishes the letter as a gateway would, and then tells the
 //! machine to drop it. Only the letters that are under way are recorded here, in memory. A new leader publishes all
 //! letters again, and target queues accept a letter only once.
 //!
@@ -28,12 +28,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Properties};
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::meta::{DeadLetterTarget, MetaMachine};
-use holdfast_queue::queue::{DeadLetter, DeathReason, QueueCapacity, QueueCommand, QueueMachine, QueueReply, Span};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion, Publication};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::meta::{DeadLetterTarget, MetaMachine};
+use holdfast_machines::queue::{DeadLetter, DeathReason, QueueCapacity, QueueCommand, QueueMachine, QueueReply, Span};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion, Publication};
 use in_flight::{InFlightDeadLetters, StoredDeadLetter};
 use target_backlogs::Backlog;
 use x_death_headers::Death;

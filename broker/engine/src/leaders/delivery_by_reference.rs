@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{ConsumerId, MemberId, RaftGroupId};
-use holdfast_queue::queue::{Delivery, QueueEffect};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{ConsumerId, MemberId, RaftGroupId};
+use holdfast_machines::queue::{Delivery, QueueEffect};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};

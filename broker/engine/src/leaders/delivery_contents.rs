@@ -1,10 +1,10 @@
 //! Attaches the message contents to the deliveries and other effects that a queue's leader sends to gateways. The
 //! messages come from the log, or from the memory of transient queues.
 
-use holdfast_queue::codec::{Message, message_at};
-use holdfast_queue::ids::{MessageRef, RaftGroupId};
-use holdfast_queue::queue::{Delivery, QueueEffect, QueueReply};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::codec::{Message, message_at};
+use holdfast_machines::ids::{MessageRef, RaftGroupId};
+use holdfast_machines::queue::{Delivery, QueueEffect, QueueReply};
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_replica::PayloadError;
 
 use crate::cluster::Cluster;

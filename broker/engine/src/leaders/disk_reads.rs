@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_journal::{Location, ReadError};
-use holdfast_queue::ids::{BootId, ConsumerId, MemberId, MessageRef, QueueId, RaftGroupId};
-use holdfast_queue::invariant;
-use holdfast_queue::queue::QueueEffect;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{BootId, ConsumerId, MemberId, MessageRef, QueueId, RaftGroupId};
+use holdfast_machines::invariant;
+use holdfast_machines::queue::QueueEffect;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::replicas::Replicas;

@@ -1,7 +1,7 @@
 //! Sends the effects of applied entries, such as confirms and deliveries, from a Raft group's leader to the gateways.
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::queue::{Delivery, QueueEffect};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::queue::{Delivery, QueueEffect};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::loopback::{AppliedEffect, ToSelf};

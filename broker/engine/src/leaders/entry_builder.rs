@@ -2,8 +2,8 @@
 //! Its size is known then, so each message is copied once.
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Batch, CheckedBatch, DecodeError, EntryBuilder};
-use holdfast_queue::queue::{Outcome, QueueCommand};
+use holdfast_machines::codec::{Batch, CheckedBatch, DecodeError, EntryBuilder};
+use holdfast_machines::queue::{Outcome, QueueCommand};
 
 enum Part {
     Plain(Batch<QueueCommand>),

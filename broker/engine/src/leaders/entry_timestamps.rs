@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Stamp;
-use holdfast_queue::{Machine, MachineVersion, planted_bug};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Stamp;
+use holdfast_machines::{Machine, MachineVersion, planted_bug};
 
 use crate::cluster::Cluster;
 use crate::cluster::serving_state::archive_record;

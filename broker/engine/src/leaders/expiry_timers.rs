@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::queue::QueueCommand;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::queue::QueueCommand;
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

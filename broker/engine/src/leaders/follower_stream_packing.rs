@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{MemberId, MessageRef, QueueId, RaftGroupId};
-use holdfast_queue::queue::{Packer, Stream};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, MessageRef, QueueId, RaftGroupId};
+use holdfast_machines::queue::{Packer, Stream};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;

@@ -1,9 +1,9 @@
 //! Announces to gateways which Raft groups this member leads, and resends the confirms, replies and deliveries that
 //! they have missed.
 
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
-use holdfast_queue::queue::{Delivery, Outstanding};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_machines::queue::{Delivery, Outstanding};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::command_sequence::MAX_BATCH_BYTES;

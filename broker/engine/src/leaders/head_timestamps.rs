@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::Properties;
 use holdfast_journal::Location;
-use holdfast_queue::ids::{MessageRef, QueueId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MessageRef, QueueId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

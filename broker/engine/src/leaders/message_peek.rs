@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{MemberId, MessageRef, QueueId, RaftGroupId};
-use holdfast_queue::queue::{Bookmark, Ready, WantedPage};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{MemberId, MessageRef, QueueId, RaftGroupId};
+use holdfast_machines::queue::{Bookmark, Ready, WantedPage};
 
 use crate::amqp::messages::detached;
 use crate::cluster::Cluster;

@@ -12,10 +12,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
-use holdfast_queue::invariant;
-use holdfast_queue::queue::QueueEffect;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_machines::invariant;
+use holdfast_machines::queue::QueueEffect;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::Network;

@@ -57,7 +57,7 @@ pub(crate) mod transient_queues;
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 use dead_letters::DeadLetters;
 use disk_reads::Reads;

@@ -2,9 +2,9 @@
 //! that was confirmed before it.
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Codec, Message};
-use holdfast_queue::ids::{MessageRef, RaftGroupId};
-use holdfast_queue::queue::mqtt::{MAX_KEYS_SEEN, PAGE_BYTES, PAGE_MESSAGES, Search};
+use holdfast_machines::codec::{Codec, Message};
+use holdfast_machines::ids::{MessageRef, RaftGroupId};
+use holdfast_machines::queue::mqtt::{MAX_KEYS_SEEN, PAGE_BYTES, PAGE_MESSAGES, Search};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

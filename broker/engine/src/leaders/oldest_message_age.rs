@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::codec::entry_time_ms;
-use holdfast_queue::ids::{MessageRef, QueueId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::codec::entry_time_ms;
+use holdfast_machines::ids::{MessageRef, QueueId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::PayloadError;
 
 use crate::cluster::Cluster;

@@ -1,6 +1,6 @@
 //! Limits the message bytes that this member's queue leaders push to each other member in one round.
 
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::ids::MemberId;
 
 /// The most bytes of messages that one round sends to another member. Of further deliveries, that member gets only the
 /// numbers that identify them, and asks for the messages later.

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::meta::{MetaMachine, Placement, StreamRules, queue_settings};
-use holdfast_queue::queue::{QueueCommand, QueueLimits};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::meta::{MetaMachine, Placement, StreamRules, queue_settings};
+use holdfast_machines::queue::{QueueCommand, QueueLimits};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

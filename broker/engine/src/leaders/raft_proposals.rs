@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Batch, CheckedBatch, DecodeError, Origin};
-use holdfast_queue::ids::{BootId, MemberId, QueueId, RaftGroupId};
-use holdfast_queue::meta::{MetaCommand, StreamRules};
-use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings};
-use holdfast_queue::time::Instant;
-use holdfast_queue::{AnyEffect, AnyMachine, impossible, invariant};
+use holdfast_machines::codec::{Batch, CheckedBatch, DecodeError, Origin};
+use holdfast_machines::ids::{BootId, MemberId, QueueId, RaftGroupId};
+use holdfast_machines::meta::{MetaCommand, StreamRules};
+use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings};
+use holdfast_machines::time::Instant;
+use holdfast_machines::{AnyEffect, AnyMachine, impossible, invariant};
 use holdfast_replica::ProposeError;
 
 use crate::cluster::Cluster;

@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 
-use holdfast_queue::ids::{MessageRef, RaftGroupId};
-use holdfast_queue::meta::Volume;
-use holdfast_queue::queue::{LiveScan, QueueMachine, Repack, SURVIVOR_OVERHEAD_BYTES, ScannedEntry};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{MessageRef, RaftGroupId};
+use holdfast_machines::meta::Volume;
+use holdfast_machines::queue::{LiveScan, QueueMachine, Repack, SURVIVOR_OVERHEAD_BYTES, ScannedEntry};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::queue::QueueMachine;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::queue::QueueMachine;
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::queue::{Stream, StreamStart};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{AnyMachine, Machine, MachineVersion};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::queue::{Stream, StreamStart};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{AnyMachine, Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;

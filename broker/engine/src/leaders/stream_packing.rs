@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use holdfast_queue::ids::{MessageRef, QueueId, RaftGroupId};
-use holdfast_queue::queue::{Pack, Packer, QueueCommand};
-use holdfast_queue::time::{Duration, Instant, Stamp};
+use holdfast_machines::ids::{MessageRef, QueueId, RaftGroupId};
+use holdfast_machines::queue::{Pack, Packer, QueueCommand};
+use holdfast_machines::time::{Duration, Instant, Stamp};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use holdfast_kafka::cleaner::{Pass, Proposal, Step, must_close};
 use holdfast_kafka::topics::topic_of;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::{ClosedChunk, Payload, QueueCommand, Stream};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::queue::{ClosedChunk, Payload, QueueCommand, Stream};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -8,10 +8,10 @@
 //! A member that kept running without contact to the majority could not serve clients, and does not count. Its clients
 //! are disconnected when it is back, because they must declare their exchanges and bindings again.
 
-use holdfast_queue::codec::Batch;
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::meta::{MemberInfo, MetaCommand};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::codec::Batch;
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::meta::{MemberInfo, MetaCommand};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cluster::membership::local_identity::LocalMember;

@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Batch, Codec, Entry, EntryBuilder, Message, message_at};
-use holdfast_queue::ids::{BootId, MessageRef};
-use holdfast_queue::meta::Placement;
-use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueMachine};
-use holdfast_queue::time::{Duration, Instant, Stamp};
-use holdfast_queue::{ApplyMeta, Machine};
+use holdfast_machines::codec::{Batch, Codec, Entry, EntryBuilder, Message, message_at};
+use holdfast_machines::ids::{BootId, MessageRef};
+use holdfast_machines::meta::Placement;
+use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueMachine};
+use holdfast_machines::time::{Duration, Instant, Stamp};
+use holdfast_machines::{ApplyMeta, Machine};
 
 use crate::amqp::messages::detached;
 use crate::cluster::Cluster;
@@ -297,8 +297,8 @@ impl Leaders {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_queue::ids::QueueId;
-    use holdfast_queue::queue::QueueSettings;
+    use holdfast_machines::ids::QueueId;
+    use holdfast_machines::queue::QueueSettings;
 
     fn run(host: &mut TransientHost, commands: Vec<QueueCommand>) {
         host.entry.push(&Batch { origin: None, commands });

@@ -1,6 +1,6 @@
 //! Adapts the concurrency limit (window) of bulk background work to this member's load (docs/decisions.md, "Overload").
 
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 use crate::member::Member;
 

@@ -1,7 +1,7 @@
 //! Dispatches the peer messages for deliveries by reference, which a gateway reads from its own replica, to the
 //! leader's side or the gateway's.
 
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::ids::MemberId;
 
 use crate::clients::consumers::ConsumerAddress;
 use crate::clients::consumers::local_replica_reads::ReferenceResolver;

@@ -1,8 +1,8 @@
 //! Coordinates the engine's parts when this member gains, holds or loses the leadership of a Raft group.
 
 use bytes::Bytes;
-use holdfast_queue::AnyEffect;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
+use holdfast_machines::AnyEffect;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
 
 use crate::member::Member;
 

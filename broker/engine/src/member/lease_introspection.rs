@@ -2,8 +2,8 @@
 //! believes it has. The member itself uses nothing of this.
 
 use bytes::Bytes;
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
-use holdfast_queue::queue::QueueEffect;
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_machines::queue::QueueEffect;
 
 use crate::cluster::network::frame_compression::overheard;
 use crate::cluster::network::peer_message::{Frame, GatewayEffect, PeerMessage};

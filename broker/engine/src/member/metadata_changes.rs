@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::AnyEffect;
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::meta::{Change, MetaEffect};
-use holdfast_queue::queue::QueueCommand;
+use holdfast_machines::AnyEffect;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::meta::{Change, MetaEffect};
+use holdfast_machines::queue::QueueCommand;
 use holdfast_replica::group_key;
 
 use crate::io::ConnId;

@@ -1,8 +1,8 @@
 //! Passes messages of other members, and of this member to itself, to the parts that handle them.
 
 use bytes::Bytes;
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::queue::QueueEffect;
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::queue::QueueEffect;
 
 use crate::admin::scatter_gather::IncomingReport;
 use crate::backup_recovery::queue_recovery::QueueRecovery;

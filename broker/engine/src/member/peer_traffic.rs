@@ -1,6 +1,6 @@
 //! Reports the bytes that this member has sent to each peer.
 
-use holdfast_queue::meta::MemberLifecycle;
+use holdfast_machines::meta::MemberLifecycle;
 
 use crate::member::Member;
 

@@ -1,9 +1,9 @@
 //! Passes the outputs of the replicas to the parts that handle them.
 
 use holdfast_journal::{Batch, Op};
-use holdfast_queue::AnyEffect;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::AnyEffect;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_replica::{HostOutput, STUCK_AFTER};
 
 use crate::cluster::replicas::workers::{Shape, WorkerOutput, lane};

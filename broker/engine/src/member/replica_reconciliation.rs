@@ -1,6 +1,6 @@
 //! Reconciles this member's replicas with the metadata. A group's new incarnation comes before all else.
 
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::cluster::metadata::local_replica::report_damaged_metadata;
 use crate::member::Member;

@@ -1,8 +1,8 @@
 //! Dispatches the responses of Raft groups, and changes of their leaders, to the parts that wait for them.
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::MetaReply;
-use holdfast_queue::queue::QueueReply;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::MetaReply;
+use holdfast_machines::queue::QueueReply;
 
 use crate::admin::AdminReply;
 use crate::admin::requests::admin_answered;

@@ -1,6 +1,6 @@
 //! Dispatches the peer messages and disk reads for stream readers to the leader's side or the gateway's.
 
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::ids::MemberId;
 
 use crate::io::payload_reads::PayloadsRead;
 use crate::member::Member;

@@ -1,9 +1,9 @@
 //! The peer messages for log shipping to the archive: the coordinator's orders, the members' reports, and updates of
-//! what is archived. They need [`holdfast_queue::MachineVersion::ARCHIVE`].
+//! what is archived. They need [`holdfast_machines::MachineVersion::ARCHIVE`].
 
 use holdfast_archive::{Error, MissingRange, Shipment, StoreError};
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ShipMessage {
@@ -30,7 +30,7 @@ pub(crate) struct ShipItem {
     pub(crate) lack: MissingRange,
     pub(crate) for_base: bool,
     /// [`holdfast_archive::Head::shared_page`], if a whole state is to have shared parts. That needs
-    /// [`holdfast_queue::MachineVersion::SHARED_PARTS`].
+    /// [`holdfast_machines::MachineVersion::SHARED_PARTS`].
     pub(crate) shared_page: Option<u64>,
 }
 

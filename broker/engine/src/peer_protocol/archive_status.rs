@@ -1,12 +1,12 @@
 //! The status broadcasts of the archive's coordinator, and the members' acknowledgements. They need
-//! [`holdfast_queue::MachineVersion::ARCHIVE`].
+//! [`holdfast_machines::MachineVersion::ARCHIVE`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_archive::LogPosition;
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::{BootId, RaftGroupId};
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::ids::{BootId, RaftGroupId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -53,7 +53,7 @@ pub(crate) struct BroadcastAck {
     pub(crate) is_in_step: bool,
     /// The archive in the member's configuration.
     pub(crate) url: Option<String>,
-    /// The closing ([`holdfast_queue::meta::ArchiveRecord::closings`]) since which the member has no clients, and the
+    /// The closing ([`holdfast_machines::meta::ArchiveRecord::closings`]) since which the member has no clients, and the
     /// groups have all that these did. 0 if there is none.
     pub(crate) drained: u64,
 }

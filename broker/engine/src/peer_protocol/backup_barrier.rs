@@ -1,9 +1,9 @@
 //! The peer messages of a backup barrier, which takes a consistent cut through all Raft groups.
 
 use bytes::Bytes;
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::ids::RaftGroupId;
 pub use holdfast_manifests::manifest::RaftGroupCut;
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::RaftGroupId;
 
 /// A group that the answering member leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,7 +139,7 @@ fn outcome<T>(
 
 #[cfg(test)]
 pub(crate) fn samples() -> Vec<BarrierMessage> {
-    let incarnation = holdfast_queue::ids::Incarnation { counter: 2, nonce: 77 };
+    let incarnation = holdfast_machines::ids::Incarnation { counter: 2, nonce: 77 };
     let place = RaftGroupCut { group: RaftGroupId(300), incarnation, term: 4, index: 1 << 40 };
     vec![
         BarrierMessage::Ask { barrier: u64::MAX, round: 3, closes: true },

@@ -1,8 +1,8 @@
 //! The peer messages about dead letters, between queue leaders and to gateways.
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
-use holdfast_queue::ids::{QueueId, RaftGroupId};
+use holdfast_machines::codec::{Codec, DecodeError, Message, Reader, Writer};
+use holdfast_machines::ids::{QueueId, RaftGroupId};
 
 /// The group `from` has a dead letter with a body of `bytes` for `queue` in `group`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

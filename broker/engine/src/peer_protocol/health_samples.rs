@@ -1,6 +1,6 @@
 //! The health samples that members exchange once a second, so that each can compare its speed with that of its peers.
 
-use holdfast_queue::{codec_enum, codec_struct};
+use holdfast_machines::{codec_enum, codec_struct};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cause {

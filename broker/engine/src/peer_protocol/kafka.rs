@@ -1,14 +1,14 @@
 //! The peer messages that members exchange to serve Kafka clients. All messages need
-//! [`holdfast_queue::MachineVersion::KAFKA`].
+//! [`holdfast_machines::MachineVersion::KAFKA`].
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_kafka::groups::Verification;
-use holdfast_queue::ids::{BootId, QueueId, RaftGroupId};
-use holdfast_queue::memory_accounts::Owner;
-use holdfast_queue::queue::{ProducerState, TransactionId};
-use holdfast_queue::{codec_enum, codec_struct};
+use holdfast_machines::ids::{BootId, QueueId, RaftGroupId};
+use holdfast_machines::memory_accounts::Owner;
+use holdfast_machines::queue::{ProducerState, TransactionId};
+use holdfast_machines::{codec_enum, codec_struct};
 
 use crate::peer_protocol::stream_reads::{EndOffsets, StreamId};
 use crate::stats::MemoryKind;
@@ -28,7 +28,7 @@ pub(crate) enum KafkaMessage {
         of: RaftGroupId,
         positions: Positions,
     },
-    /// To all. This message and the next need [`holdfast_queue::MachineVersion::OWNED_GROUPS`].
+    /// To all. This message and the next need [`holdfast_machines::MachineVersion::OWNED_GROUPS`].
     Usage {
         report: UsageReport,
     },
@@ -39,12 +39,12 @@ pub(crate) enum KafkaMessage {
         user: Option<String>,
     },
     /// To a partition's leader: a gateway has rejected a batch. Needs
-    /// [`holdfast_queue::MachineVersion::OWNED_PRODUCERS`].
+    /// [`holdfast_machines::MachineVersion::OWNED_PRODUCERS`].
     Rejected {
         of: StreamId,
         producer: i64,
     },
-    /// From the leader of partitions to the coordinator. Needs [`holdfast_queue::MachineVersion::TRANSACTIONS`].
+    /// From the leader of partitions to the coordinator. Needs [`holdfast_machines::MachineVersion::TRANSACTIONS`].
     StillOpen {
         of: StreamId,
         open: Vec<OpenInPartition>,
@@ -112,7 +112,7 @@ pub(crate) struct QueryRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KafkaQuery {
-    /// Needs [`holdfast_queue::MachineVersion::KAFKA_TOOLS`].
+    /// Needs [`holdfast_machines::MachineVersion::KAFKA_TOOLS`].
     Size,
     /// The timestamp is as in ListOffsets.
     Bounds {
@@ -126,11 +126,11 @@ pub(crate) enum KafkaQuery {
         may_wait: bool,
     },
     /// To any gateway: the records below this offset are deleted. Needs
-    /// [`holdfast_queue::MachineVersion::TOLD_REMOVALS`].
+    /// [`holdfast_machines::MachineVersion::TOLD_REMOVALS`].
     Deleted {
         floor: u64,
     },
-    /// To the coordinator. This question and the next need [`holdfast_queue::MachineVersion::TRANSACTIONS`].
+    /// To the coordinator. This question and the next need [`holdfast_machines::MachineVersion::TRANSACTIONS`].
     Verify {
         user: String,
         verification: Verification,

@@ -1,10 +1,10 @@
 //! The peer messages that refer to bytes in a follower's own replica, so that its leader need not send them again. Each
 //! may be lost or arrive twice.
 
-use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
-use holdfast_queue::ids::{ConsumerId, QueueId, RaftGroupId};
-use holdfast_queue::queue::Delivery;
-use holdfast_queue::{codec_enum, codec_struct};
+use holdfast_machines::codec::{Codec, DecodeError, Message, Reader, Writer};
+use holdfast_machines::ids::{ConsumerId, QueueId, RaftGroupId};
+use holdfast_machines::queue::Delivery;
+use holdfast_machines::{codec_enum, codec_struct};
 use twox_hash::XxHash3_64;
 
 use crate::peer_protocol::stream_reads::StreamId;
@@ -43,7 +43,7 @@ pub(crate) struct Reference {
 
 codec_struct! { Reference { delivery, checksum } }
 
-/// Needs [`holdfast_queue::MachineVersion::LOCAL_DELIVERIES`].
+/// Needs [`holdfast_machines::MachineVersion::LOCAL_DELIVERIES`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ReferenceMessage {
     Deliver {
@@ -71,7 +71,7 @@ codec_enum!(ReferenceMessage, "reference message" {
     3 => Miss { consumer, number },
 });
 
-/// `first` is the first offset of a chunk. Needs [`holdfast_queue::MachineVersion::SHORT_FRAMES`].
+/// `first` is the first offset of a chunk. Needs [`holdfast_machines::MachineVersion::SHORT_FRAMES`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PackMessage {
     /// The leader is about to propose the chunk's pack, and asks a follower to build it too.

@@ -1,9 +1,9 @@
 //! The page of messages that a queue's leader sends for a browsing client, with
-//! [`holdfast_queue::queue::QueueReply::Page`].
+//! [`holdfast_machines::queue::QueueReply::Page`].
 
-use holdfast_queue::codec::{Codec, DecodeError, Message};
-use holdfast_queue::codec_struct;
-use holdfast_queue::queue::Bookmark;
+use holdfast_machines::codec::{Codec, DecodeError, Message};
+use holdfast_machines::codec_struct;
+use holdfast_machines::queue::Bookmark;
 
 pub(crate) struct BrowsedMessage {
     pub(crate) place: Bookmark,

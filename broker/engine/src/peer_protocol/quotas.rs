@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::{codec_enum, codec_struct};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::{codec_enum, codec_struct};
 
 use crate::stats::Tenant;
 

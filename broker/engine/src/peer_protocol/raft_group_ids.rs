@@ -1,15 +1,15 @@
 //! Derives the ids and incarnations of Raft groups.
 
 use holdfast_journal::RaftGroupKey;
+use holdfast_machines::ids::{BootId, Incarnation, QueueId, RaftGroupId};
+use holdfast_machines::meta::{MetaMachine, Placement};
 pub(crate) use holdfast_manifests::inventory::GroupIncarnation;
-use holdfast_queue::ids::{BootId, Incarnation, QueueId, RaftGroupId};
-use holdfast_queue::meta::{MetaMachine, Placement};
 
 /// The bit that is set in the ids of [`transient_group_of`].
 pub(crate) const TRANSIENT: u64 = 1 << 63;
 
 /// If an incarnation began while the cluster ran, its first term is its counter times this number (see
-/// [`holdfast_queue::meta::first_term_of`]). All other incarnations have lower terms.
+/// [`holdfast_machines::meta::first_term_of`]). All other incarnations have lower terms.
 pub(crate) const FIRST_LATER_TERM: u64 = 1 << 32;
 
 /// The group id by which members address the transient queues of a boot. No Raft group has such an id. The next boot of

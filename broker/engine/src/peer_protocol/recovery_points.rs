@@ -1,7 +1,7 @@
-//! The peer messages that create the archive's recovery points. All need [`holdfast_queue::MachineVersion::ARCHIVE`].
+//! The peer messages that create the archive's recovery points. All need [`holdfast_machines::MachineVersion::ARCHIVE`].
 
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::{MemberId, RaftGroupId};
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_replica::ReplicaPosition;
 
 /// `attempt` identifies one attempt at a point. A coordinator's numbers begin at a random place.
@@ -84,7 +84,7 @@ impl PointMessage {
 
 #[cfg(test)]
 pub(crate) fn samples() -> Vec<PointMessage> {
-    let leads = vec![vec![holdfast_queue::ids::ReplicaId::initial_voter(MemberId(2))]];
+    let leads = vec![vec![holdfast_machines::ids::ReplicaId::initial_voter(MemberId(2))]];
     let note = ReplicaPosition {
         generation: 3,
         term: 4,

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::{RaftGroupId, ReplicaId};
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::ids::{RaftGroupId, ReplicaId};
 use holdfast_replica::{Membership, VoterHalves};
 
 use crate::peer_protocol::raft_group_ids::GroupIncarnation;
@@ -155,7 +155,7 @@ pub(crate) fn with_lacking(mut reports: Vec<CopyReport>, input: &mut Reader) -> 
 
 #[cfg(test)]
 mod tests {
-    use holdfast_queue::ids::MemberId;
+    use holdfast_machines::ids::MemberId;
 
     use super::*;
 

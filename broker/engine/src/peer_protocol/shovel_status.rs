@@ -1,6 +1,6 @@
 //! Encodes a member's status reports on its shovels and federation links.
 
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_shovel::link_config::{LinkKind, LinkName};
 use holdfast_shovel::status::{Counts, Problem, Status};
 

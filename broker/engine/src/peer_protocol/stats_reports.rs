@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::{ConsumerId, MessageRef, QueueId, SessionId};
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::ids::{ConsumerId, MessageRef, QueueId, SessionId};
 
 use crate::stats::{
     CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport,
@@ -43,16 +43,16 @@ pub(crate) enum ReportQuery {
         messages: Vec<MessageRef>,
     },
     /// The figures of these queues. This question and the next two need
-    /// [`holdfast_queue::MachineVersion::DETAILED_REPORTS`].
+    /// [`holdfast_machines::MachineVersion::DETAILED_REPORTS`].
     SomeQueues(Vec<QueueId>),
     /// The consumers of a queue, with their channels and clients.
     Consumers(QueueId),
     Counters,
-    /// The shovels and federation links that the member has to run. Needs [`holdfast_queue::MachineVersion::LINKS`].
+    /// The shovels and federation links that the member has to run. Needs [`holdfast_machines::MachineVersion::LINKS`].
     Links,
-    /// Who holds what. Needs [`holdfast_queue::MachineVersion::MEMORY_USAGE`].
+    /// Who holds what. Needs [`holdfast_machines::MachineVersion::MEMORY_USAGE`].
     MemoryUsage,
-    /// This question and the next need [`holdfast_queue::MachineVersion::MESSAGE_OPERATIONS`].
+    /// This question and the next need [`holdfast_machines::MachineVersion::MESSAGE_OPERATIONS`].
     Inspect {
         queue: QueueId,
         what: Inspection,
@@ -309,7 +309,7 @@ impl Codec for ConsumerActivity {
 }
 
 impl ReportPart {
-    /// Whether it has something that exists only from [`holdfast_queue::MachineVersion::MESSAGE_OPERATIONS`] on.
+    /// Whether it has something that exists only from [`holdfast_machines::MachineVersion::MESSAGE_OPERATIONS`] on.
     pub(crate) fn has_message_operations(&self) -> bool {
         self.findings.is_some()
             || !self.sessions.is_empty()

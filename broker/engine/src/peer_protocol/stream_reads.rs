@@ -1,15 +1,15 @@
 //! The peer messages with which gateways read a stream from its leader and its replicas. All messages need
-//! [`holdfast_queue::MachineVersion::STREAMS`]. Each may be lost or arrive twice.
+//! [`holdfast_machines::MachineVersion::STREAMS`]. Each may be lost or arrive twice.
 
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::{Stream, StreamStart, filter_value};
+use holdfast_machines::codec::{Codec, DecodeError, Message, Reader, Writer};
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::{Stream, StreamStart, filter_value};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StreamId {
@@ -50,7 +50,7 @@ impl Filter {
 }
 
 /// What a stream no longer has. A message with more than the default needs
-/// [`holdfast_queue::MachineVersion::TOLD_REMOVALS`].
+/// [`holdfast_machines::MachineVersion::TOLD_REMOVALS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Removed {
     /// All messages below this offset.
@@ -59,7 +59,7 @@ pub(crate) struct Removed {
     pub cleaned: u64,
 }
 
-holdfast_queue::codec_struct! { Removed { floor, cleaned } }
+holdfast_machines::codec_struct! { Removed { floor, cleaned } }
 
 impl Removed {
     pub(crate) fn of(stream: &Stream) -> Removed {
@@ -78,7 +78,7 @@ pub(crate) enum Isolation {
     /// It stops at the first open one, and gets empty batches in place of aborted ones.
     #[default]
     Committed,
-    /// Needs [`holdfast_queue::MachineVersion::TRANSACTIONS`].
+    /// Needs [`holdfast_machines::MachineVersion::TRANSACTIONS`].
     Uncommitted,
 }
 
@@ -128,8 +128,8 @@ struct Additions {
     isolation: Isolation,
 }
 
-holdfast_queue::codec_enum!(Isolation, "isolation level" { 1 => Committed, 2 => Uncommitted });
-holdfast_queue::codec_struct! { Additions { removed, uncommitted, isolation } }
+holdfast_machines::codec_enum!(Isolation, "isolation level" { 1 => Committed, 2 => Uncommitted });
+holdfast_machines::codec_struct! { Additions { removed, uncommitted, isolation } }
 
 /// The beginning of a [`RecordRange`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

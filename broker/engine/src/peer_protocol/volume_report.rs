@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::codec_struct;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::Volume;
+use holdfast_machines::codec_struct;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::Volume;
 
 /// Each report covers the next page of groups, so its cost does not grow with their number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

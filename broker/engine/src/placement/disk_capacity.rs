@@ -2,9 +2,9 @@
 //! replicas that do not fit. Any member rejects a removal whose replicas would fit nowhere.
 
 use holdfast_admin_types::SpaceShortage;
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::meta::{CopyPlan, DiskUsage, Fit, MemberLifecycle, MetaCommand, Relocation};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::meta::{CopyPlan, DiskUsage, Fit, MemberLifecycle, MetaCommand, Relocation};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::api::{AdminError, AdminErrorKind, refused};
 use crate::cluster::Cluster;

@@ -1,11 +1,11 @@
 //! Stops a Raft group's leader from copying a replica to a volume without enough free space
-//! ([`holdfast_queue::meta::MetaMachine::plan_copies`]).
+//! ([`holdfast_machines::meta::MetaMachine::plan_copies`]).
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{CopyPlan, Fit, SMALL_REPLICA_BYTES};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{CopyPlan, Fit, SMALL_REPLICA_BYTES};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::volume_usage::{disk_usage, own_replica_bytes};

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::planted_bug;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::planted_bug;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{MetaCommand, MetaMachine, Placement};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{MetaCommand, MetaMachine, Placement};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::api::{AdminError, AdminErrorKind, QueueAction};
 use crate::cluster::Cluster;

@@ -9,9 +9,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::meta::{MetaCommand, RaftGroupMetadata, Target};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::meta::{MetaCommand, RaftGroupMetadata, Target};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::{CAUGHT_UP_LAG, MembershipChange, ProposeError, RaftGroupStatus};
 
 use crate::api::alarms::Alarms;

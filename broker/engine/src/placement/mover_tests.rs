@@ -1,5 +1,5 @@
 use holdfast_journal::RaftGroupKey;
-use holdfast_queue::meta::Target;
+use holdfast_machines::meta::Target;
 use holdfast_replica::{PeerStatus, Role};
 
 use super::*;

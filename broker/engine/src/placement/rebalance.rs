@@ -13,9 +13,9 @@ mod relocations;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::meta::{MemberLifecycle, MetaCommand, MetaMachine, RaftGroupMetadata};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::meta::{MemberLifecycle, MetaCommand, MetaMachine, RaftGroupMetadata};
+use holdfast_machines::time::{Duration, Instant};
 use leadership_backoff::LeadershipBackoffs;
 use relocations::Relocations;
 

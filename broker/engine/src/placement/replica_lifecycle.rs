@@ -9,11 +9,11 @@
 use std::collections::BTreeMap;
 
 use holdfast_journal::Recovered;
-use holdfast_queue::AnyMachine;
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::meta::{MetaCommand, RaftGroupMetadata};
-use holdfast_queue::queue::QueueMachine;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::AnyMachine;
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::meta::{MetaCommand, RaftGroupMetadata};
+use holdfast_machines::queue::QueueMachine;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::{RaftGroupSpec, group_key};
 
 use crate::cluster::Cluster;
@@ -379,7 +379,7 @@ impl Placer {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_queue::meta::Target;
+    use holdfast_machines::meta::Target;
 
     use super::*;
 

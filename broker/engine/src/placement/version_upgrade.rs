@@ -1,8 +1,8 @@
 //! Decides when the whole cluster changes to a new machine version: once all members have supported it for a while.
 
-use holdfast_queue::meta::{MemberLifecycle, MetaCommand};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::meta::{MemberLifecycle, MetaCommand};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::command_waiters::Waiter;

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::{Gate, Identity, Operation, Resource};
-use holdfast_queue::ids::{RaftGroupId, SessionId};
-use holdfast_queue::meta::{Author, Binding, MetaCommand, MetaMachine};
-use holdfast_queue::planted_bug;
+use holdfast_machines::ids::{RaftGroupId, SessionId};
+use holdfast_machines::meta::{Author, Binding, MetaCommand, MetaMachine};
+use holdfast_machines::planted_bug;
 use holdfast_shovel::link_config::{BrokerObject, End, LinkKind, LinkName, Plan};
 use holdfast_shovel::status::State;
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::MachineVersion;
-use holdfast_queue::meta::{Author, Component, Creation, LinkParameter, MetaMachine, Pause};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::meta::{Author, Component, Creation, LinkParameter, MetaMachine, Pause};
 use holdfast_shovel::link_behavior::Unroutable;
 use holdfast_shovel::link_config::{BrokerObject, LinkKind, LinkName, Plan, Shovel};
 use holdfast_shovel::parameters;

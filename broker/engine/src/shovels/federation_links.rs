@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_amqp_codec::ShortStr;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{Component, LinkParameter, MetaMachine, Upstreams};
-use holdfast_queue::queue::QueueMachine;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{Component, LinkParameter, MetaMachine, Upstreams};
+use holdfast_machines::queue::QueueMachine;
 use holdfast_shovel::federation::{Binding, Declaration, Local};
 use holdfast_shovel::link_config::{LinkKind, LinkName, Plan, Upstream};
 use holdfast_shovel::parameters::{self, InvalidParameter};

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
-use holdfast_queue::meta::{Binding, MetaMachine};
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::meta::{Binding, MetaMachine};
 use holdfast_shovel::link_config::{LinkKind, LinkName};
 use holdfast_shovel::status::Problem;
 

@@ -31,8 +31,8 @@ mod runner_lifecycle;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Instant;
 use holdfast_shovel::link_config::LinkName;
 
 use backpressure::LinkBackpressure;

@@ -1,8 +1,8 @@
 //! Decides which member owns, and so runs, each shovel or federation link. All members must come to the same result, so
 //! it depends only on the metadata.
 
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::meta::MetaMachine;
 use holdfast_shovel::link_config::{BrokerObject, End, LinkKind, LinkName, Plan};
 
 use crate::cluster::Cluster;

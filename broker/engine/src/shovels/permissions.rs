@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::meta::{Author, MetaMachine, TopicPermission};
+use holdfast_machines::meta::{Author, MetaMachine, TopicPermission};
 use holdfast_shovel::egress_guard::AuthorRole;
 use holdfast_shovel::link_config::{LinkName, Plan};
 use holdfast_shovel::status::Problem;

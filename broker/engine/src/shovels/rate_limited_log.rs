@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_shovel::link_config::{LinkKind, LinkName};
 
 use crate::cx::Cx;

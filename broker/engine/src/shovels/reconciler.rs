@@ -4,8 +4,8 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_shovel::federation::Local;
 use holdfast_shovel::link_behavior::StopReason;
 use holdfast_shovel::link_config::{LinkKind, LinkName};

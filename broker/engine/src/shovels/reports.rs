@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::ids::MemberId;
 use holdfast_shovel::link_config::{LinkName, Plan};
 use holdfast_shovel::status::{Problem, State, Status};
 

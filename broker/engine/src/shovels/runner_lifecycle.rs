@@ -1,11 +1,11 @@
 //! Starts, polls and stops the runners of shovels and federation links. A *run* is one runner on this member, from its
 //! start to its stop. It is polled only after an event, or at its deadline.
 
-use holdfast_queue::AnyMachine;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{Component, LinkCommand, MetaCommand, ParameterName};
-use holdfast_queue::queue::{Meter, QueueMachine};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::AnyMachine;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{Component, LinkCommand, MetaCommand, ParameterName};
+use holdfast_machines::queue::{Meter, QueueMachine};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_shovel::deduplication::RunMode;
 use holdfast_shovel::federation::Local;
 use holdfast_shovel::link_behavior::StopReason;

@@ -1,6 +1,6 @@
 //! The stats that gateways report about their connections, channels and consumers.
 
-use holdfast_queue::arguments::{Arguments, Value};
+use holdfast_machines::arguments::{Arguments, Value};
 
 use crate::stats::rate::Rate;
 use crate::stats::report_details::{ClientDetails, ConsumerActivity, ConsumerDetails};

@@ -1,6 +1,6 @@
 //! The stats of shovels and federation links.
 
-use holdfast_queue::meta::Pause;
+use holdfast_machines::meta::Pause;
 use holdfast_shovel::link_config::{LinkKind, LinkName, Plan};
 use holdfast_shovel::status::{Counts, State, Status};
 

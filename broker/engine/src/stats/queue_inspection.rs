@@ -1,8 +1,8 @@
 //! The queries for a queue's unacknowledged messages and message groups, and their results. Needs
-//! [`holdfast_queue::MachineVersion::MESSAGE_OPERATIONS`].
+//! [`holdfast_machines::MachineVersion::MESSAGE_OPERATIONS`].
 
-use holdfast_queue::codec_enum;
-use holdfast_queue::queue::{MessageGroupsReport, UnackedPage, UnackedPlace};
+use holdfast_machines::codec_enum;
+use holdfast_machines::queue::{MessageGroupsReport, UnackedPage, UnackedPlace};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Inspection {

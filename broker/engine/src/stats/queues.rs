@@ -2,8 +2,8 @@
 
 use std::ops::{Add, AddAssign};
 
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::MessageRef;
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::MessageRef;
 
 use crate::stats::rate::Rate;
 use crate::stats::report_details::Growth;

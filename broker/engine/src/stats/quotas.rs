@@ -33,7 +33,7 @@ impl fmt::Display for Tenant {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuotaUse {
     pub tenant: Tenant,
-    /// One of the names in [`holdfast_queue::meta::Quotas`].
+    /// One of the names in [`holdfast_machines::meta::Quotas`].
     pub quota: &'static str,
     pub limit: u64,
     /// On all members together. A rate is the mean of the last five seconds.

@@ -2,7 +2,7 @@
 
 use std::ops::Add;
 
-use holdfast_queue::queue::Meter;
+use holdfast_machines::queue::Meter;
 
 /// A count since the start of the member that reports it, and how fast the count grows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

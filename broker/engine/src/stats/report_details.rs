@@ -1,10 +1,10 @@
 //! Additional stats of queues, connections and members, which machine version 8 does not have. A member sends them only
-//! once the cluster has [`holdfast_queue::MachineVersion::DETAILED_REPORTS`]. Until then, they are known only of the
+//! once the cluster has [`holdfast_machines::MachineVersion::DETAILED_REPORTS`]. Until then, they are known only of the
 //! member that is asked.
 
-use holdfast_queue::arguments::Arguments;
-use holdfast_queue::ids::ConsumerId;
-use holdfast_queue::queue::{NamedConsumer, StreamSummary};
+use holdfast_machines::arguments::Arguments;
+use holdfast_machines::ids::ConsumerId;
+use holdfast_machines::queue::{NamedConsumer, StreamSummary};
 
 use crate::stats::rate::Rate;
 use crate::stats::streams::ReaderPosition;

@@ -5,8 +5,8 @@ use holdfast_amqp_codec::{
     ContentHeader, FieldTable, FieldValue, FrameDecoder, FrameKind, Method, PlainLogin, ShortStr,
 };
 use holdfast_engine::{ConnId, Input};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 use super::trio::{Gauge, Trio};
 

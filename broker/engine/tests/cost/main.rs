@@ -10,7 +10,7 @@ mod test_cluster;
 mod trio;
 
 use holdfast_engine::ConnId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 use load::{Client, Load, Shape};
 
 /// For one message, on the queue's leader and on the two other members.

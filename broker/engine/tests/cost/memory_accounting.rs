@@ -9,7 +9,7 @@ use holdfast_kafka::api::Request;
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression};
-use holdfast_queue::meta::Component;
+use holdfast_machines::meta::Component;
 use serde_json::json;
 
 use crate::test_cluster::kafka::KafkaClient;

@@ -10,8 +10,8 @@ use holdfast_engine::{AdminRequestId, ConnId, Input, LinkId, LinkOrigin, Member,
 use holdfast_journal::{
     Batch, CheckpointStored, EntryReader, Location, MaintenanceReport, Op, ReadError, Recovered, Written, WrittenRecord,
 };
-use holdfast_queue::ids::BootId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::BootId;
+use holdfast_machines::time::{Duration, Instant};
 
 /// Runs a round of the member with this number, and measures it.
 pub type Gauge<'a> = &'a mut dyn FnMut(usize, &mut dyn FnMut());

@@ -2,7 +2,7 @@
 
 use crate::test_cluster::{Client, Cluster, bind, consume, declare, short};
 use holdfast_amqp_codec::Method;
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 fn drain(cluster: &mut Cluster, queue: &str) -> Vec<String> {
     cluster.run(Duration::from_secs(2));

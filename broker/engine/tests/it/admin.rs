@@ -2,8 +2,8 @@ use crate::test_cluster::{Cluster, declare, short};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, ExpectedMember, UserCredentials, UserReport};
 use holdfast_engine::identity::{Identity, MemberUuid, Membership};
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId};
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::time::Duration;
 
 fn user(name: &str, password: &str) -> AdminAction {
     AdminAction::PutUser(UserCredentials { name: name.into(), password_hash: format!("hash of {password}") })

@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_amqp_codec::FieldValue;
 use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, OutValue, SASL_HEADER, Value, write_frame};
 use holdfast_engine::{Input, Memory};
-use holdfast_queue::MachineVersion;
+use holdfast_machines::MachineVersion;
 
 use crate::quotas::{limit, stored};
 use crate::shovels::{declare_with, publish};

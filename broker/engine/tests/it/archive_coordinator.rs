@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use holdfast_archive::{Author, Commit, Fault, PageDraft, Salt, Target, object_names};
 use holdfast_engine::admin::{AdminAction, AdminError, AdminErrorKind, AdminReply, ArchiveBackup, ArchiveState};
 use holdfast_engine::{ArchiveLane, ArchiveSettings, Budgets};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 use crate::test_cluster::recovery::{self, QUEUE};
 use crate::test_cluster::{Cluster, archive_settings};

@@ -8,9 +8,9 @@ use holdfast_archive::{Kind, Piece, Plan, Range, Reader, Target};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_engine::{ArchiveLane, ArchiveSettings, Input, MaxBacklog};
 use holdfast_journal::{MaintenanceReport, Space};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
-use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
+use holdfast_machines::{AnyMachine, ApplyMeta, Machine};
 
 use crate::test_cluster::{Client, Cluster, archive_settings, short};
 

@@ -6,7 +6,7 @@ use holdfast_amqp_codec::FieldValue;
 use holdfast_archive::{Piece, Reader, Target, object_names};
 use holdfast_engine::admin::ArchiveState;
 use holdfast_engine::{ArchiveSettings, Budgets};
-use holdfast_queue::{AnyMachine, Machine, MachineVersion};
+use holdfast_machines::{AnyMachine, Machine, MachineVersion};
 
 use crate::archive_coordinator::ask_for_backup;
 use crate::test_cluster::recovery::QUEUE;

@@ -4,8 +4,8 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_archive::{ArchiveOwnership, Commit, Fault, FencingRecord, Promotion, Salt, Target};
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, ArchiveState, HandOverStage, ManagementAction};
 use holdfast_engine::{ArchiveLane, ArchiveSettings};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 use crate::test_cluster::recovery::QUEUE;
 use crate::test_cluster::{Client, Cluster, archive_settings, short};
@@ -243,7 +243,7 @@ fn a_hand_over_whose_page_may_be_stored_is_not_given_up_without_the_store() {
         let is_offered = |cluster: &Cluster| {
             let host = cluster.member(cluster.coordinator()).host().unwrap();
             let record = host.machine(RaftGroupId::META).unwrap().meta().unwrap().archive();
-            record.handing_over().unwrap().stage == holdfast_queue::meta::HandOverStage::Offered
+            record.handing_over().unwrap().stage == holdfast_machines::meta::HandOverStage::Offered
         };
         cluster.wait("the page is next", is_offered);
         let first = if is_stored { Fault::ResponseLost } else { Fault::RequestLost };

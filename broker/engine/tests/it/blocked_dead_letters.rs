@@ -8,11 +8,11 @@ use crate::ttl_and_max_length::expect_declared;
 use bytes::BytesMut;
 use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::time::Duration;
 
 /// More than may be under way at a time, so that some are parked.
 const MANY: u64 = 1_200;

@@ -2,10 +2,10 @@
 
 use holdfast_access::{Gate, Identity, Operation, PermissionSource, Resource};
 use holdfast_engine::admin::{AdminAction, AdminReply, CanaryNeeds, CanaryReadiness};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{CANARY_VHOST, MetaMachine, Placement};
-use holdfast_queue::time::Duration;
-use holdfast_queue::{AnyMachine, Machine, MachineVersion};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{CANARY_VHOST, MetaMachine, Placement};
+use holdfast_machines::time::Duration;
+use holdfast_machines::{AnyMachine, Machine, MachineVersion};
 
 use crate::test_cluster::Cluster;
 

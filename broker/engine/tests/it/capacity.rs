@@ -4,10 +4,10 @@ use crate::test_cluster::Cluster;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminErrorKind, AdminReply, ExpectedMember, RebalanceReport};
 use holdfast_engine::{Input, ResourceUsage};
 use holdfast_journal::{MaintenanceReport, Space};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::time::Duration;
 
 fn expected(count: usize) -> Vec<ExpectedMember> {
     let zone = |at: usize| format!("zone-{}", if at < 3 { at } else { 0 });

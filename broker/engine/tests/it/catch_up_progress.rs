@@ -1,6 +1,6 @@
 //! A member that was down for long shows how it catches up.
 
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::test_cluster::Cluster;
 

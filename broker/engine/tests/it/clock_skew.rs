@@ -5,9 +5,9 @@ use crate::ttl_and_max_length::{count, expect_declared, publish_for};
 use holdfast_amqp_codec::FieldValue;
 use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction, ManagementReply};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 const QUEUE: RaftGroupId = RaftGroupId(1);
 const HOUR: i64 = 3_600_000;

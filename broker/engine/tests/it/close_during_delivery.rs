@@ -4,8 +4,8 @@ use crate::test_cluster::recovery::{QUEUE, on_some};
 use crate::test_cluster::{Client, Cluster, consume, declare, short};
 use bytes::BytesMut;
 use holdfast_amqp_codec::{ContentHeader, FieldTable, FieldValue, Method};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 /// Many more messages than may be under way to one consumer.
 const MESSAGES: u32 = 4_000;

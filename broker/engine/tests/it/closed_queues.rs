@@ -3,9 +3,9 @@
 use crate::test_cluster::{Client, Cluster, declare};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, ManagementAction};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::meta::ClosedQueues;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::meta::ClosedQueues;
+use holdfast_machines::time::Duration;
 
 fn close(cluster: &mut Cluster, all: bool, names: &[&str]) -> Result<AdminReply, AdminError> {
     let order = ClosedQueues { vhost: "/".into(), all, names: names.iter().map(|it| it.to_string()).collect() };

@@ -2,8 +2,8 @@
 
 use crate::test_cluster::{Cluster, consume, declare, short};
 use holdfast_amqp_codec::Method;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 #[test]
 fn deleted_queues_leave_no_sequences_behind() {

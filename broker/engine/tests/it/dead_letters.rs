@@ -8,8 +8,8 @@ use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue
 use holdfast_engine::Input;
 use holdfast_engine::admin::{AdminAction, AdminReply, UserCredentials};
 use holdfast_journal::MaintenanceReport;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 fn short(text: &str) -> ShortStr {
     ShortStr::truncated(text)

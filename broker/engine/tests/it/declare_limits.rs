@@ -4,7 +4,7 @@
 use crate::test_cluster::{Client, Cluster, bind, declare, exchange, short};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::{Budgets, Input, Memory, QueueLimit};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 fn ready_with(count: usize, queues: QueueLimit) -> Cluster {
     Cluster::ready_with(count, Budgets { queues, ..Budgets::default() })

@@ -1,7 +1,7 @@
 use crate::test_cluster::{Client, Cluster, bind, declare, exchange};
 use holdfast_amqp_codec::Method;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 /// The reply code with which the broker closed the channel.
 fn refused(method: &Method) -> u16 {

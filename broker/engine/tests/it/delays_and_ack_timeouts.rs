@@ -6,10 +6,10 @@ use crate::ttl_and_max_length::expect_declared;
 use bytes::BytesMut;
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
-use holdfast_queue::time::Duration;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::time::Duration;
 
 pub(crate) fn declare_exchange(client: &mut Client, cluster: &mut Cluster, name: &str, rule: &str) {
     let declare = Method::ExchangeDeclare {

@@ -6,7 +6,7 @@ use crate::ttl_and_max_length::expect_declared;
 use bytes::BytesMut;
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method};
 use holdfast_engine::Budgets;
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 const HERE: &str = "amq.rabbitmq.reply-to";
 

@@ -6,8 +6,8 @@ use crate::test_cluster::Cluster;
 use holdfast_engine::Input;
 use holdfast_engine::admin::{AdminAction, AdminReply, UserCredentials};
 use holdfast_journal::{Corruption, MaintenanceReport};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 const QUEUE: RaftGroupId = RaftGroupId(1);
 

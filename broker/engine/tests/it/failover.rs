@@ -5,8 +5,8 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::Input;
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_journal::{Corruption, Recovered};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 const QUEUE: RaftGroupId = RaftGroupId(1);
 

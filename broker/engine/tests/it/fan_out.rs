@@ -3,7 +3,7 @@
 use crate::test_cluster::{Client, Cluster, bind, declare, publish_frames};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::Budgets;
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 const QUEUES: usize = 20;
 const BODY_BYTES: usize = 100_000;

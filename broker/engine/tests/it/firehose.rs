@@ -3,7 +3,7 @@
 use crate::test_cluster::{Client, Cluster, bind, declare, short};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 fn trace(cluster: &mut Cluster, is_on: bool) {
     let action = ManagementAction::SetTracing { vhost: "/".into(), is_on };

@@ -6,7 +6,7 @@ use holdfast_amqp_codec::{ContentHeader, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_engine::{Budgets, Input, Memory};
 use holdfast_journal::{MaintenanceReport, Space};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 const MIB: usize = 1 << 20;
 

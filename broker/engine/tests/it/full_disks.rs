@@ -2,8 +2,8 @@
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::Protocol;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::meta::Component;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::meta::Component;
 use serde_json::json;
 
 use crate::flow_control::{disk, is_paused};

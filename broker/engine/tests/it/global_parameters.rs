@@ -6,8 +6,8 @@ use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_engine::admin::{
     AdminAction, AdminErrorKind, AdminReply, GlobalParametersReport, ManagementAction, ManagementReply,
 };
-use holdfast_queue::MachineVersion;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::time::Duration;
 
 fn set(name: &str, value: &str) -> AdminAction {
     AdminAction::Manage(ManagementAction::SetGlobalParameter { name: name.into(), value: value.into() })

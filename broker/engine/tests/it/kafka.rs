@@ -6,9 +6,9 @@ use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression, Unpacked};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 use crate::test_cluster::Cluster;
 use crate::test_cluster::kafka::KafkaClient;

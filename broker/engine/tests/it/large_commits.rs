@@ -4,7 +4,7 @@ use crate::test_cluster::{Client, Cluster, bind, publish_frames, short};
 use bytes::BytesMut;
 use holdfast_amqp_codec::{ContentHeader, FieldTable, FieldValue, Method, Properties};
 use holdfast_engine::{Budgets, Input, Memory};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 const MESSAGES: usize = 12_000;
 

@@ -2,8 +2,8 @@
 
 use crate::test_cluster::{Cluster, declare};
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 const QUEUE: RaftGroupId = RaftGroupId(1);
 const OTHER: RaftGroupId = RaftGroupId(2);

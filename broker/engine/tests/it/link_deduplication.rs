@@ -9,9 +9,9 @@ use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue
 use holdfast_engine::SINGLE_CLUSTER_ID;
 use holdfast_engine::admin::{AdminAction, AdminReply, UserCredentials};
 use holdfast_journal::Recovered;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::meta::Component;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::meta::Component;
+use holdfast_machines::time::Duration;
 use holdfast_shovel::deduplication::{Deduplicator, Mark, Ticket};
 use holdfast_shovel::link_config::{AckMode, LinkKind, LinkName};
 use holdfast_shovel::status::State;

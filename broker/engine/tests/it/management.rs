@@ -7,9 +7,9 @@ use holdfast_engine::admin::{
     AdminAction, AdminErrorKind, AdminReply, ClientsReport, ManagementAction, ManagementReply, NameSelector, PathEnd,
     PermissionRecord, QueueDetail, Vhosts,
 };
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::NewUser;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::NewUser;
+use holdfast_machines::time::Duration;
 
 pub(crate) fn ask(cluster: &mut Cluster, at: usize, action: ManagementAction) -> ManagementReply {
     match cluster.admin(at, AdminAction::Manage(action)) {

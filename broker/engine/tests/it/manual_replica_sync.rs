@@ -4,10 +4,10 @@ use crate::test_cluster::recovery::{plan, recover};
 use crate::test_cluster::{Client, Cluster};
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, QueueAction, QueueReport};
 use holdfast_journal::Recovered;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
-use holdfast_queue::time::Duration;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::time::Duration;
 use holdfast_recovery::forced_recovery::Outcome;
 
 const QUEUE: RaftGroupId = RaftGroupId(1);

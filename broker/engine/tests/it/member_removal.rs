@@ -4,10 +4,10 @@ use crate::test_cluster::{Cluster, bind};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminReply, ExpectedMember};
 use holdfast_journal::Recovered;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
-use holdfast_queue::time::Duration;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::time::Duration;
 
 /// Sets a policy that places all queues on the first three members.
 fn place_on_three(cluster: &mut Cluster) {

@@ -5,8 +5,8 @@ use holdfast_engine::admin::{
     AdminAction, AdminReply, ImportedObject, ManagementAction, ManagementReply, PermissionRecord,
 };
 use holdfast_engine::{Budgets, Input, Memory};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::time::Duration;
 
 use crate::test_cluster::{Client, Cluster, declare};
 

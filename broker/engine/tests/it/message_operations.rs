@@ -4,11 +4,11 @@ use holdfast_access::Identity;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{AdminAction, AdminError, ImportedObject, ManagementAction, TypedRequest, Vhosts};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::arguments::Value;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::queue::{Grouping, UnackedPlace};
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::arguments::Value;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::queue::{Grouping, UnackedPlace};
+use holdfast_machines::time::Duration;
 
 use crate::test_cluster::{Cluster, declare};
 

@@ -3,8 +3,8 @@
 use crate::test_cluster::{Cluster, consume, declare, short};
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method, ShortStr};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 #[test]
 fn bootstrap_forms_a_cluster_and_can_be_repeated() {

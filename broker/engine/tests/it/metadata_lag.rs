@@ -3,8 +3,8 @@
 
 use crate::test_cluster::{Client, Cluster, declare};
 use holdfast_amqp_codec::Method;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 /// The leader of group 0, and the two other members.
 fn members(cluster: &Cluster) -> (usize, usize, usize) {

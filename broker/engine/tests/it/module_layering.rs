@@ -397,7 +397,7 @@ const ONE_GATE: &[Reserved] = &[
     Reserved {
         code: &["meta.may(", "meta.may_enter(", ".may_use_topic(", ".may_use_all_topics(", "scopes.may("],
         within: "",
-        only_in: &["state/access/", "state/queue/"],
+        only_in: &["state/access/", "state/machines/"],
         instead: "ask the `Gate`",
     },
     Reserved {
@@ -469,9 +469,9 @@ const INTERNAL_QUEUES_HAVE_A_KIND: &[Reserved] = &[Reserved {
     within: "",
     // All but the first only export, declare or look up their own queue.
     only_in: &[
-        "state/queue/src/meta/topology/internal_queues/",
-        "state/queue/src/meta/mod.rs",
-        "state/queue/src/meta/protocols/",
+        "state/machines/src/meta/topology/internal_queues/",
+        "state/machines/src/meta/mod.rs",
+        "state/machines/src/meta/protocols/",
         "engine/src/clients/adapters/mqtt/mod.rs",
         "engine/src/kafka/forwarded.rs",
     ],

@@ -8,9 +8,9 @@ use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue
 use holdfast_engine::admin::{
     ClientsReport, ConsumerActivity, ManagementAction, ManagementReply, MemberCounters, QueueDetail, QueueUsage, Vhosts,
 };
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 /// Adds arguments to a `queue.declare` or a `basic.consume`.
 fn with<const N: usize>(mut method: Method, entries: [(&str, FieldValue); N]) -> Method {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use holdfast_engine::{Budgets, Input, Memory, OfflineRules, Protocol};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::stomp_and_mqtt::connect_under;
 use crate::test_cluster::{Client, Cluster, bind};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use holdfast_engine::Protocol;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::stomp_and_mqtt::{connect, exchange};
 use crate::test_cluster::recovery::{plan, recover, set_policy};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_engine::Protocol;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::stomp_and_mqtt::{connect, exchange};
 use crate::test_cluster::{Client, Cluster};

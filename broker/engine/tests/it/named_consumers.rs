@@ -4,8 +4,8 @@ use crate::test_cluster::streams::{consume_with, from};
 use crate::test_cluster::{Client, Cluster, bind, exchange, short};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::{Budgets, Input, Memory};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 const STREAM: RaftGroupId = RaftGroupId(1);
 

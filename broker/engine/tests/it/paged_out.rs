@@ -3,8 +3,8 @@
 use crate::management::queues;
 use crate::test_cluster::{Client, Cluster, short};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 const QUEUE: RaftGroupId = RaftGroupId(1);
 

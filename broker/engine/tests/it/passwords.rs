@@ -1,8 +1,8 @@
 //! Kinds of stored passwords that members of an older build would misread.
 
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::meta::{NewUser, StoredPassword};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::meta::{NewUser, StoredPassword};
 
 use crate::test_cluster::Cluster;
 

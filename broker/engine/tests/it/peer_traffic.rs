@@ -6,9 +6,9 @@ use crate::test_cluster::streams::from;
 use crate::test_cluster::{Client, Cluster, declare, exchange};
 use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_engine::{Budgets, Compression, TrafficSavings};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 const GROUP: RaftGroupId = RaftGroupId(1);
 const LEADER: usize = 0;

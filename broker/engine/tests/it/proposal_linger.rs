@@ -1,8 +1,8 @@
 //! Raft proposals that are delayed to batch more publishes.
 
 use crate::test_cluster::{Client, Cluster};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 /// A cluster whose first member leads the queue, and has seen that writes take time. The publisher is its client.
 fn with_slow_writes() -> (Cluster, Client) {

@@ -7,7 +7,7 @@ use crate::test_cluster::{Cluster, short};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
 use holdfast_journal::{Corruption, Recovered};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 use holdfast_recovery::forced_recovery::Outcome;
 
 /// The queue's leader, the member with the other replica, and the member without one.

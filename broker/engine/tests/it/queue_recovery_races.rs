@@ -5,8 +5,8 @@ use crate::test_cluster::recovery::{QUEUE, TwoAway, expect_messages, plan, three
 use holdfast_engine::AdminRequestId;
 use holdfast_engine::admin::AdminAction;
 use holdfast_engine::queue_recovery::QueueScope;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 /// After this time, all leases from before the decision have run out.
 const FENCED_AFTER: Duration = Duration::from_millis(3_300);

@@ -4,7 +4,7 @@ use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_archive::Target;
 use holdfast_engine::admin::{AdminAction, AdminReply, ArchiveState};
 use holdfast_engine::{Input, Protocol};
-use holdfast_queue::meta::{Component, Quotas};
+use holdfast_machines::meta::{Component, Quotas};
 
 use crate::quotas::{MQTT_LOGIN, SECOND, close, limit, messages, push, stored, used, with_queue};
 use crate::shovels::{HERE, declare_with, shovel};

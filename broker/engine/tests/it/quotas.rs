@@ -8,11 +8,11 @@ use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::{OfTopic, ProduceRequest, ProduceResponse, ToProduce};
 use holdfast_kafka::records::{Builder, Compression};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::codec::Codec;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{Component, Limits, Quotas};
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::codec::Codec;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{Component, Limits, Quotas};
+use holdfast_machines::time::Duration;
 
 use crate::shovels::{HERE, refusing, shovel};
 use crate::stomp_and_mqtt::{connect, exchange};

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use crate::test_cluster::{Client, Cluster};
 use holdfast_engine::admin::{AdminAction, AdminReply, ExpectedMember, MoveState, RebalanceReport};
 use holdfast_journal::Corruption;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
-use holdfast_queue::time::Duration;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::time::Duration;
 
 fn report(cluster: &mut Cluster) -> RebalanceReport {
     let coordinator = cluster.leader_of(RaftGroupId::META).expect("led");

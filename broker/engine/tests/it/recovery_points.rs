@@ -5,9 +5,9 @@ use holdfast_archive::Point;
 use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_engine::backup::BarrierRequest;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 use crate::test_cluster::{Cluster, archive_settings, declare};
 

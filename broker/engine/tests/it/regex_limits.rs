@@ -2,9 +2,9 @@
 
 use crate::test_cluster::Cluster;
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction, PermissionRecord};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind, TopicPermission};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind, TopicPermission};
 
 /// Each way to set a pattern.
 fn settings(pattern: &str) -> Vec<AdminAction> {

@@ -3,8 +3,8 @@
 
 use crate::test_cluster::{Client, Cluster};
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 const QUEUE: RaftGroupId = RaftGroupId(1);
 /// After this time, lost messages between members have been sent again.

@@ -2,8 +2,8 @@
 
 use holdfast_engine::Input;
 use holdfast_journal::{MaintenanceReport, Space};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::test_cluster::{Client, Cluster, publish_frames};
 

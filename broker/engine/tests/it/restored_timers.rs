@@ -2,11 +2,11 @@
 
 use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{MetaMachine, Vhost};
-use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{MetaMachine, Vhost};
+use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
 
 use crate::delays_and_ack_timeouts::declare_exchange;
 use crate::test_cluster::{Cluster, bind, exchange};

@@ -3,7 +3,7 @@
 use crate::test_cluster::{Client, Cluster, bind, consume, declare, exchange, short};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::{Budgets, Input, Memory};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 const ALLOWANCE_BYTES: usize = 128 << 10;
 

@@ -1,10 +1,10 @@
 //! The backlog of a shovel from an exchange of its own cluster.
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{Component, LinkCommand};
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{Component, LinkCommand};
+use holdfast_machines::time::Duration;
 use holdfast_shovel::status::State;
 use serde_json::json;
 

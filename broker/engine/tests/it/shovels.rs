@@ -5,10 +5,10 @@ use holdfast_amqp_codec::{ContentHeader, FieldArray, FieldTable, FieldValue, Met
 use holdfast_archive::Target;
 use holdfast_engine::admin::{AdminAction, AdminReply, ArchiveState, HandOverStage, LinkReport};
 use holdfast_engine::{Input, Memory};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{Author, Component, LinkCommand, LinkParameter, Pause};
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{Author, Component, LinkCommand, LinkParameter, Pause};
+use holdfast_machines::time::Duration;
 use holdfast_shovel::status::State;
 use serde_json::{Value, json};
 

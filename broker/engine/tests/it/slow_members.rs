@@ -2,11 +2,11 @@
 
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_engine::{Input, ResourceUsage};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
-use holdfast_queue::time::Duration;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::time::Duration;
 
 use crate::test_cluster::Cluster;
 

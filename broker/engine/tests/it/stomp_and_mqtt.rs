@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use holdfast_amqp_codec::Method;
 use holdfast_engine::{Budgets, Protocol};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
 
 pub use crate::test_cluster::listeners::{connect, connect_under};
 use crate::test_cluster::{Client, Cluster};

@@ -6,8 +6,8 @@ use crate::test_cluster::{Client, Cluster, short};
 use holdfast_access::Identity;
 use holdfast_amqp_codec::{FieldArray, FieldValue, Method};
 use holdfast_engine::admin::{ManagementAction, ManagementReply, StreamStart};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 const STREAM: RaftGroupId = RaftGroupId(1);
 const READER: (&str, &str) = ("s", "c");

@@ -3,7 +3,7 @@
 use crate::test_cluster::{Client, Cluster, bind, declare};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction};
-use holdfast_queue::meta::{Limits, QueueType, TopicPermission, VhostDetails};
+use holdfast_machines::meta::{Limits, QueueType, TopicPermission, VhostDetails};
 
 fn manage(cluster: &mut Cluster, action: ManagementAction) {
     assert_eq!(cluster.admin(0, AdminAction::Manage(action)), Ok(AdminReply::Done));
@@ -96,7 +96,7 @@ fn a_queue_without_a_type_gets_the_default_of_its_vhost() {
     for _ in 0..2 {
         assert!(matches!(client.call(&mut cluster, 1, declare("q", true, false)), Method::QueueDeclareOk { .. }));
     }
-    let meta = cluster.member(0).host().and_then(|host| host.machine(holdfast_queue::ids::RaftGroupId::META));
+    let meta = cluster.member(0).host().and_then(|host| host.machine(holdfast_machines::ids::RaftGroupId::META));
     let meta = meta.and_then(|machine| machine.meta()).expect("metadata");
     let queue = meta.queues().next().expect("a queue").1;
     assert_eq!(queue.arguments.get("x-queue-type").and_then(|kind| kind.as_text()), Some("quorum"));
@@ -114,7 +114,7 @@ fn the_operators_user_is_made_although_the_default_virtual_host_is_gone() {
 #[test]
 fn a_lagging_member_closes_the_connections_of_a_user_who_was_created_again() {
     let mut cluster = Cluster::ready(3);
-    cluster.lead(holdfast_queue::ids::RaftGroupId::META, 0);
+    cluster.lead(holdfast_machines::ids::RaftGroupId::META, 0);
     let mut old = cluster.client(2);
     cluster.cut(0, 2);
     cluster.cut(1, 2);

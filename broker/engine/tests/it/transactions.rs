@@ -1,8 +1,8 @@
 use crate::test_cluster::{Client, Cluster, bind, exchange};
 use crate::ttl_and_max_length::expect_declared;
 use holdfast_amqp_codec::{FieldValue, Method};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 fn select(client: &mut Client, cluster: &mut Cluster) {
     assert_eq!(client.call(cluster, 1, Method::TxSelect {}), Method::TxSelectOk {});

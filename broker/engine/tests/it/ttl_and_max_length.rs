@@ -5,10 +5,10 @@ use crate::test_cluster::{Client, Cluster, bind, exchange, short};
 use bytes::BytesMut;
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
-use holdfast_queue::time::Duration;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::time::Duration;
 
 const QUEUE: RaftGroupId = RaftGroupId(1);
 

@@ -5,8 +5,8 @@ use holdfast_engine::admin::typed_request::{self, manage};
 use holdfast_engine::admin::{AdminReply, NameSelector, PathEnd, TypedRequest, Vhosts};
 use holdfast_engine::backup::BarrierRequest;
 use holdfast_engine::queue_recovery::QueueScope;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::PolicyKind;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::PolicyKind;
 
 use crate::test_cluster::Cluster;
 

@@ -3,7 +3,7 @@
 use crate::test_cluster::{Cluster, short};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::Budgets;
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 /// Regression: after 16 gets from an unavailable queue, each on a new channel, the client got nothing from any other
 /// queue.

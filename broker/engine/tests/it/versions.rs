@@ -3,11 +3,11 @@
 use crate::test_cluster::{Cluster, declare};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
-use holdfast_queue::time::Duration;
-use holdfast_queue::{AnyMachine, Machine, MachineVersion};
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::time::Duration;
+use holdfast_machines::{AnyMachine, Machine, MachineVersion};
 
 const OLD: MachineVersion = MachineVersion::OLDEST;
 const NEW: MachineVersion = MachineVersion::NEWEST;

@@ -10,7 +10,7 @@ use holdfast_journal::{
     Corruption, FileSystem, Inspection, InspectionDepth, JournalError, RealFileSystem, RecoveredGroup, SegmentReport,
     inspect_with_reader,
 };
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 use holdfast_recovery::forced_recovery::{DiskInventory, GroupIncarnation, QueueInventory, take_inventory};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::storage::data_dir::DataDir;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use holdfast_queue::time::Instant;
+use holdfast_machines::time::Instant;
 use jiff::Timestamp;
 use jiff::tz::Offset;
 

@@ -9,7 +9,7 @@ use axum::{Extension, Router};
 use holdfast_engine::identity::{Identity, MemberUuid, Membership};
 use holdfast_engine::{Input, Member, MemberConfig, Start};
 use holdfast_journal::{Journal, JournalConfig, JournalError, RealFileSystem, Recovered};
-use holdfast_queue::ids::BootId;
+use holdfast_machines::ids::BootId;
 use holdfast_shovel::egress_guard::Guard;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;

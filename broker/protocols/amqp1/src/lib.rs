@@ -47,11 +47,11 @@
 //! | `inbound_links`, `outbound_links` | transfers from the client; transfers to it, with credit, drains and outcomes |
 //! | `control_requests`, `management`, `transactions` | messages to the broker itself, and their two kinds |
 
-/// Forwards to `holdfast_queue::planted_bug!`. This crate depends on that one only with the feature `mutants`.
+/// Forwards to `holdfast_machines::planted_bug!`. This crate depends on that one only with the feature `mutants`.
 macro_rules! planted_bug {
     ($($bug:tt)*) => {
         #[cfg(feature = "mutants")]
-        holdfast_queue::planted_bug!($($bug)*);
+        holdfast_machines::planted_bug!($($bug)*);
     };
 }
 

@@ -8,8 +8,8 @@
 //! Only flexible versions have tags. A new request needs a row in `apis!`, and its fields in [`crate::messages`].
 
 use bytes::Bytes;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::codec::Pieces;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::codec::Pieces;
 
 use crate::Code;
 use crate::codec::{Format, MAX_ELEMENTS, Malformed, Reader, TOO_MANY, Wire, Writer};

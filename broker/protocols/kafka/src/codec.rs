@@ -10,8 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, Bytes};
-use holdfast_queue::codec::Pieces;
-use holdfast_queue::packed_map::put_varint;
+use holdfast_machines::codec::Pieces;
+use holdfast_machines::packed_map::put_varint;
 
 use crate::Code;
 

@@ -3,11 +3,11 @@
 //! A *link* is a shovel, or the federation of one exchange or queue from one upstream. Each is a consumer that is joined
 //! to a publisher.
 
-/// Forwards to `holdfast_queue::planted_bug!`. This crate depends on that one only with the feature `mutants`.
+/// Forwards to `holdfast_machines::planted_bug!`. This crate depends on that one only with the feature `mutants`.
 macro_rules! planted_bug {
     ($($bug:tt)*) => {
         #[cfg(feature = "mutants")]
-        holdfast_queue::planted_bug!($($bug)*);
+        holdfast_machines::planted_bug!($($bug)*);
     };
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Properties, ShortStr};
-use holdfast_queue::meta::ArgumentType;
+use holdfast_machines::meta::ArgumentType;
 use holdfast_session::Refusal;
 
 use crate::destination::reply_destination;

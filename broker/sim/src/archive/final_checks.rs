@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_archive::{ArchiveOwnership, Head, Promotion, TOLERANCE_MS, Target};
-use holdfast_queue::Machine;
+use holdfast_machines::Machine;
 use holdfast_recovery::restore::ArchiveRestore;
 
 use super::ArchiveEnvironment;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use holdfast_engine::MaxBacklog;
 use holdfast_engine::admin::{AdminAction, ArchiveState};
 use holdfast_journal::{Batch, Op};
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 use super::fault_plan::{AMPLE_BYTES, SMALL_BYTES};
 use super::{ArchiveEnvironment, ArchiveFault, Caller};

@@ -7,9 +7,9 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use holdfast_archive::{Archive, Error, Head, Item, Piece, Plan, PointRef, Reader, Target};
 use holdfast_journal::RaftGroupKey;
-use holdfast_queue::codec::message_at;
-use holdfast_queue::ids::{MessageRef, RaftGroupId};
-use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
+use holdfast_machines::codec::message_at;
+use holdfast_machines::ids::{MessageRef, RaftGroupId};
+use holdfast_machines::{AnyMachine, ApplyMeta, Machine};
 use holdfast_replica::{group_key, is_machine_payload};
 
 use super::client_history::{ClientHistory, Contents};

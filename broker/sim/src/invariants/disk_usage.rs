@@ -1,8 +1,8 @@
 //! Checks that the journal's garbage collection frees the space of unneeded records. An idle member's journal is not
 //! much larger than its messages, the last checkpoints, and the logs after them.
 
-use holdfast_queue::Machine;
-use holdfast_queue::queue::QueueMachine;
+use holdfast_machines::Machine;
+use holdfast_machines::queue::QueueMachine;
 
 use crate::Violation;
 use crate::broker_process::Process;

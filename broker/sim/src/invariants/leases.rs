@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_engine::{Hosts, LeaseMessage, Metrics, ObservedLeaseMessage, observe_lease_messages};
-use holdfast_queue::ids::{MemberId, RaftGroupId};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_replica::Envelope;
 
 use crate::Violation;

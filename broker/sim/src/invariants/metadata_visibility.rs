@@ -1,10 +1,10 @@
 //! Checks that every member with a fresh lease has applied a declare, bind or delete once the client has its response.
 //! Members without a fresh lease route no messages (docs/decisions.md, "Leases instead of reads through Raft").
 
-use holdfast_queue::Publication;
-use holdfast_queue::arguments::Arguments;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::Publication;
+use holdfast_machines::arguments::Arguments;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::MetaMachine;
 
 use crate::Violation;
 use crate::broker_process::Process;

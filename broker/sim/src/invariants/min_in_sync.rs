@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_journal::{Op, RaftGroupKey};
-use holdfast_queue::codec::Entry;
-use holdfast_queue::queue::QueueCommand;
+use holdfast_machines::codec::Entry;
+use holdfast_machines::queue::QueueCommand;
 
 use crate::Violation;
 use crate::ledger::{MessageId, decode_body};

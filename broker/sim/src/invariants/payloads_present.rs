@@ -1,7 +1,7 @@
 //! Checks that each Raft voter stores the payloads of all messages that are still needed.
 
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{RaftGroupId, ReplicaId};
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{RaftGroupId, ReplicaId};
 use holdfast_replica::PayloadError;
 
 use crate::Violation;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_journal::RaftGroupKey;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
 use holdfast_replica::RaftGroupStatus;
 
 use crate::Violation;

@@ -1,7 +1,7 @@
 //! Checks that the payloads of each replica match its streams' checksums, so packing, moving and copying have changed
 //! nothing.
 
-use holdfast_queue::queue::QueueMachine;
+use holdfast_machines::queue::QueueMachine;
 
 use crate::Violation;
 use crate::broker_process::Process;

@@ -1,6 +1,6 @@
 //! Checks that a member warns of a stream without limits, which can fill its disk.
 
-use holdfast_queue::queue::{QueueMachine, Stream};
+use holdfast_machines::queue::{QueueMachine, Stream};
 
 use crate::broker_process::{Process, Running};
 

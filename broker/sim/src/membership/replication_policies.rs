@@ -5,8 +5,8 @@
 //! No disk is removed or damaged here: a policy may require a single replica, and nobody can restore its data.
 
 use holdfast_engine::admin::{AdminAction, QueueAction};
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 
 use crate::Violation;
 use crate::invariants::voters_have_contents;

@@ -1,8 +1,8 @@
 //! A fourth member joins three busy ones and gets its share of the queues. Meanwhile clients continue, and a member
 //! dies.
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::MetaMachine;
 
 use super::{MembershipChange, MembershipRun, SECOND_US};
 use crate::Violation;

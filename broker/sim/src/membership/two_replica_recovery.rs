@@ -6,9 +6,9 @@
 //! together. If one member is in both pairs, its loss breaks both.
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 
 use super::{MembershipRun, SECOND_US};
 use crate::Violation;

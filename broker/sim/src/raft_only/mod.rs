@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use bytes::Bytes;
 use holdfast_journal::{Incarnation, RaftGroupKey};
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::time::Instant;
 use holdfast_replica::{Envelope, HostOutput, ProposalId};
 
 use crate::Violation;

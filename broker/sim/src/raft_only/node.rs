@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, Journal, JournalConfig, JournalReader, MaintenanceTask, RaftGroupKey};
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_machines::time::Instant;
 use holdfast_replica::{Encoding, Envelope, Host, HostConfig, HostOutput, ProposalId, RaftGroupSpec};
 
 use super::state_machine::History;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_journal::RaftGroupKey;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 use holdfast_replica::Role;
 
 use super::node::Node;

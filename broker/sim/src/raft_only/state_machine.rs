@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use holdfast_queue::codec::DecodeError;
-use holdfast_queue::machine::{ApplyMeta, Machine};
+use holdfast_machines::codec::DecodeError;
+use holdfast_machines::machine::{ApplyMeta, Machine};
 
 /// Every command is a new number. A command stays live until a later one ends it: each number that is not a multiple of
 /// four ends the oldest live command.

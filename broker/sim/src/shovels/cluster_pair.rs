@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_engine::admin::{AdminAction, LinkReport, ManagementAction, Vhosts};
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 use super::message_flows::{Flow, Region};
 use super::wan::{Machine, Wan};

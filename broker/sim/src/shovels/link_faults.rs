@@ -1,8 +1,8 @@
 //! Injects faults into shovels and federation links, and into the members that they involve.
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::ApplyTo;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::ApplyTo;
 
 use super::cluster_pair::Regions;
 use super::message_flows::{self, GATE, Kind, Link, Region};

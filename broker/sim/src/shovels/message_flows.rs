@@ -4,8 +4,8 @@
 use std::fmt;
 
 use holdfast_engine::admin::{AdminAction, ImportedObject, ManagementAction};
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::{
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::{
     ApplyTo, Author, Binding, Component, Destination, LinkCommand, LinkParameter, NewPolicy, ParameterName, PolicyKind,
 };
 

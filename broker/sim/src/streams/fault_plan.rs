@@ -1,8 +1,8 @@
 //! Generates the scenario and the fault schedule of a run with streams from its seed.
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 
 use crate::archive::{ArchiveFault, ArchivePlan, Caller, StoreFault};
 use crate::client::Role;

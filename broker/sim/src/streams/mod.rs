@@ -15,7 +15,7 @@ mod fault_plan;
 pub mod history_checker;
 
 use holdfast_journal::{InspectionDepth, Journal, JournalConfig, inspect_with_reader};
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 use holdfast_recovery::forced_recovery;
 
 pub use fault_plan::plan;

@@ -5,8 +5,8 @@ use std::collections::{BTreeSet, VecDeque};
 
 use holdfast_engine::{Input, Metrics};
 use holdfast_journal::{Damage, EntryReader, Location, MaintenanceReport, RaftGroupKey, Written};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
 use holdfast_replica::PayloadError;
 
 use super::{Event, World};

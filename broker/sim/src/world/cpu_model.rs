@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_engine::member::InputBudget;
 use holdfast_engine::{ConnId, Input, Metrics, ResourceUsage};
-use holdfast_queue::time::Instant;
+use holdfast_machines::time::Instant;
 
 use super::{Event, World};
 use crate::Violation;

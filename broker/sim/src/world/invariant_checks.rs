@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 use super::{MEMBERS, World};
 use crate::Violation;

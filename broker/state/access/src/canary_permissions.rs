@@ -1,7 +1,7 @@
 //! The permissions of a member's canary (its built-in health check client) in the canary's virtual host.
 
-use holdfast_queue::meta::mqtt_sessions::ClientId;
-use holdfast_queue::meta::{CANARY_TOPIC_PREFIX, CANARY_VHOST, Permission, TOPICS_EXCHANGE};
+use holdfast_machines::meta::mqtt_sessions::ClientId;
+use holdfast_machines::meta::{CANARY_TOPIC_PREFIX, CANARY_VHOST, Permission, TOPICS_EXCHANGE};
 
 /// The member's name is that of its queue, its only routing key, and its MQTT client id.
 pub(crate) fn may(member: &str, permission: Permission, name: &str) -> bool {

@@ -1,6 +1,6 @@
 //! Users authenticated by a token issuer, Kubernetes or LDAP, and how their names relate to the cluster's stored users.
 
-use holdfast_queue::meta::UserInfo;
+use holdfast_machines::meta::UserInfo;
 
 use crate::jwt_claims::excerpt;
 use crate::{AccessSubject, Delegation, Identity, IdentityError, PermissionSource, Scopes, Source};

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use holdfast_queue::meta::{Permission, qos_0_queue_name};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::meta::{Permission, qos_0_queue_name};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::Origin;
 

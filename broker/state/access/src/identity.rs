@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use holdfast_queue::meta::{
+use holdfast_machines::meta::{
     CANARY_VHOST, ClientIdInKeys, ExchangeKind, MetaMachine, Permission, Spelling, TOPICS_EXCHANGE,
 };
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use holdfast_queue::meta::UserInfo;
+use holdfast_machines::meta::UserInfo;
 
 use crate::Identity;
 

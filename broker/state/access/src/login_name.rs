@@ -1,7 +1,7 @@
 //! Parses login names of the form `VHOST:USER`, which MQTT and Kafka clients use because their protocols have no
 //! virtual hosts. Both names may have colons themselves.
 
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::meta::MetaMachine;
 
 /// No virtual host has a longer name.
 const MAX_NAME_BYTES: usize = 255;

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::meta::MetaMachine;
 
 use crate::LoginRefusal;
 

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use holdfast_queue::meta::Spelling;
+use holdfast_machines::meta::Spelling;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode};
 
 const ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'%').add(b'*').add(b'/').add(b'{');

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::meta::{CANARY_VHOST, Permission, Spelling, has_wildcard_word};
+use holdfast_machines::meta::{CANARY_VHOST, Permission, Spelling, has_wildcard_word};
 
 use crate::IdentityError;
 use crate::scope_pattern::{Variables, Wildcard};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, Incarnation as JournalIncarnation, Location, RaftGroupKey, ReadError};
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
 
 use crate::envelope::Envelope;
 use crate::log::background_encoding::Encoding;

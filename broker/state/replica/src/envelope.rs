@@ -7,9 +7,9 @@ use std::ops::Range;
 
 use bytes::{BufMut, Bytes};
 use holdfast_journal::RaftGroupKey;
-use holdfast_queue::codec::Pieces;
-use holdfast_queue::ids::{Incarnation, RaftGroupId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::codec::Pieces;
+use holdfast_machines::ids::{Incarnation, RaftGroupId};
+use holdfast_machines::time::Instant;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 use crate::api::{HOST_PAYLOAD, group_key};
@@ -74,9 +74,9 @@ pub(crate) enum Body {
     SnapshotOffer(SnapshotOffer),
     SnapshotChunk(SnapshotChunk),
     SnapshotResponse(SnapshotResponse),
-    /// Needs [`holdfast_queue::MachineVersion::DIVERGED_REPLICAS`].
+    /// Needs [`holdfast_machines::MachineVersion::DIVERGED_REPLICAS`].
     Sample(Sample),
-    /// The leader's. Needs [`holdfast_queue::MachineVersion::TERM_HISTORIES`].
+    /// The leader's. Needs [`holdfast_machines::MachineVersion::TERM_HISTORIES`].
     History(TermHistory),
     /// Asks for entries that the sender's disk lost.
     Fetch {

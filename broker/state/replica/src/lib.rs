@@ -1,6 +1,6 @@
 //! Hosts many Raft groups over one journal.
 //!
-//! [`Host`] owns one raft-rs `RawNode` and one [`holdfast_queue::Machine`] for each group of a member. Its only I/O is
+//! [`Host`] owns one raft-rs `RawNode` and one [`holdfast_machines::Machine`] for each group of a member. Its only I/O is
 //! to read payloads from disk. Callers pass in envelopes, reports of written batches and ticks, and carry out the
 //! [`HostOutput`]s.
 //!

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use holdfast_e2e::kubernetes::eventually;
-use holdfast_queue::MachineVersion;
+use holdfast_machines::MachineVersion;
 use http::Method;
 
 use crate::run::Run;

@@ -10,8 +10,8 @@ pub(crate) mod coordinator;
 pub(crate) mod recovery_points;
 pub(crate) mod shipping;
 
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::time::Instant;
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

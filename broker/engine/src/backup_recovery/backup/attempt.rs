@@ -13,8 +13,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::peer_protocol::backup_barrier::{LedRaftGroupPlace, RaftGroupCut};
 

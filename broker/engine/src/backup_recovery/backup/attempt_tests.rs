@@ -1,5 +1,5 @@
 use super::*;
-use holdfast_queue::ids::Incarnation;
+use holdfast_machines::ids::Incarnation;
 
 const MEMBERS: [MemberId; 3] = [MemberId(1), MemberId(2), MemberId(3)];
 

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_manifests::manifest::{Cut, Manifest, MemberPart, MissingRaftGroup};
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::time::{Duration, Instant};
 
 use super::attempt::{Attempt, Step, View};
 use super::journal_hold::HoldRequest;

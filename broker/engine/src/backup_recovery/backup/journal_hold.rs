@@ -9,8 +9,8 @@
 //! finished, its hold is released. The same backup can then be requested again.
 
 use bytes::Bytes;
-use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{BootId, MemberId};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::group_key;
 
 use super::{Backup, HoldCommand, HoldResult};

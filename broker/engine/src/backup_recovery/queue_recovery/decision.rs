@@ -13,10 +13,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Batch, EntryBuilder};
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{MetaCommand, NextIncarnation};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::codec::{Batch, EntryBuilder};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{MetaCommand, NextIncarnation};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::ProposeError;
 
 use super::{Purpose, QueueRecovery, ReplicaInventory};

@@ -26,10 +26,10 @@ mod quorum_checks;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::AnyMachine;
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
-use holdfast_queue::meta::NextIncarnation;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::AnyMachine;
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_machines::meta::NextIncarnation;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::Role;
 
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
@@ -182,7 +182,7 @@ impl QueueRecovery {
             |member: MemberId| member == me || cluster.network.peers.get(member).is_some_and(|peer| !peer.suspected);
         let report = |group: RaftGroupId| {
             let status = host.status(group).filter(|_| group != RaftGroupId::META)?;
-            let answers = |voter: &&holdfast_queue::ids::ReplicaId| {
+            let answers = |voter: &&holdfast_machines::ids::ReplicaId| {
                 let known = status.peers.iter().find(|peer| peer.replica == **voter);
                 is_up(voter.member) && known.is_none_or(|peer| peer.live || voter.member == me)
             };

@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::meta::{MemberLifecycle, MetaMachine, NextIncarnation, RaftGroupMetadata};
+use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::meta::{MemberLifecycle, MetaMachine, NextIncarnation, RaftGroupMetadata};
 use sha2::{Digest, Sha256};
 
 use super::quorum_checks::Memberships;
@@ -284,7 +284,7 @@ impl Planner<'_> {
     fn queues(&self, best: Option<&CopyReport>) -> Vec<QueueInventory> {
         let (messages, unreadable) = best.map_or((0, 0), |copy| (copy.readable(), copy.lacks));
         let known = self.info.queues.iter().filter_map(|id| Some((*id, self.meta.queue(*id)?)));
-        let survey = |(id, info): (holdfast_queue::ids::QueueId, &holdfast_queue::meta::QueueInfo)| {
+        let survey = |(id, info): (holdfast_machines::ids::QueueId, &holdfast_machines::meta::QueueInfo)| {
             let promote = self.meta.promote(id);
             QueueInventory {
                 id: id.0,

@@ -4,9 +4,9 @@
 //! The plan has no number, unlike other commands to the metadata, and may be lost. It is sent to the next leader only
 //! while a request still waits for the answer.
 
-use holdfast_queue::codec::Batch;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{MetaMachine, NextIncarnation};
+use holdfast_machines::codec::Batch;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{MetaMachine, NextIncarnation};
 
 use super::QueueRecovery;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};

@@ -1,8 +1,8 @@
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::codec::{Batch, EntryBuilder};
-use holdfast_queue::ids::{BootId, SessionId};
-use holdfast_queue::meta::{ApplyTo, ExpectedMember, MetaCommand, NewMember, NewPolicy, PolicyKind};
-use holdfast_queue::{ApplyMeta, Machine};
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::codec::{Batch, EntryBuilder};
+use holdfast_machines::ids::{BootId, SessionId};
+use holdfast_machines::meta::{ApplyTo, ExpectedMember, MetaCommand, NewMember, NewPolicy, PolicyKind};
+use holdfast_machines::{ApplyMeta, Machine};
 use holdfast_replica::Membership;
 
 use super::*;

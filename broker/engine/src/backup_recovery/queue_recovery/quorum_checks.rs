@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::ReplicaId;
-use holdfast_queue::meta::RaftGroupMetadata;
+use holdfast_machines::ids::ReplicaId;
+use holdfast_machines::meta::RaftGroupMetadata;
 use holdfast_replica::VoterHalves;
 
 use crate::peer_protocol::replica_report::CopyReport;

@@ -2,8 +2,8 @@
 
 use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{FieldTable, ReplyCode, ShortStr};
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{Destination, QueueType};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{Destination, QueueType};
 use holdfast_session::adapter::amqp1_links::{Declaration, LinkCall, ListedBinding, QueueAttributes};
 use holdfast_session::{Call, Refusal, Reply};
 

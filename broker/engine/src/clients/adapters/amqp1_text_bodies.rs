@@ -2,7 +2,7 @@
 //! protocols.
 
 use holdfast_amqp1::{plain_text, text_properties};
-use holdfast_queue::codec::Message;
+use holdfast_machines::codec::Message;
 
 use crate::clients::connections::session_state::Client;
 use crate::cluster::Cluster;

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Properties};
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{Incarnation, RaftGroupId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::queue::{Delivery, Provenance, QueueCommand};
-use holdfast_queue::{Machine, MachineVersion, planted_bug};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{Incarnation, RaftGroupId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::queue::{Delivery, Provenance, QueueCommand};
+use holdfast_machines::{Machine, MachineVersion, planted_bug};
 use holdfast_session::{ChannelId, Outcome, Publish, Settle};
 use holdfast_shovel::deduplication::{CAPABILITY, CONSUMER_ARGUMENT, DUPLICATE, Mark};
 use holdfast_shovel::federation::CONNECTION_NAME;

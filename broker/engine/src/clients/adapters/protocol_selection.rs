@@ -1,8 +1,8 @@
 //! Attaches the protocol adapter for STOMP, MQTT or AMQP 1.0 to a connection's session.
 
 use holdfast_amqp1::Amqp1;
+use holdfast_machines::MachineVersion;
 use holdfast_mqtt::Mqtt;
-use holdfast_queue::MachineVersion;
 use holdfast_session::mqtt::TAKEN_OVER;
 use holdfast_stomp::Stomp;
 

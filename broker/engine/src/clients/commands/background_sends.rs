@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::GroupWorkQueue;
 
 use crate::clients::commands::{Commands, QueueSequence};

@@ -4,10 +4,10 @@
 //! again. A hand-over therefore stops the deliveries first, and closes each consumer's connection once it has settled
 //! what it has. Publishers stay until then, since a consumer may need a confirm before it acknowledges.
 
-use holdfast_queue::ids::{RaftGroupId, SessionId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::queue::QueueCommand;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{RaftGroupId, SessionId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::connections::session_state::Client;
 use crate::clients::{Commands, Connections};

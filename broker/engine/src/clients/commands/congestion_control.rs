@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::{Commands, Connections};
 use crate::cluster::command_sequence::MAX_BATCH_BYTES;

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::clients::Commands;
 use crate::clients::commands::QueueSequence;

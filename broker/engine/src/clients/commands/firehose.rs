@@ -5,11 +5,11 @@
 //! down the traced clients.
 
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Properties, ShortStr};
-use holdfast_queue::Publication;
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::TRACE_EXCHANGE;
-use holdfast_queue::queue::{Delivery, QueueCommand};
+use holdfast_machines::Publication;
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::TRACE_EXCHANGE;
+use holdfast_machines::queue::{Delivery, QueueCommand};
 
 use crate::amqp::arguments::arguments_of;
 use crate::amqp::messages::{CcRoutingKeys, OVERHEAD_BYTES, detached};

@@ -1,8 +1,8 @@
 //! Enforces `min-in-sync-replicas` at the gateway: refuses publishes that too few replicas would store.
 
-use holdfast_queue::ids::{QueueId, RaftGroupId, ReplicaId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::{QueueId, RaftGroupId, ReplicaId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::time::Duration;
 
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;

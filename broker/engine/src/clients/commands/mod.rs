@@ -22,10 +22,10 @@ mod sequence_table;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{ChannelRef, MemberId, RaftGroupId, SessionId};
-use holdfast_queue::meta::first_term_of;
-use holdfast_queue::queue::QueueCommand;
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{ChannelRef, MemberId, RaftGroupId, SessionId};
+use holdfast_machines::meta::first_term_of;
+use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::time::Instant;
 
 use crate::clients::commands::fan_out_pacing::FanOutPacing;
 use crate::clients::commands::sequence_table::Sequences;

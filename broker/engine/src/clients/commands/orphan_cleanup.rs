@@ -4,8 +4,8 @@
 //! No client was told that these commands were accepted. They are still kept for a while, so that none is lost during a
 //! usual election. Acknowledgements are always kept, and so are commands that may have reached a leader.
 
-use holdfast_queue::queue::QueueCommand;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::connections::session_state::Client;
 use crate::clients::consumers::place_of;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::clients::commands::QueueSequence;
 
@@ -84,9 +84,9 @@ impl Sequences {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_queue::ids::{BootId, MemberId, QueueId};
-    use holdfast_queue::queue::QueueCommand;
-    use holdfast_queue::time::Instant;
+    use holdfast_machines::ids::{BootId, MemberId, QueueId};
+    use holdfast_machines::queue::QueueCommand;
+    use holdfast_machines::time::Instant;
 
     fn visited(sequences: &mut Sequences) -> Vec<u64> {
         let mut seen = Vec::new();

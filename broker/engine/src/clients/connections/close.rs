@@ -1,7 +1,7 @@
 //! Closes a connection or one of its channels, and tracks the queues that must be notified.
 
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::ids::{QueueId, RaftGroupId};
+use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_session::{ChannelId, Publish, Refusal};
 
 use crate::clients::Connections;

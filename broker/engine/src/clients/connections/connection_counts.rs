@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::meta::MetaMachine;
 
 use crate::clients::connections::endpoint::Endpoint;
 use crate::stats::ConnectionCounts;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::time::Instant;
+use holdfast_machines::time::Instant;
 
 pub(in crate::clients) struct DeadlineQueue<K> {
     times: BTreeMap<K, Instant>,

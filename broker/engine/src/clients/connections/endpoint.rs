@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_access::Identity;
-use holdfast_queue::meta::{AccessEra, MetaMachine};
+use holdfast_machines::meta::{AccessEra, MetaMachine};
 
 use crate::clients::connections::caller_kind::Caller;
 use crate::clients::connections::memory_accounting::MemoryCharge;

@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::ids::{RaftGroupId, SessionId};
-use holdfast_queue::queue::QueueMachine;
+use holdfast_machines::ids::{RaftGroupId, SessionId};
+use holdfast_machines::queue::QueueMachine;
 use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::{Call, Refusal, Request};
 

@@ -6,8 +6,8 @@
 
 use std::cmp::Reverse;
 
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::Connections;
 use crate::clients::connections::endpoint::Endpoint;

@@ -78,7 +78,7 @@ impl Connections {
     }
 
     /// `None` also if another member or an earlier boot has the session.
-    pub(crate) fn client_of(&self, session: holdfast_queue::ids::SessionId) -> Option<&Client> {
+    pub(crate) fn client_of(&self, session: holdfast_machines::ids::SessionId) -> Option<&Client> {
         self.connected.get(&ConnId(session.conn)).filter(|client| client.id == session)
     }
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
-use holdfast_queue::ids::{ChannelRef, ConsumerId, QueueId, RaftGroupId, SessionId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{ChannelRef, ConsumerId, QueueId, RaftGroupId, SessionId};
+use holdfast_machines::time::Instant;
 use holdfast_session::{Call, ChannelId, Config, Connection, Mechanism, Refusal, Reply, Request, Settle};
 
 use crate::clients::Connections;

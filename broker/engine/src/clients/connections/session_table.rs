@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use holdfast_queue::time::Instant;
+use holdfast_machines::time::Instant;
 
 use crate::clients::connections::deadline_queue::DeadlineQueue;
 use crate::clients::connections::session_state::{Channel, Client};

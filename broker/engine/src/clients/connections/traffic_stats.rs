@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::{Delivery, Meter};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::queue::{Delivery, Meter};
 use holdfast_session::ChannelId;
 
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;

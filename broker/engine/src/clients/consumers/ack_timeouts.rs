@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::ids::{ConsumerId, QueueId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::Delivery;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{ConsumerId, QueueId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::Delivery;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::Refusal;
 
 use crate::clients::connections::session_state::Client;

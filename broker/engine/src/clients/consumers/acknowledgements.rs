@@ -1,8 +1,8 @@
 //! Settles deliveries: sends acknowledgements and rejections to their queues, and requeues the messages of consumers
 //! that end.
 
-use holdfast_queue::ids::{ConsumerId, QueueId};
-use holdfast_queue::queue::{Outcome, QueueCommand, Span};
+use holdfast_machines::ids::{ConsumerId, QueueId};
+use holdfast_machines::queue::{Outcome, QueueCommand, Span};
 use holdfast_session::{ChannelId, Settle};
 
 use crate::clients::consumers::ConsumerContext;

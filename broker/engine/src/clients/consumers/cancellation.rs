@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::{ConsumerId, QueueId, RaftGroupId};
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::{Outcome, QueueCommand, Span};
+use holdfast_machines::ids::{ConsumerId, QueueId, RaftGroupId};
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::{Outcome, QueueCommand, Span};
 use holdfast_session::ChannelId;
 
 use crate::clients::connections::ClientChannel;

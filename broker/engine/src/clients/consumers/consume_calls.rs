@@ -1,10 +1,10 @@
 //! Handles `basic.consume`, `basic.cancel` and `basic.get`.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode};
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{MetaMachine, QueueType};
-use holdfast_queue::queue::{Grouping, QueueCommand};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{MetaMachine, QueueType};
+use holdfast_machines::queue::{Grouping, QueueCommand};
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::arguments::arguments_of;

@@ -4,9 +4,9 @@
 //! A drain goes through the queue's log, so it sees every message that was confirmed before it. The response names the
 //! last delivery, because it may overtake deliveries, for example after a change of leader.
 
-use holdfast_queue::ids::ConsumerId;
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::{QueueCommand, QueueReply};
+use holdfast_machines::ids::ConsumerId;
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::{QueueCommand, QueueReply};
 use holdfast_session::adapter::amqp1_links::Credit;
 
 use crate::clients::consumers::{Consumer, ConsumerAddress, ConsumerContext, place_of};

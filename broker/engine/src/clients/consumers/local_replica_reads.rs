@@ -7,10 +7,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Message, message_at};
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::{Delivery, QueueEffect};
+use holdfast_machines::codec::{Message, message_at};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::{Delivery, QueueEffect};
 
 use crate::clients::consumers::{ConsumerAddress, Consumers, IncomingDelivery, MissedDeliveries};
 use crate::clients::{Commands, Connections};

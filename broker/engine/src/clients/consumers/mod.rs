@@ -27,11 +27,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Properties, ShortStr};
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{ChannelRef, ConsumerId, QueueId, RaftGroupId};
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::{Delivery, QueueCommand, QueueEffect, Span, with_original_key};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{ChannelRef, ConsumerId, QueueId, RaftGroupId};
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::{Delivery, QueueCommand, QueueEffect, Span, with_original_key};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::{ChannelId, QueuePosition};
 
 use crate::amqp::messages::detached;

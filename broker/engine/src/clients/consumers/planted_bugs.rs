@@ -1,6 +1,6 @@
 //! Implements the bugs that are planted in deliveries for the simulator to find.
 
-use holdfast_queue::codec::{Message, message_at};
+use holdfast_machines::codec::{Message, message_at};
 
 use super::local_replica_reads::LocalPayloadCache;
 

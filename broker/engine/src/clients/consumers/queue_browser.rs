@@ -3,10 +3,10 @@
 //! between two pages.
 
 use holdfast_amqp_codec::{Properties, ReplyCode, ShortStr};
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::MessageRef;
-use holdfast_queue::queue::{Bookmark, QueueCommand, WantedPage};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::MessageRef;
+use holdfast_machines::queue::{Bookmark, QueueCommand, WantedPage};
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::adapter::amqp1_links::{Browse, Browsed, BrowserPosition};
 use holdfast_session::{ChannelId, QueuePosition, Refusal, Reply, adapter};
 

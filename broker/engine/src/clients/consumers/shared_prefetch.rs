@@ -7,9 +7,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::{ConsumerId, QueueId, RaftGroupId};
-use holdfast_queue::queue::{Outcome, QueueCommand, Span};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{ConsumerId, QueueId, RaftGroupId};
+use holdfast_machines::queue::{Outcome, QueueCommand, Span};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::{ChannelId, Settle};
 
 use crate::clients::connections::session_state::Client;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::queue::Delivery;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::queue::Delivery;
 use holdfast_session::{ChannelId, Settle};
 
 use crate::clients::connections::session_state::Client;

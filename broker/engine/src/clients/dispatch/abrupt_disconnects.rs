@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::{Call, Request};
 
 use crate::clients::Clients;

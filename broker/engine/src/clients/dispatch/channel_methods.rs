@@ -2,10 +2,10 @@
 //! the metadata group or to the queue's Raft group.
 
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{RaftGroupId, SessionId};
-use holdfast_queue::meta::{MetaCommand, MetaReply};
-use holdfast_queue::queue::{QueueCommand, QueueReply};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{RaftGroupId, SessionId};
+use holdfast_machines::meta::{MetaCommand, MetaReply};
+use holdfast_machines::queue::{QueueCommand, QueueReply};
 use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 

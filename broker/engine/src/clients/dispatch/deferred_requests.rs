@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use holdfast_queue::planted_bug;
+use holdfast_machines::planted_bug;
 use holdfast_session::{Outcome, Request};
 
 use super::preflight;

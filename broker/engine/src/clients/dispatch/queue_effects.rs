@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueReply};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueReply};
 
 use crate::amqp::reply_address::ReplyAddress;
 use crate::clients::Clients;

@@ -1,6 +1,6 @@
 //! Serves the connections that wait for a quota in round robin at each tick, one request at a time.
 
-use holdfast_queue::queue::QueueMachine;
+use holdfast_machines::queue::QueueMachine;
 
 use crate::clients::quotas::SlotOutcome;
 use crate::clients::quotas::admission::QuotaAdmission;

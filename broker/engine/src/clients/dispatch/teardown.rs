@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::{ChannelId, Reply};
 
 use crate::clients::Clients;

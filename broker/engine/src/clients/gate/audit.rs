@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::{FieldTable, ReplyCode, ShortStr};
-use holdfast_queue::meta::mqtt_sessions::ClientId;
-use holdfast_queue::meta::{Binding, CANARY_VHOST, Destination, MetaMachine};
+use holdfast_machines::meta::mqtt_sessions::ClientId;
+use holdfast_machines::meta::{Binding, CANARY_VHOST, Destination, MetaMachine};
 use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::mqtt::{Connect, MqttCall};
 use holdfast_session::{Call, Refusal, Reply};

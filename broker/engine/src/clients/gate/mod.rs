@@ -13,9 +13,9 @@ pub(super) mod permissions;
 
 use holdfast_access::{AuditLog, Denial, Gate, Operation, Permit, Resource};
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::{Publication, RouteError};
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::{Publication, RouteError};
 use holdfast_session::{Call, Refusal};
 
 use crate::amqp::arguments::refusal_of;

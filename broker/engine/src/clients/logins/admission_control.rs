@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::Connections;
 use crate::cx::Cx;

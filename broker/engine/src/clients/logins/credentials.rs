@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_access::LoginRefusal;
-use holdfast_queue::meta::UserInfo;
+use holdfast_machines::meta::UserInfo;
 use holdfast_session::{Credentials, Mechanism};
 
 use crate::cx::Cx;

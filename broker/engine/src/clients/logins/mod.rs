@@ -24,8 +24,8 @@ use holdfast_access::{
     Denial, DenialReason, Gate, Identity, LoginAttempt, LoginRefusal, LoopbackUsers, Origin, Source,
 };
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
-use holdfast_queue::Machine;
-use holdfast_queue::time::Instant;
+use holdfast_machines::Machine;
+use holdfast_machines::time::Instant;
 use holdfast_session::Refusal;
 
 use crate::clients::Connections;

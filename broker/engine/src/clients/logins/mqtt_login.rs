@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use holdfast_access::{Candidates, LoginName, MQTT_ONLY_TAG, Source, Token};
 use holdfast_amqp_codec::ShortStr;
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::meta::MetaMachine;
 use holdfast_session::mqtt::FOREIGN_CLIENT_ID;
 
 use crate::clients::connections::endpoint::Endpoint;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_access::{Gate, Identity, LoginAttempt, LoginRefusal, Operation, Resource};
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::ids::ConsumerId;
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::ids::ConsumerId;
+use holdfast_machines::meta::MetaMachine;
 use holdfast_session::Refusal;
 
 use crate::clients::Connections;

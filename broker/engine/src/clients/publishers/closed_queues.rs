@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{ClosedQueues, QueueInfo};
-use holdfast_queue::queue::QueueCommand;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{ClosedQueues, QueueInfo};
+use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
 use crate::clients::{Commands, Connections, Publishers};

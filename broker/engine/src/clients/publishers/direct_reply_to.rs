@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::{BasicProperties, Properties, ReplyCode, ShortStr};
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion, planted_bug};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{BootId, MemberId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion, planted_bug};
 use holdfast_session::{ChannelId, Delivery, Publish, Refusal, Reply};
 
 use crate::amqp::messages::CcRoutingKeys;

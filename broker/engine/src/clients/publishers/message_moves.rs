@@ -1,8 +1,8 @@
 //! Finds and checks the target queue of a message that the management API moves with its original routing key.
 
 use holdfast_access::{Operation, Permit, Resource};
-use holdfast_queue::Publication;
-use holdfast_queue::meta::InternalQueue;
+use holdfast_machines::Publication;
+use holdfast_machines::meta::InternalQueue;
 use holdfast_session::Refusal;
 
 use crate::clients::adapters::mqtt::copies_for;

@@ -22,12 +22,12 @@ use std::collections::VecDeque;
 
 use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{Properties, ReplyCode};
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::InternalQueue;
-use holdfast_queue::queue::mqtt::Qos2Mark;
-use holdfast_queue::queue::{Provenance, QueueCommand};
-use holdfast_queue::{Machine, MachineVersion, Publication, RouteError, planted_bug};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::InternalQueue;
+use holdfast_machines::queue::mqtt::Qos2Mark;
+use holdfast_machines::queue::{Provenance, QueueCommand};
+use holdfast_machines::{Machine, MachineVersion, Publication, RouteError, planted_bug};
 use holdfast_session::{ChannelId, Publish, Refusal};
 
 use crate::amqp::arguments::arguments_of;

@@ -1,6 +1,6 @@
 //! Implements the bugs that are planted in the publish path for the simulator to find.
 
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::ids::MemberId;
 use holdfast_session::{ChannelId, Settle};
 
 use super::AcceptedPublish;

@@ -14,9 +14,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_amqp_codec::{Properties, ReplyCode};
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::QueueCommand;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::QueueCommand;
 use holdfast_session::{ChannelId, Publish, Refusal, Reply, Settle};
 
 use crate::amqp::messages::OVERHEAD_BYTES;

@@ -3,7 +3,7 @@
 //! In a full virtual host, a publish without [headroom](super::storage_headroom) is rejected if its client can be told so and go
 //! on. Other publishes are blocked, unless they are in the way of what could make room.
 
-use holdfast_queue::memory_accounts::Owner;
+use holdfast_machines::memory_accounts::Owner;
 use holdfast_session::mqtt::{MqttCall, Retain};
 use holdfast_session::{Call, Request};
 

@@ -22,10 +22,10 @@ pub(super) mod wait_queue;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::memory_accounts::Owner;
-use holdfast_queue::queue::QueueMachine;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::memory_accounts::Owner;
+use holdfast_machines::queue::QueueMachine;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;

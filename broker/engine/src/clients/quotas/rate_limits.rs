@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::memory_accounts::Owner;
-use holdfast_queue::meta::{MetaMachine, Quotas};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::memory_accounts::Owner;
+use holdfast_machines::meta::{MetaMachine, Quotas};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::token_bucket::TokenBucket;
 use super::{Warning, broadcast};

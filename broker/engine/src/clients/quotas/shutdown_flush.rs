@@ -1,7 +1,7 @@
 //! Stores the publishes that wait for a quota before a shutdown or a hand-over closes all clients. A worker may have
 //! acknowledged its job on another connection, so nothing would bring these messages back.
 
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::Quotas;
 use crate::clients::Connections;

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::AnyMachine;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{MetaMachine, Quotas};
-use holdfast_queue::queue::QueueMachine;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::AnyMachine;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{MetaMachine, Quotas};
+use holdfast_machines::queue::QueueMachine;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::storage_headroom::WorkerPublish;
 use super::{Warning, broadcast};

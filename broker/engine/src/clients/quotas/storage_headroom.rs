@@ -4,7 +4,7 @@
 //! Each kind of work has a ceiling for the whole virtual host, which no requeue or reconnect raises. That of work which
 //! grows is lower, which leaves headroom for work that frees space.
 
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::meta::MetaMachine;
 
 use crate::clients::Connections;
 use crate::clients::connections::caller_kind::Caller;

@@ -1,8 +1,8 @@
 //! Applies quotas to connections without an AMQP session, such as Kafka's. They keep their requests themselves, so a
 //! ticket holds their place among the connections that wait.
 
-use holdfast_queue::memory_accounts::Owner;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::memory_accounts::Owner;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::{Quotas, SlotOutcome, Verdict};
 use crate::cx::Cx;

@@ -5,7 +5,7 @@
 //!
 //! A message of any size passes while the balance is positive, and may leave a debt.
 
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 /// The buckets of all members together hold the tokens of this time.
 const BURST_S: f64 = 1.0;

@@ -6,8 +6,8 @@
 
 use std::collections::VecDeque;
 
-use holdfast_queue::planted_bug;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::planted_bug;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::mqtt::MqttCall;
 use holdfast_session::{Call, ChannelId, Outcome, Publish, Request, Settle};
 

@@ -3,9 +3,9 @@
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
-use holdfast_queue::ids::{ConsumerId, QueueId};
-use holdfast_queue::meta::interval_ms;
-use holdfast_queue::queue::StreamStart;
+use holdfast_machines::ids::{ConsumerId, QueueId};
+use holdfast_machines::meta::interval_ms;
+use holdfast_machines::queue::StreamStart;
 use holdfast_session::Refusal;
 
 use crate::cluster::Cluster;

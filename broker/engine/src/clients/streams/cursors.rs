@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeBounds;
 
 use holdfast_kafka::records::amqp_conversion::Audience;
-use holdfast_queue::planted_bug;
+use holdfast_machines::planted_bug;
 
 use super::StreamReaderId;
 use super::kafka_batch_decoder::UnpackedBatches;

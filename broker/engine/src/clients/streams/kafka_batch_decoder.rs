@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use holdfast_kafka::records::amqp_conversion::{Audience, message_of};
 use holdfast_kafka::records::{MAX_BATCH_BYTES, Unpacked};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::peer_protocol::stream_reads::Record;
 

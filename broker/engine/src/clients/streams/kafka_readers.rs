@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_kafka::records::amqp_conversion::Audience;
-use holdfast_queue::queue::StreamStart;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::queue::StreamStart;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::cursors::{Cursor, StreamSource};
 pub(crate) use super::read_cache::CachedRecord;

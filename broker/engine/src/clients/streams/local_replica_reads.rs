@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_kafka::records::Builder;
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::queue::{HiddenBatches, Payload, Stream};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::queue::{HiddenBatches, Payload, Stream};
 
 use super::cursors::StreamSource;
 use super::read_cache::{MAX_READ_BYTES, bytes_of};

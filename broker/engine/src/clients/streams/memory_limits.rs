@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::local_replica_reads::own_stream;
 use crate::clients::consumers::place_of;

@@ -37,8 +37,8 @@ mod replica_fetcher;
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{ConsumerId, MemberId, RaftGroupId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{ConsumerId, MemberId, RaftGroupId};
+use holdfast_machines::time::Instant;
 
 use crate::clients::{Commands, Connections, Consumers};
 use crate::cluster::Cluster;

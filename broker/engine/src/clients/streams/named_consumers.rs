@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::ConsumerId;
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::QueueCommand;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::ConsumerId;
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::time::Duration;
 use holdfast_session::{ChannelId, Outcome, Settle};
 
 use super::StreamReaderId;

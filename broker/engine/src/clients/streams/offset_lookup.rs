@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use holdfast_kafka::records::amqp_conversion::Audience;
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId};
-use holdfast_queue::queue::StreamStart;
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion, planted_bug};
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::queue::StreamStart;
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion, planted_bug};
 
 use super::StreamReaderId;
 use super::cursors::{Cursor, StartTimeFilter, StreamSource};

@@ -1,8 +1,8 @@
 //! Reads a page of a stream's messages from an offset or a time, for the management API. A page is read as a consumer
 //! would read it.
 
-use holdfast_queue::codec::Message;
-use holdfast_queue::queue::StreamStart;
+use holdfast_machines::codec::Message;
+use holdfast_machines::queue::StreamStart;
 
 use super::cursors::{Cursor, ReadBudget};
 use super::read_cache::CachedRecord;

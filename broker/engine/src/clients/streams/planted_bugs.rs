@@ -1,6 +1,6 @@
 //! Implements the bugs that are planted in stream readers for the simulator to find.
 
-use holdfast_queue::queue::{Stream, StreamStart};
+use holdfast_machines::queue::{Stream, StreamStart};
 use holdfast_session::Outcome;
 
 use super::local_replica_reads::own_stream;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldValue, Properties};
-use holdfast_queue::codec::Message;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::codec::Message;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cx::Cx;
 use crate::peer_protocol::stream_reads::{Filter, RangeStart, Record, RecordRange, StreamId};

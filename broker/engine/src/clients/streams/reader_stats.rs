@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{ConsumerId, QueueId};
+use holdfast_machines::ids::{ConsumerId, QueueId};
 
 use super::Streams;
 use super::local_replica_reads::own_stream;

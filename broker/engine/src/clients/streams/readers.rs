@@ -4,10 +4,10 @@
 
 use holdfast_kafka::records::amqp_conversion::{Audience, with_key_and_timestamp};
 use holdfast_kafka::topics::topic_of;
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{ChannelRef, ConsumerId, MessageRef, QueueId, SessionId};
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::{Delivery, QueueCommand};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{ChannelRef, ConsumerId, MessageRef, QueueId, SessionId};
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::{Delivery, QueueCommand};
 use holdfast_session::{ChannelId, Refusal, Reply, Settle};
 
 use super::StreamReaderId;

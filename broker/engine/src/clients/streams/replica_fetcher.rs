@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::StreamReaderId;
 use super::cursors::StreamSource;

@@ -12,9 +12,9 @@
 
 use holdfast_access::Identity;
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::meta::{Binding, ChargedCommand, Destination, MetaCommand, MetaMachine};
-use holdfast_queue::time::Duration;
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::meta::{Binding, ChargedCommand, Destination, MetaCommand, MetaMachine};
+use holdfast_machines::time::Duration;
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::Refusal;
 
 use crate::cluster::alarms::AlarmState;

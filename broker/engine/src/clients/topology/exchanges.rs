@@ -2,7 +2,7 @@
 
 use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
-use holdfast_queue::meta::{Binding, Destination, MetaCommand};
+use holdfast_machines::meta::{Binding, Destination, MetaCommand};
 use holdfast_session::{Call, ChannelId, Refusal};
 
 use crate::amqp::arguments::{arguments_of, refusal_of};

@@ -12,12 +12,12 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{QueueId, RaftGroupId, SessionId};
-use holdfast_queue::meta::{MetaCommand, Placement};
-use holdfast_queue::queue::{QueueCommand, QueueReply};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{QueueId, RaftGroupId, SessionId};
+use holdfast_machines::meta::{MetaCommand, Placement};
+use holdfast_machines::queue::{QueueCommand, QueueReply};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::arguments::refusal_of;

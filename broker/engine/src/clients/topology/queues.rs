@@ -2,10 +2,10 @@
 
 use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
-use holdfast_queue::arguments::Arguments;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{MetaCommand, MetaMachine, QueueType};
-use holdfast_queue::queue::QueueCommand;
+use holdfast_machines::arguments::Arguments;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{MetaCommand, MetaMachine, QueueType};
+use holdfast_machines::queue::QueueCommand;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::arguments::{arguments_of, refusal_of};

@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::codec::Codec;
-use holdfast_queue::meta::{Binding, ExchangeKind, MetaMachine};
-use holdfast_queue::time::Instant;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::codec::Codec;
+use holdfast_machines::meta::{Binding, ExchangeKind, MetaMachine};
+use holdfast_machines::time::Instant;
 use holdfast_session::{ChannelId, Refusal};
 
 use crate::clients::Connections;

@@ -5,8 +5,8 @@
 
 use std::collections::VecDeque;
 
-use holdfast_queue::codec::Codec;
-use holdfast_queue::invariant;
+use holdfast_machines::codec::Codec;
+use holdfast_machines::invariant;
 
 use super::{Attachment, GatewaySequence, RetainedCommand};
 

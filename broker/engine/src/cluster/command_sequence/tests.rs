@@ -1,6 +1,6 @@
 use super::*;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::QueueCommand;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::queue::QueueCommand;
 
 const BOOT: BootId = BootId(7);
 const NOW: Instant = Instant(1_000_000);

@@ -1,8 +1,8 @@
 //! Withdraws unsent commands that nobody needs any more. Later commands take over their numbers.
 
-use holdfast_queue::codec::Codec;
-use holdfast_queue::invariant;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::codec::Codec;
+use holdfast_machines::invariant;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::GatewaySequence;
 
@@ -46,8 +46,8 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_queue::ids::{BootId, MemberId, QueueId};
-    use holdfast_queue::queue::QueueCommand;
+    use holdfast_machines::ids::{BootId, MemberId, QueueId};
+    use holdfast_machines::queue::QueueCommand;
 
     const BOOT: BootId = BootId(7);
     const NOW: Instant = Instant(1_000_000);

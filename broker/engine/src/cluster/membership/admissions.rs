@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
-use holdfast_queue::meta::{
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_machines::meta::{
     ExpectedMember, MemberInfo, MemberLifecycle, MetaCommand, MetaMachine, MetaReply, NewMember,
 };
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{impossible, invariant};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{impossible, invariant};
 
 use crate::cluster::Cluster;
 use crate::cluster::identity::MemberUuid;

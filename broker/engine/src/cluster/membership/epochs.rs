@@ -40,7 +40,7 @@ pub(crate) fn other_epoch(own: &Membership, hello: &Hello, awaited: bool) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_queue::ids::{BootId, Incarnation, MemberId};
+    use holdfast_machines::ids::{BootId, Incarnation, MemberId};
 
     fn own(epoch: u64, nonce: u64) -> Membership {
         Membership {

@@ -1,9 +1,9 @@
 //! Bootstraps or joins a cluster from an empty disk, and registers each boot of this member in the metadata.
 
 use holdfast_journal::BatchId;
-use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId};
-use holdfast_queue::meta::{MetaCommand, MetaReply};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::meta::{MetaCommand, MetaReply};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::identity::Membership;

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, BatchId, Op};
-use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId};
-use holdfast_queue::invariant;
-use holdfast_queue::meta::{CLUSTER_NAME, MetaMachine};
+use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::invariant;
+use holdfast_machines::meta::{CLUSTER_NAME, MetaMachine};
 
 use crate::api::{AdminError, AdminErrorKind, refused};
 use crate::cluster::Cluster;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{MemberLifecycle, MetaMachine};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{MemberLifecycle, MetaMachine};
 
 use crate::cluster::network::peers::Peers;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::{impossible, invariant};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::{impossible, invariant};
 
 use crate::cluster::Cluster;
 use crate::cluster::replicas::Replicas;

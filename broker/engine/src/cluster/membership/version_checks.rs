@@ -6,7 +6,7 @@
 //! follow. Until the metadata are raised, each member can return to its previous build. After that, members with an
 //! older build are refused, because they could not read all messages and commands.
 
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::handshake::Hello;

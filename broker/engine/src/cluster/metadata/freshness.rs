@@ -1,6 +1,6 @@
 //! Tracks this member's applied index of the metadata, and the lease that proves that its copy is not stale.
 
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
 
 use crate::cluster::Cluster;
 use crate::cluster::metadata::leases::LeaseHolder;

@@ -3,9 +3,9 @@
 
 use std::collections::VecDeque;
 
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
-use holdfast_queue::meta::{MemberInfo, MetaEffect, MetaMachine};
-use holdfast_queue::{impossible, invariant, planted_bug};
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_machines::meta::{MemberInfo, MetaEffect, MetaMachine};
+use holdfast_machines::{impossible, invariant, planted_bug};
 
 use crate::cluster::Cluster;
 use crate::cluster::membership::admissions::Admissions;

@@ -20,9 +20,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
-use holdfast_queue::planted_bug;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_machines::planted_bug;
+use holdfast_machines::time::{Duration, Instant};
 
 pub(crate) const LEASE: Duration = Duration::from_secs(3);
 pub(crate) const REQUEST_EVERY: Duration = Duration::from_millis(500);

@@ -1,8 +1,8 @@
 //! Creates this member's replica of the metadata group, and has it replaced if it is damaged or lost.
 
-use holdfast_queue::AnyMachine;
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId};
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::AnyMachine;
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::meta::MetaMachine;
 use holdfast_replica::{PeerStatus, group_key};
 
 use crate::cluster::Cluster;

@@ -1,10 +1,10 @@
 //! Sends this member's requests to the metadata leader. Their sequence numbers them and repeats them until they are
 //! confirmed.
 
-use holdfast_queue::codec::Codec;
-use holdfast_queue::ids::{MemberId, QueueId, RaftGroupId, SessionId};
-use holdfast_queue::meta::{MetaCommand, MetaEffect, MetaReply, Refusal};
-use holdfast_queue::time::Instant;
+use holdfast_machines::codec::Codec;
+use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId, SessionId};
+use holdfast_machines::meta::{MetaCommand, MetaEffect, MetaReply, Refusal};
+use holdfast_machines::time::Instant;
 
 use crate::cluster::Cluster;
 use crate::cluster::command_sequence::{Attachment, GatewaySequence};

@@ -3,8 +3,8 @@
 //! The process that responds at the member's address is always believed. But DNS may lag behind a restart, so a process
 //! that dials this member is believed too, unless there is a [`IdentityDoubt`].
 
-use holdfast_queue::ids::BootId;
-use holdfast_queue::planted_bug;
+use holdfast_machines::ids::BootId;
+use holdfast_machines::planted_bug;
 
 use crate::cluster::network::handshake::{DiskProgress, Provenance};
 

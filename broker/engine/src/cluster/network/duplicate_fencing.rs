@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{BootId, MemberId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cluster::identity::LastBoot;

@@ -1,8 +1,8 @@
 //! The handshake message (hello) that each end of a peer connection sends first.
 
-use holdfast_queue::MachineVersion;
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::{BootId, Incarnation, MemberId};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::ids::{BootId, Incarnation, MemberId};
 
 /// Members with another version of the peer protocol are refused.
 pub(crate) const PROTOCOL_VERSION: u32 = 5;

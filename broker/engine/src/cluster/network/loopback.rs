@@ -1,10 +1,10 @@
 //! Loopback messages, which this member sends to itself. A gateway and a group's leader on the same member exchange the
 //! same messages as two members would, but unencoded.
 
-use holdfast_queue::codec::Batch;
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId, SessionId};
-use holdfast_queue::meta::{MetaCommand, MetaReply};
-use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueReply};
+use holdfast_machines::codec::Batch;
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId, SessionId};
+use holdfast_machines::meta::{MetaCommand, MetaReply};
+use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueReply};
 
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::command_waiters::{Tracked, Waiter};

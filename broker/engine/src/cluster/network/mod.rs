@@ -22,9 +22,9 @@ pub(crate) mod peers;
 
 use std::collections::VecDeque;
 
-use holdfast_queue::codec::Pieces;
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::meta::{MemberInfo, MemberLifecycle, MetaMachine};
+use holdfast_machines::codec::Pieces;
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::meta::{MemberInfo, MemberLifecycle, MetaMachine};
 
 use crate::cluster::network::frame_compression::FrameCompressor;
 use crate::cluster::network::loopback::ToSelf;

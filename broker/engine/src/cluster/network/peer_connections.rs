@@ -1,9 +1,9 @@
 //! Manages peer connections: handshakes, heartbeats, and the refusal and fencing of members.
 
 use bytes::Bytes;
-use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::meta::{MemberLifecycle, MetaMachine};
-use holdfast_queue::{Machine, invariant};
+use holdfast_machines::ids::{BootId, MemberId};
+use holdfast_machines::meta::{MemberLifecycle, MetaMachine};
+use holdfast_machines::{Machine, invariant};
 use holdfast_replica::EnvelopeError;
 
 use crate::cluster::Cluster;
@@ -23,7 +23,7 @@ use crate::io::{LinkId, LinkOrigin, Output, Severity};
 impl Cx {
     /// Sends a message at once, even before the other side has said hello.
     pub(crate) fn send_on(&mut self, link: LinkId, message: &PeerMessage) {
-        let frame = holdfast_queue::codec::Codec::to_bytes(message).into();
+        let frame = holdfast_machines::codec::Codec::to_bytes(message).into();
         self.outputs.push_back(Output::LinkSend { link, frame });
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::meta::MetaMachine;
 
 use crate::cluster::Cluster;
 use crate::cluster::membership::local_identity::AfterIdentity;

@@ -1,14 +1,14 @@
 //! The messages between members, and their encoding.
 //!
-//! A frame is a sequence of messages. A message is a tag and its fields in the format of [`holdfast_queue::codec`].
+//! A frame is a sequence of messages. A message is a tag and its fields in the format of [`holdfast_machines::codec`].
 //! Frames on one link stay in order, and some messages do not even need that ([`PeerMessage::lane`]). Arbitrary bytes
 //! give an error, never a panic.
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
-use holdfast_queue::ids::{BootId, ConsumerId, Incarnation, MemberId, QueueId, RaftGroupId};
-use holdfast_queue::meta::MetaEffect;
-use holdfast_queue::queue::{QueueCapacity, QueueEffect};
+use holdfast_machines::codec::{Codec, DecodeError, Message, Reader, Writer};
+use holdfast_machines::ids::{BootId, ConsumerId, Incarnation, MemberId, QueueId, RaftGroupId};
+use holdfast_machines::meta::MetaEffect;
+use holdfast_machines::queue::{QueueCapacity, QueueEffect};
 
 use crate::amqp::reply_address::ReplyAddress;
 use crate::api::alarms::Alarms;
@@ -74,18 +74,18 @@ pub(crate) enum PeerMessage {
     Refused {
         reason: String,
     },
-    /// Repeated while the sender has an alarm. Needs [`holdfast_queue::MachineVersion::MEMORY_USAGE`].
+    /// Repeated while the sender has an alarm. Needs [`holdfast_machines::MachineVersion::MEMORY_USAGE`].
     AlarmCauses(Causes),
     Heartbeat(Heartbeat),
-    /// Follows a heartbeat once a second. Needs [`holdfast_queue::MachineVersion::SLOW_MEMBERS`].
+    /// Follows a heartbeat once a second. Needs [`holdfast_machines::MachineVersion::SLOW_MEMBERS`].
     HealthSample(Box<HealthSampleReport>),
-    /// Follows a heartbeat once a second. Needs [`holdfast_queue::MachineVersion::PLACEMENT_BY_BYTES`].
+    /// Follows a heartbeat once a second. Needs [`holdfast_machines::MachineVersion::PLACEMENT_BY_BYTES`].
     Volume(Box<VolumeReport>),
-    /// Follows each heartbeat. This message and the next need [`holdfast_queue::MachineVersion::SECOND_PROCESSES`].
+    /// Follows each heartbeat. This message and the next need [`holdfast_machines::MachineVersion::SECOND_PROCESSES`].
     DiskProgress(DiskProgress),
     /// The receiver is a second process with a member's identity, and must say so in its hellos.
     Denounced,
-    /// This message and the next need [`holdfast_queue::MachineVersion::AGREED_TIME`].
+    /// This message and the next need [`holdfast_machines::MachineVersion::AGREED_TIME`].
     AskClock(ClockQuery),
     /// Answers `AskClock` with the sender's wall clock, and with the agreed time if the sender knows it. Both are in
     /// milliseconds since 1970.
@@ -223,7 +223,7 @@ pub(crate) enum PeerMessage {
         groups: Vec<RaftGroupId>,
     },
     /// Asks the leader of a full queue to say when the queue has room. This message and the next one need
-    /// [`holdfast_queue::MachineVersion::WAITING_DEAD_LETTERS`].
+    /// [`holdfast_machines::MachineVersion::WAITING_DEAD_LETTERS`].
     AskCapacity(CapacityRequest),
     /// Answers `AskCapacity` of the group `from`.
     Capacity {
@@ -232,7 +232,7 @@ pub(crate) enum PeerMessage {
         room: QueueCapacity,
     },
     /// As `DirectReply`, and the receiver answers. This message and the next one need
-    /// [`holdfast_queue::MachineVersion::CONFIRMED_REPLIES`].
+    /// [`holdfast_machines::MachineVersion::CONFIRMED_REPLIES`].
     OfferReply {
         number: u64,
         address: ReplyAddress,
@@ -244,7 +244,7 @@ pub(crate) enum PeerMessage {
         is_refused: bool,
     },
     /// An answer for a client of the receiver. This message and the next two need
-    /// [`holdfast_queue::MachineVersion::DIRECT_REPLIES`].
+    /// [`holdfast_machines::MachineVersion::DIRECT_REPLIES`].
     DirectReply {
         address: ReplyAddress,
         message: Message,
@@ -259,7 +259,7 @@ pub(crate) enum PeerMessage {
         is_there: bool,
     },
     /// Asks for a report for the management API. This message and the next three need
-    /// [`holdfast_queue::MachineVersion::MANAGEMENT`].
+    /// [`holdfast_machines::MachineVersion::MANAGEMENT`].
     AskReport {
         number: u64,
         question: ReportQuery,
@@ -270,7 +270,7 @@ pub(crate) enum PeerMessage {
         is_last: bool,
         part: Box<ReportPart>,
     },
-    /// The same with its details. Needs [`holdfast_queue::MachineVersion::DETAILED_REPORTS`].
+    /// The same with its details. Needs [`holdfast_machines::MachineVersion::DETAILED_REPORTS`].
     DetailedReport {
         number: u64,
         is_last: bool,

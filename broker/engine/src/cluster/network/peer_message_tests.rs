@@ -1,6 +1,6 @@
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::MessageRef;
-use holdfast_queue::queue::StreamStart;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::MessageRef;
+use holdfast_machines::queue::StreamStart;
 
 use super::*;
 use crate::cx::rng::Rng;
@@ -66,7 +66,7 @@ fn a_plain_report_leaves_the_details_out() {
 
 fn samples() -> Vec<PeerMessage> {
     let consumer = ConsumerId::default();
-    let question = ClockQuery { boot: BootId(4), asked: holdfast_queue::time::Instant(5) };
+    let question = ClockQuery { boot: BootId(4), asked: holdfast_machines::time::Instant(5) };
     let stream = StreamId { group: RaftGroupId(3), queue: QueueId(4) };
     let place = RangeStart {
         stream,

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::codec::{Codec, PieceWriter, Pieces};
-use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{MachineVersion, impossible, invariant};
+use holdfast_machines::codec::{Codec, PieceWriter, Pieces};
+use holdfast_machines::ids::{BootId, MemberId};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{MachineVersion, impossible, invariant};
 
 use crate::api::alarms::Alarms;
 use crate::cluster::network::handshake::Hello;

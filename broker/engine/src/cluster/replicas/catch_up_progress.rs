@@ -1,7 +1,7 @@
 //! Reports the progress of replicas that catch up with their leaders.
 
 use holdfast_admin_types::CatchingUp;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::replicas::Replicas;
 use crate::cx::Cx;

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 
 use holdfast_admin_types::NamedQueues;
 use holdfast_journal::RaftGroupKey;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion, invariant};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion, invariant};
 use holdfast_replica::{DivergedReplica, group_key};
 
 use crate::api::{AdminError, AdminErrorKind, refused};

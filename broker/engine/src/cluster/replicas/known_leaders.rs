@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::loopback::ToSelf;

@@ -18,10 +18,10 @@ pub(crate) mod workers;
 use std::collections::BTreeSet;
 
 use holdfast_journal::{AnyReader, Location, ReadError};
-use holdfast_queue::ids::{BootId, Incarnation, MemberId, MessageRef, RaftGroupId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::time::Duration;
-use holdfast_queue::{AnyMachine, impossible, invariant};
+use holdfast_machines::ids::{BootId, Incarnation, MemberId, MessageRef, RaftGroupId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::time::Duration;
+use holdfast_machines::{AnyMachine, impossible, invariant};
 use holdfast_replica::{HostConfig, RaftGroupSpec, RaftGroupStatus, group_key};
 
 use crate::cluster::Cluster;

@@ -9,10 +9,10 @@ use std::iter::Peekable;
 
 use bytes::Bytes;
 use holdfast_journal::{AnyReader, BatchId, Location, MaintenanceReport, RaftGroupKey, RecoveredGroup, Written};
-use holdfast_queue::AnyMachine;
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId};
-use holdfast_queue::invariant::Inconsistency;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::AnyMachine;
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
+use holdfast_machines::invariant::Inconsistency;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::{
     CompactedLog, CreateError, DiskReservations, DivergedReplica, Encoded, Envelope, EnvelopeError, HealthyReplicas,
     Host, HostConfig, LogTotals, Membership, MembershipChange, NextIncarnation, PayloadError, ProposalId, ProposeError,

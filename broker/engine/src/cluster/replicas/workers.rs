@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use holdfast_journal::{AnyReader, Written};
-use holdfast_queue::codec::Pieces;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{AnyEffect, AnyMachine, invariant};
+use holdfast_machines::codec::Pieces;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{AnyEffect, AnyMachine, invariant};
 use holdfast_replica::{Envelope, EnvelopeError, Host, HostOutput};
 
 use crate::cluster::network::peer_message::ENVELOPE_FRAME;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::planted_bug;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::planted_bug;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::peer_comparison::Verdict;
 use crate::peer_protocol::health_samples::{Cause, SlowFinding, SpeedStatus};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::time::Duration;
 
 use crate::io::resource_usage::ResourceUsage;
 use crate::peer_protocol::health_samples::HealthSample;

@@ -14,9 +14,9 @@ mod peer_comparison;
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_admin_types::{SlowCause, SlowMember};
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;

@@ -1,7 +1,7 @@
 //! Compares this member's health sample of one second with those of its peers, and distinguishes a slow member from a
 //! busy one.
 
-use holdfast_queue::planted_bug;
+use holdfast_machines::planted_bug;
 
 use crate::cx::TICK;
 use crate::peer_protocol::health_samples::{Cause, HealthSample, SlowFinding};

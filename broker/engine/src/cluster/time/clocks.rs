@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::time::{Duration, Instant};
 
 /// A clock is right if it is at most this far from the time.
 pub(super) const CLOCK_TOLERANCE_MS: u64 = 2_000;

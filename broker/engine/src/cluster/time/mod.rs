@@ -2,11 +2,11 @@
 
 pub(crate) mod clocks;
 
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::meta::{MemberLifecycle, MetaMachine};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::ids::{BootId, MemberId};
+use holdfast_machines::meta::{MemberLifecycle, MetaMachine};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cluster::membership::local_identity::LocalMember;

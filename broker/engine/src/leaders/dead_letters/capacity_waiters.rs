@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{MemberId, QueueId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;

@@ -2,9 +2,9 @@
 //! letters do, and are routed by the exchange's present bindings.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Properties};
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::MetaMachine;
 
 use super::routes_of;
 use crate::amqp::messages::{CcRoutingKeys, detached};

@@ -1,9 +1,9 @@
 //! Flushes the dead letters of exclusive queues whose connection has ended. They can wait no longer, so they bypass the
 //! limits of their targets. The queues stay for the short time that this takes.
 
-use holdfast_queue::ids::{RaftGroupId, SessionId};
-use holdfast_queue::meta::MetaCommand;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{RaftGroupId, SessionId};
+use holdfast_machines::meta::MetaCommand;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::DeadLetters;
 use crate::command_waiters::Waiter;

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::queue::DeathReason;
-use holdfast_queue::time::Instant;
-use holdfast_queue::{invariant, planted_bug};
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::queue::DeathReason;
+use holdfast_machines::time::Instant;
+use holdfast_machines::{invariant, planted_bug};
 
 use super::SAY_AGAIN;
 use super::number_set::NumberSet;

@@ -1,7 +1,7 @@
 //! A compact set of the sequence numbers of dead letters. Millions may wait for a full queue, so each takes only about
 //! a byte.
 
-use holdfast_queue::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};
+use holdfast_machines::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Number(u64);

@@ -1,9 +1,9 @@
 //! Parks dead letters that hold up others, because they are unroutable or wait for a full queue. When the metadata
 //! change, parked letters are checked again. They are sent from where they are, so they never hold up others again.
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::queue::{DeadLetter, QueueCommand, Span};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::queue::{DeadLetter, QueueCommand, Span};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::{DeadLetterPublisher, LOOK_EVERY, RaftGroupDeadLetters, SAY_AGAIN, is_in};
 use crate::leaders::delivery_contents::ContentUnavailable;

@@ -1,8 +1,8 @@
 //! Sends one dead letter to those of its target queues that lack it and can take it now.
 
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::queue::{DeadLetter, IfFull, QueueCommand, Span};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::queue::{DeadLetter, IfFull, QueueCommand, Span};
 
 use super::in_flight::Attempt;
 use super::target_backlogs::{Backlog, OfferDecision};

@@ -10,9 +10,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::queue::{DEAD_LETTER_WINDOW, QueueCapacity, Span};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::queue::{DEAD_LETTER_WINDOW, QueueCapacity, Span};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::number_set::NumberSet;
 use super::{DeadLetterPublisher, DeadLetters, OWN_BYTES, SAY_AGAIN};
@@ -33,7 +33,7 @@ const READ_TOGETHER: u64 = 256;
 /// What becomes of a letter for a queue that may refuse it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OfferDecision {
-    /// It is offered now. See [`holdfast_queue::queue::IfFull::Wait`] for `after`.
+    /// It is offered now. See [`holdfast_machines::queue::IfFull::Wait`] for `after`.
     Now { after: u64 },
     /// It has joined the backlog.
     Joined,

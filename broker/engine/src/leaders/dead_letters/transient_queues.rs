@@ -8,9 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::queue::QueueCommand;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::{DeadLetterPublisher, IN_FLIGHT_BYTES, OWN_BYTES, Target};
 use crate::cluster::Cluster;

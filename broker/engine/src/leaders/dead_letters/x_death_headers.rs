@@ -1,8 +1,8 @@
 //! Writes `x-death` and the related headers of a dead letter, in which RabbitMQ's clients find the message's history.
 
 use holdfast_amqp_codec::{FieldArray, FieldTable, FieldValue, Properties, ShortStr};
-use holdfast_queue::codec::Message;
-use holdfast_queue::queue::DeathReason;
+use holdfast_machines::codec::Message;
+use holdfast_machines::queue::DeathReason;
 
 const HISTORY: &str = "x-death";
 
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn a_dead_letter_does_not_keep_its_log_entry_in_memory() {
-        use holdfast_queue::codec::Codec;
+        use holdfast_machines::codec::Codec;
         let entry = message(&[("mine", FieldValue::text("7"))]).to_bytes();
         let before = Message::from_bytes(&entry).expect("just written");
         let after = death("orders", DeathReason::Rejected).dead_letter(before, "dead", None).message;

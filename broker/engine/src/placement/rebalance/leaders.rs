@@ -1,11 +1,11 @@
 //! Balances the number of Raft groups that each member leads. The metadata determine the better leaders
-//! ([`holdfast_queue::meta::MetaMachine::next_leader_move`]). This file decides when leaderships move, and which
+//! ([`holdfast_machines::meta::MetaMachine::next_leader_move`]). This file decides when leaderships move, and which
 //! members can lead.
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{DiskUsage, MetaCommand, Relocation};
-use holdfast_queue::planted_bug;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{DiskUsage, MetaCommand, Relocation};
+use holdfast_machines::planted_bug;
+use holdfast_machines::time::Duration;
 
 use super::relocations::CALM_FOR;
 use crate::cluster::Cluster;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::time::Instant;
 
 /// The refused pairs of group and member, and the end of each refusal.
 #[derive(Default)]

@@ -1,10 +1,10 @@
 //! Moves replicas of existing queues to better places, for example to zones that were added later. The metadata
-//! determine the better places ([`holdfast_queue::meta::MetaMachine::next_relocation`]). This file decides when a replica
+//! determine the better places ([`holdfast_machines::meta::MetaMachine::next_relocation`]). This file decides when a replica
 //! moves. They move one at a time, since each move copies a queue.
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{MetaCommand, RaftGroupMetadata, Relocation};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{MetaCommand, RaftGroupMetadata, Relocation};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::api::{MoveReport, MoveState};
 use crate::cluster::Cluster;

@@ -4,8 +4,8 @@ use holdfast_admin_types::LostProgress;
 use holdfast_archive::Plan;
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
 use holdfast_journal::JournalReader;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::queue::{LostBatch, QueueMachine};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::queue::{LostBatch, QueueMachine};
 use holdfast_recovery::restore::{Failover, LostKind, LostQueue, OpenQueue};
 
 use super::*;

@@ -13,11 +13,11 @@ use holdfast_engine::identity::MemberUuid;
 use holdfast_journal::{
     Batch, EntryReader, InspectionDepth, Journal, JournalConfig, Op, Recovered, inspect_with_reader,
 };
-use holdfast_queue::Machine;
-use holdfast_queue::codec::message_at;
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::meta::{Component, ExpectedMember, LinkCommand, Pause};
-use holdfast_queue::time::Duration;
+use holdfast_machines::Machine;
+use holdfast_machines::codec::message_at;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::meta::{Component, ExpectedMember, LinkCommand, Pause};
+use holdfast_machines::time::Duration;
 use holdfast_recovery::restore::{
     ArchiveRestore, ClaimOutcome, NewCluster, SourceError, Standby, check_bootstrap_member, is_finished, metadata_at,
     queue_names, read_groups,

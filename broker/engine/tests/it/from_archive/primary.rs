@@ -6,8 +6,8 @@ use holdfast_archive::{
     Archive, Author, Commit, Cut, Head, Kind, LogPosition, MissingRange, Packer, PageDraft, Salt, Shipment,
 };
 use holdfast_journal::EntryReader;
-use holdfast_queue::ids::{Incarnation, RaftGroupId};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{Incarnation, RaftGroupId};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::test_cluster::{Client, Cluster};
 

@@ -1,6 +1,6 @@
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{ContentHeader, FieldTable, FieldValue, Method};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 use super::{Client, Cluster, short};
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use holdfast_archive::{Archive, Creation, Keys, MemoryStore, Salt, Store, StoreError};
 use holdfast_engine::{ArchiveJob, ArchiveLane, ArchiveSettings, Budgets, Input, MaxBacklog};
-use holdfast_queue::MachineVersion;
+use holdfast_machines::MachineVersion;
 
 use super::Cluster;
 

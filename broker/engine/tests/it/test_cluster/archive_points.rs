@@ -2,9 +2,9 @@
 
 use holdfast_archive::{Head, Piece, Reader, Target};
 use holdfast_engine::admin::{ArchiveState, ArchiveStatus};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
-use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
+use holdfast_machines::{AnyMachine, ApplyMeta, Machine};
 
 use super::{Client, Cluster};
 

@@ -7,7 +7,7 @@ use holdfast_amqp_codec::{
     ContentHeader, FieldTable, Frame, FrameDecoder, FrameKind, Method, PlainLogin, Properties, ShortStr,
 };
 use holdfast_engine::{ConnId, Input};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 use super::{Cluster, consume, declare, publish_frames};
 

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use holdfast_engine::identity::{IdentityError, MemberUuid};
 use holdfast_engine::{Budgets, Input, Member, MemberConfig, Start};
 use holdfast_journal::{Batch, Damage, Op, Recovered};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::BootId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::BootId;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::HostConfig;
 
 use holdfast_engine::backup::{HoldCommand, HoldResult, MemberEntry, MemberPart, PlaceEntry, StateEntry};

@@ -4,7 +4,7 @@ use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{
     AdminAction, AdminError, AdminReply, LinkReport, ManagementAction, ManagementReply, Vhosts,
 };
-use holdfast_queue::meta::{Author, Component, LinkCommand, LinkParameter, ParameterName};
+use holdfast_machines::meta::{Author, Component, LinkCommand, LinkParameter, ParameterName};
 use serde_json::Value;
 
 use super::{Cluster, declare};

@@ -28,9 +28,9 @@ use holdfast_engine::{
     Member, Output, PayloadReadJob, RemoteCommand,
 };
 use holdfast_journal::Recovered;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::{Duration, Instant};
 
 pub use amqp_methods::{bind, consume, declare, exchange, publish_frames};
 pub use archive::{TestArchive, archive_settings};

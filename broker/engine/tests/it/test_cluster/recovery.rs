@@ -2,10 +2,10 @@
 
 use holdfast_engine::admin::{AdminAction, AdminError, AdminReply};
 use holdfast_engine::queue_recovery::{QueuePlan, QueueScope};
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
-use holdfast_queue::time::Duration;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::time::Duration;
 
 use super::{Client, Cluster};
 

@@ -10,7 +10,7 @@ use std::ops::{Index, IndexMut};
 use bytes::Bytes;
 use holdfast_engine::admin::AdminReply;
 use holdfast_engine::{Input, RemoteCommand, RemoteEvent, RemoteId};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 use holdfast_shovel::egress_guard::AuthorRole;
 use holdfast_shovel::status::Problem;
 use holdfast_shovel::uri::Uri;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use holdfast_admin::ArchivePoint;
 use holdfast_archive::{Archive, ArchiveOwnership, Error, FencingRecord, Head, Promotion, Reader, Target};
-use holdfast_queue::MachineVersion;
+use holdfast_machines::MachineVersion;
 use holdfast_server::backup::restore_from_archive::failure_of;
 use holdfast_server::config::{Config, archive::of_environment};
 use holdfast_server::fatal_error::{ExitKind, Failure};

@@ -2,8 +2,8 @@
 
 use holdfast_admin::NamedQueues;
 use holdfast_archive::{Plan, TOLERANCE_MS, time_text};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::MetaMachine;
 use holdfast_recovery::restore::queue_names;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::{Value, json};

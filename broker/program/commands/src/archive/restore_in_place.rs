@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_archive::{Archive, ArchiveOwnership, Head, Plan, Promotion, Target, time_text};
 use holdfast_journal::{JournalReader, RealFileSystem};
-use holdfast_queue::ids::{QueueId, RaftGroupId};
-use holdfast_queue::meta::{MetaMachine, Placement, QueueInfo, StreamLayout, Vhost};
-use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget};
+use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::meta::{MetaMachine, Placement, QueueInfo, StreamLayout, Vhost};
+use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget};
 use holdfast_recovery::restore::{ArchivedGroup, OpenQueue, metadata_at, read_groups};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 

@@ -8,7 +8,7 @@ use holdfast_admin::{
     SourceStage, Until, calls,
 };
 use holdfast_archive::time_text;
-use holdfast_queue::meta;
+use holdfast_machines::meta;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::json;
 use tokio::time::{Instant, sleep};

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use holdfast_engine::backup::Manifest;
 use holdfast_engine::identity::MemberUuid;
 use holdfast_journal::RealFileSystem;
-use holdfast_queue::meta::ExpectedMember;
+use holdfast_machines::meta::ExpectedMember;
 use holdfast_recovery::restore::{HoldCopy, NewCluster, Restored, metadata_at};
 use holdfast_server::backup::hold_copies::{hold_in, member_of, sha256_hex};
 use holdfast_server::backup::restore_from_archive;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use holdfast_admin::{Encoded, StepDone, StreamsProgress, calls};
 use holdfast_journal::EntryReader;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::meta::{Limits, MetaMachine, QueueInfo, Vhost};
-use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::meta::{Limits, MetaMachine, QueueInfo, Vhost};
+use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget};
 use holdfast_recovery::restore::{OpenQueue, RestoreError};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::{Value, json};

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_engine::backup::{GroupEntry, Manifest, QueueEntry};
 use holdfast_journal::RealFileSystem;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{InternalQueue, MetaMachine, Placement, StreamLayout};
-use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{InternalQueue, MetaMachine, Placement, StreamLayout};
+use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget};
 use holdfast_recovery::restore::{HoldCopy, OpenCopy, RestoreError, some_queues, usable};
 use holdfast_server::backup::hold_copies::{hold_in, member_of};
 use holdfast_server::fatal_error::{ExitKind, Failure};

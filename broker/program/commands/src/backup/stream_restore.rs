@@ -9,11 +9,11 @@ use holdfast_journal::EntryReader;
 use holdfast_kafka::groups::{Coordinator, committed_transactions};
 use holdfast_kafka::records::amqp_conversion::move_to_topic;
 use holdfast_kafka::records::{Builder, append_time};
-use holdfast_queue::codec::{Codec, Message};
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{StreamLayout, StreamRestoreCommand};
-use holdfast_queue::queue::{StreamDamage, StreamMessage, StreamOutline};
-use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget, RestoredOffset};
+use holdfast_machines::codec::{Codec, Message};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{StreamLayout, StreamRestoreCommand};
+use holdfast_machines::queue::{StreamDamage, StreamMessage, StreamOutline};
+use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredOffset};
 use holdfast_recovery::restore::{ArchivedGroup, RestoreError};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 

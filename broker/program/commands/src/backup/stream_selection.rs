@@ -2,8 +2,8 @@
 
 use holdfast_admin::NamedQueues;
 use holdfast_kafka::topics::is_legal;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::meta::{KAFKA_TOPIC, MetaMachine, StreamLayout, Vhost};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::meta::{KAFKA_TOPIC, MetaMachine, StreamLayout, Vhost};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::Value;
 

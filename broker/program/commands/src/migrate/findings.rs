@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::meta::Pattern;
+use holdfast_machines::meta::Pattern;
 use serde_json::Value as Json;
 
 use super::definition_filter::{ImportDecision, Selection, chosen, left_out};

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use holdfast_access::MQTT_ONLY_TAG;
-use holdfast_queue::meta::{Permission, TOPICS_EXCHANGE};
+use holdfast_machines::meta::{Permission, TOPICS_EXCHANGE};
 use holdfast_server::config::text_file;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::{Value, json};

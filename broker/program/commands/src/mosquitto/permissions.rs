@@ -3,7 +3,7 @@
 //! Mosquitto takes the first that matches, in this order: the user's denials, its other rules, the denials among the
 //! patterns, and the other patterns.
 
-use holdfast_queue::meta::{Pattern, Permission};
+use holdfast_machines::meta::{Pattern, Permission};
 
 use super::acl_file::{Access, Acl, Rule};
 use super::topic_filters::{Filter, with_name};

@@ -1,7 +1,7 @@
 //! Converts the topic filter of an ACL rule to a regular expression for routing keys. In a key, `/` and `.` have
 //! changed places, and the `+` of a subscription is `*`.
 
-use holdfast_queue::meta::Permission;
+use holdfast_machines::meta::Permission;
 
 const USERNAME: &str = "{username}";
 const CLIENT_ID: &str = "{client_id}";

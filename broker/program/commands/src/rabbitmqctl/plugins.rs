@@ -1,6 +1,6 @@
 //! `rabbitmq-plugins`. Holdfast has no plugins: what it has of them is built in, and always enabled.
 
-use holdfast_queue::meta::Pattern;
+use holdfast_machines::meta::Pattern;
 use holdfast_server::RABBITMQ_VERSION;
 use serde_json::json;
 

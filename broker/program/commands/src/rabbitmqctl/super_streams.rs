@@ -1,6 +1,6 @@
 //! `rabbitmq-streams add_super_stream` and `delete_super_stream`.
 
-use holdfast_queue::meta::exchange_by_key;
+use holdfast_machines::meta::exchange_by_key;
 use serde_json::{Value as Json, json};
 
 use super::mutating_commands::{size_bytes, without_nulls};

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::num::NonZero;
 use std::path::PathBuf;
 
-use holdfast_queue::meta::Pattern;
+use holdfast_machines::meta::Pattern;
 use holdfast_server::fatal_error::Failure;
 
 use super::conf_files::{Conf, LOAD_DEFINITIONS};

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use holdfast_admin::{Bootstrap, Credentials, ExpectedMember, Health, calls};
-use holdfast_queue::MachineVersion;
+use holdfast_machines::MachineVersion;
 use holdfast_server::clock::random_u64;
 use holdfast_server::config::Config;
 use holdfast_server::fatal_error::Failure;

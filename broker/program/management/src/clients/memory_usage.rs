@@ -9,7 +9,7 @@ use axum::response::IntoResponse;
 use axum::routing::{delete, get};
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{ManagementAction, MemoryKind, OwnerMemoryUsage};
-use holdfast_queue::meta::CANARY_VHOST;
+use holdfast_machines::meta::CANARY_VHOST;
 use serde_json::json;
 
 use crate::requests::authentication::Caller;

@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, DryRun, ManagementAction, TypedRequest};
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::meta::MetaMachine;
 use serde_json::{Value as Json, json};
 
 use crate::definitions::files;
@@ -45,7 +45,7 @@ pub(super) async fn check(
 /// The queues with their policies, as `GET /api/queues` would list them.
 fn queues(meta: &MetaMachine) -> Vec<Json> {
     let described =
-        meta.queues().filter(|(_, queue)| queue.vhost != holdfast_queue::meta::CANARY_VHOST).map(|(id, queue)| {
+        meta.queues().filter(|(_, queue)| queue.vhost != holdfast_machines::meta::CANARY_VHOST).map(|(id, queue)| {
             let policy = meta.policy_of(id);
             json!({
                 "vhost": queue.vhost, "name": queue.name, "durable": queue.durable, "auto_delete": queue.auto_delete,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::LoopbackUsers;
 use holdfast_engine::admin::{ManagementAction, NameSelector, PermissionRecord};
-use holdfast_queue::meta::TopicPermission;
+use holdfast_machines::meta::TopicPermission;
 use serde_json::{Value as Json, json};
 
 use crate::Management;

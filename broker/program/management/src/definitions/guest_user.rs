@@ -2,7 +2,7 @@
 //! password `guest`. There it can log in only from localhost, by a setting that the export lacks.
 
 use holdfast_access::LoopbackUsers;
-use holdfast_queue::meta::NewUser;
+use holdfast_machines::meta::NewUser;
 use holdfast_server::security::passwords;
 use serde_json::{Value as Json, json};
 

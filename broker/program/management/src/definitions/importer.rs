@@ -8,7 +8,7 @@ use axum::response::IntoResponse;
 use futures::future::join_all;
 use holdfast_admin::TOKEN_HEADER;
 use holdfast_engine::admin::{AdminAction, ManagementAction, NameSelector, PermissionRecord, VhostReport, Vhosts};
-use holdfast_queue::meta::{Component, Pause, PolicyKind, TopicPermission, VhostDetails};
+use holdfast_machines::meta::{Component, Pause, PolicyKind, TopicPermission, VhostDetails};
 use serde_json::{Map, Value as Json, json};
 
 use crate::definitions::fail_closed::{self, RejectedRestrictions, is_vhost_limits};
@@ -368,7 +368,7 @@ impl Import {
         let action = match kind {
             _ if !object.is_object() => return Err(Refusal::bad("it must be an object")),
             // A broker that is too old for the canary exports its virtual host.
-            _ if object[if kind == "vhosts" { "name" } else { "vhost" }] == holdfast_queue::meta::CANARY_VHOST => {
+            _ if object[if kind == "vhosts" { "name" } else { "vhost" }] == holdfast_machines::meta::CANARY_VHOST => {
                 return Ok(());
             }
             "vhosts" => return self.take_vhost(object, before).await,

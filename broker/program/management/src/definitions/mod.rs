@@ -19,7 +19,7 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::routing::{get, post};
 use holdfast_engine::admin::{QueueDetail, Vhosts};
-use holdfast_queue::meta::{Destination, PolicyKind, QueueOperation};
+use holdfast_machines::meta::{Destination, PolicyKind, QueueOperation};
 use holdfast_server::RABBITMQ_VERSION;
 use holdfast_server::admin::policies::policy as policy_json;
 use serde_json::{Map, Value as Json, json};

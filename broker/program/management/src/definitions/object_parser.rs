@@ -1,7 +1,7 @@
 //! Reads the objects of definitions, with RabbitMQ's defaults for what they leave out.
 
 use holdfast_engine::admin::ImportedObject;
-use holdfast_queue::meta::{Binding, Destination, QueueKindRules};
+use holdfast_machines::meta::{Binding, Destination, QueueKindRules};
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::{delete, put};
-use holdfast_queue::meta::{Component, LinkCommand, LinkParameter, ParameterName};
+use holdfast_machines::meta::{Component, LinkCommand, LinkParameter, ParameterName};
 use holdfast_shovel::link_config::LinkKind;
 
 use crate::links::status::id_of;

@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::post;
 use holdfast_engine::admin::{ManagementAction, NameSelector, PermissionRecord, Vhosts};
-use holdfast_queue::meta::{Author, LinkCommand, LinkParameter};
+use holdfast_machines::meta::{Author, LinkCommand, LinkParameter};
 use serde::Deserialize;
 
 use crate::requests::authentication::Administrator;

@@ -3,7 +3,7 @@
 use holdfast_access::Identity;
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{ManagementAction, Vhosts};
-use holdfast_queue::meta::{Author, Component, LinkCommand, LinkParameter, ParameterName, Pause};
+use holdfast_machines::meta::{Author, Component, LinkCommand, LinkParameter, ParameterName, Pause};
 use holdfast_shovel::egress_guard::AuthorRole;
 use holdfast_shovel::parameters::{self, InvalidParameter};
 use holdfast_shovel::uri::Uri;

@@ -3,7 +3,7 @@
 use holdfast_amqp_codec::FieldValue;
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{AdminAction, DryRun, ImportedObject, ManagementAction};
-use holdfast_queue::meta::{Component, ParameterName, interval_ms};
+use holdfast_machines::meta::{Component, ParameterName, interval_ms};
 use holdfast_shovel::link_config::{AckMode, BrokerObject, End, Plan, Shovel};
 use holdfast_shovel::parameters;
 use serde_json::{Value as Json, json};

@@ -7,7 +7,7 @@ use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{LinkReport, Vhosts};
-use holdfast_queue::meta::{Component, ParameterName, Pause};
+use holdfast_machines::meta::{Component, ParameterName, Pause};
 use holdfast_server::clock::utc;
 use holdfast_shovel::link_config::{BrokerObject, End, LinkKind, LinkName, Plan};
 use holdfast_shovel::parameters::masked;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 use holdfast_engine::{InProcessClient, Purpose, TaggedPosition};
-use holdfast_queue::ids::MessageRef;
+use holdfast_machines::ids::MessageRef;
 use holdfast_server::network::clients::InProcessConnection;
 use holdfast_shovel::client::{Client, Credentials, Failure, Incoming, Login};
 use holdfast_shovel::uri::Password;

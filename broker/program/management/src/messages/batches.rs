@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
-use holdfast_queue::ids::MessageRef;
+use holdfast_machines::ids::MessageRef;
 
 use crate::messages::amqp_session::{AmqpSession, Content, short};
 use crate::responses::errors::Refusal;

@@ -14,8 +14,8 @@ use axum::routing::{get, post};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, Properties, ShortStr};
 use holdfast_engine::admin::WaitingMessage;
 use holdfast_engine::admin::typed_request::manage;
-use holdfast_queue::meta::{QueueInfo, QueueOperation, TOPICS_EXCHANGE};
-use holdfast_queue::queue::Grouping;
+use holdfast_machines::meta::{QueueInfo, QueueOperation, TOPICS_EXCHANGE};
+use holdfast_machines::queue::Grouping;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -552,7 +552,7 @@ impl AmqpSession {
 mod tests {
     use super::*;
     use holdfast_amqp_codec::FieldArray;
-    use holdfast_queue::ids::MessageRef;
+    use holdfast_machines::ids::MessageRef;
 
     fn dead(queue: &str, reason: &str) -> FieldTable {
         let death = [("queue", FieldValue::text(queue)), ("reason", FieldValue::text(reason))];

@@ -10,9 +10,9 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{ManagementAction, SessionReport};
-use holdfast_queue::codec::Codec;
-use holdfast_queue::ids::SessionId;
-use holdfast_queue::queue::{MessageGroupSummary, UnackedMessage, UnackedPlace};
+use holdfast_machines::codec::Codec;
+use holdfast_machines::ids::SessionId;
+use holdfast_machines::queue::{MessageGroupSummary, UnackedMessage, UnackedPlace};
 use serde_json::{Value as Json, json};
 
 use crate::clients::connections::connection_name;

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_queue::codec::Message;
-use holdfast_queue::meta;
-use holdfast_queue::queue::GroupBy;
+use holdfast_machines::codec::Message;
+use holdfast_machines::meta;
+use holdfast_machines::queue::GroupBy;
 
 use crate::messages::amqp_session::Content;
 use crate::messages::batches::Destination;

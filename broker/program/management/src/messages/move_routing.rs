@@ -5,7 +5,7 @@
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 use holdfast_engine::admin::{ImportedObject, ManagementAction};
 use holdfast_engine::{Move, Purpose};
-use holdfast_queue::meta::{QueueKindRules, TOPICS_EXCHANGE};
+use holdfast_machines::meta::{QueueKindRules, TOPICS_EXCHANGE};
 
 use crate::Management;
 use crate::messages::amqp_session::{AmqpSession, Content};

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 
 use holdfast_amqp_codec::Properties;
 use holdfast_engine::admin::SHOWN_BYTES;
-use holdfast_queue::ids::MessageRef;
+use holdfast_machines::ids::MessageRef;
 use serde::{Deserialize, Deserializer};
 use sha2::{Digest, Sha256};
 

@@ -6,7 +6,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::routing::get;
 use holdfast_engine::admin::{NameSelector, PermissionRecord};
-use holdfast_queue::meta::Permission::{Configure, Read, Write};
+use holdfast_machines::meta::Permission::{Configure, Read, Write};
 use serde_json::json;
 
 use crate::requests::authentication::Caller;

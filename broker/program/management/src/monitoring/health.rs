@@ -11,7 +11,7 @@ use axum::routing::get;
 use holdfast_amqp_codec::{FieldTable, Method, Properties};
 use holdfast_engine::admin::HandOverStage;
 use holdfast_engine::admin::{Alarm, Vhosts, typed_request};
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 use holdfast_server::network::listen::listener_protocol;
 use serde_json::{Value as Json, json};
 

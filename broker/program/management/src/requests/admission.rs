@@ -14,7 +14,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use holdfast_access::{ObjectKind, Operation};
 use holdfast_engine::admin::typed_request::manage;
-use holdfast_queue::meta::{Component, Permission};
+use holdfast_machines::meta::{Component, Permission};
 use tokio::sync::Semaphore;
 
 use crate::requests::authentication::{Caller, LoggedIn};

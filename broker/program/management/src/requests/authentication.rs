@@ -13,7 +13,7 @@ use holdfast_access::{Identity, LoginAttempt, LoginRefusal, Role, Source};
 use holdfast_engine::RefusedLogins;
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{AccessReport, NameSelector, Vhosts};
-use holdfast_queue::meta::UserInfo;
+use holdfast_machines::meta::UserInfo;
 use holdfast_server::clock::Clock;
 use holdfast_server::monitoring::audited_requests::AuditedRequest;
 use holdfast_server::network::http_server::{ByCertificate, HttpConnection};

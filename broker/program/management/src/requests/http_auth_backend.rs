@@ -3,7 +3,7 @@
 
 use holdfast_access::LoginRefusal;
 use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction};
-use holdfast_queue::time::Instant;
+use holdfast_machines::time::Instant;
 
 use crate::Management;
 use crate::responses::errors::Refusal;

@@ -2,7 +2,7 @@
 
 use holdfast_amqp_codec::FieldTable;
 use holdfast_engine::{arguments_of, field_of};
-use holdfast_queue::arguments::{Arguments, Value};
+use holdfast_machines::arguments::{Arguments, Value};
 use serde_json::{Map, Value as Json, json};
 
 use crate::responses::errors::Refusal;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use axum::extract::Query;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use holdfast_queue::meta::Pattern;
+use holdfast_machines::meta::Pattern;
 use holdfast_server::threads::runtimes::long_work;
 use serde_json::{Map, Value as Json, json};
 use tokio::sync::{Semaphore, SemaphorePermit};

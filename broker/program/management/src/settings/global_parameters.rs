@@ -10,7 +10,7 @@ use holdfast_access::LoopbackUsers;
 use holdfast_engine::PLAIN_TEXT_PARAMETER;
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{GlobalParametersReport, ManagementAction};
-use holdfast_queue::meta::CLUSTER_NAME;
+use holdfast_machines::meta::CLUSTER_NAME;
 use serde_json::{Map, Value as Json, json};
 
 use crate::requests::authentication::Caller;

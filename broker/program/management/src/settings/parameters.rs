@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_engine::admin::{AdminAction, ManagementAction, PolicyReport, VhostReport, Vhosts};
-use holdfast_queue::meta::{Component, Limits, ParameterName, PolicyKind};
+use holdfast_machines::meta::{Component, Limits, ParameterName, PolicyKind};
 use holdfast_server::admin::policies::policy as policy_json;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};

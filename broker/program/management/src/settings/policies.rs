@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_engine::admin::{AdminAction, PolicyReport, typed_request};
-use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
+use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_server::admin::policies::{definition_of, policy as policy_json};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};

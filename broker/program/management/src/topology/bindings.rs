@@ -12,9 +12,9 @@ use axum::routing::get;
 use holdfast_amqp_codec::{Method, ShortStr};
 use holdfast_engine::admin::Vhosts;
 use holdfast_engine::admin::typed_request::manage;
-use holdfast_queue::arguments::Arguments;
-use holdfast_queue::codec::Codec;
-use holdfast_queue::meta::{Binding, Destination};
+use holdfast_machines::arguments::Arguments;
+use holdfast_machines::codec::Codec;
+use holdfast_machines::meta::{Binding, Destination};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
@@ -276,7 +276,7 @@ async fn unbind(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_queue::arguments::Value;
+    use holdfast_machines::arguments::Value;
 
     #[test]
     fn a_properties_key_identifies_one_binding() {

@@ -15,7 +15,7 @@ use holdfast_engine::admin::{
     AdminAction, Growth, KnownMember, LeaderQueueStats, PathEnd, QueueAction, QueueDetail, QueueName, QueueUsage, Rate,
     VhostTotals, Vhosts, typed_request,
 };
-use holdfast_queue::meta::QueueType;
+use holdfast_machines::meta::QueueType;
 use holdfast_server::threads::runtimes::long_work;
 use serde_json::{Value as Json, json};
 

@@ -6,7 +6,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use holdfast_engine::admin::ManagementAction;
-use holdfast_queue::meta::{NewSuperStream, Partitions};
+use holdfast_machines::meta::{NewSuperStream, Partitions};
 use serde_json::Value as Json;
 
 use crate::requests::authentication::Caller;

@@ -14,7 +14,7 @@ use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{
     AccessReport, AdminAction, ManagementAction, NameSelector, PermissionRecord, VhostReport, VhostTotals,
 };
-use holdfast_queue::meta::{Limits, NewUser, StoredPassword};
+use holdfast_machines::meta::{Limits, NewUser, StoredPassword};
 use holdfast_server::monitoring::audited_requests::AuditedRequest;
 use holdfast_server::security::passwords::{self, RABBITMQ_HASHES};
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_engine::admin::{ManagementAction, PermissionRecord};
-use holdfast_queue::meta::{Limits, NewUser, Pattern};
+use holdfast_machines::meta::{Limits, NewUser, Pattern};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 

@@ -8,7 +8,7 @@ use axum::extract::{Path, State};
 use axum::routing::{delete, get, put};
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{ManagementAction, NameSelector, Tenant, VhostReport};
-use holdfast_queue::meta::{Limits, QueueType, Quotas, TopicPermission, VhostDetails};
+use holdfast_machines::meta::{Limits, QueueType, Quotas, TopicPermission, VhostDetails};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 

@@ -2,7 +2,7 @@
 
 use holdfast_access::scram::Verifier;
 use holdfast_engine::admin::typed_request;
-use holdfast_queue::meta::StoredPassword;
+use holdfast_machines::meta::StoredPassword;
 use holdfast_server::security::passwords;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};

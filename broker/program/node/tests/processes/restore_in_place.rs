@@ -7,8 +7,8 @@ use std::process::{Command, Output, Stdio};
 
 use holdfast_admin::{CallError, Encoded, calls};
 use holdfast_e2e::pika;
-use holdfast_queue::arguments::Arguments;
-use holdfast_queue::restore_steps::{RestoreStep, RestoreTarget};
+use holdfast_machines::arguments::Arguments;
+use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget};
 use holdfast_server::security::local_ca::LocalCa;
 use http::Method;
 use lapin::options::{

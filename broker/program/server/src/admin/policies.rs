@@ -10,8 +10,8 @@ use holdfast_admin::{Call, Done, ListedPolicy, Policies, Policy, Queue, Queues, 
 use holdfast_engine::admin::{
     AdminAction, AdminErrorKind, ManagementAction, PolicyReport as Listed, QueueAction, QueueReport, typed_request,
 };
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::{ApplyTo, ClosedQueues, NewPolicy, PolicyKind};
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::{ApplyTo, ClosedQueues, NewPolicy, PolicyKind};
 use serde_json::{Map, Value as Json, json};
 
 use super::dispatch::{CallResult, Refusal, Serve, done, reply};

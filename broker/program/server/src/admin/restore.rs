@@ -23,7 +23,7 @@ use holdfast_admin::{
 use holdfast_engine::admin::{AdminErrorKind, Health, typed_request};
 use holdfast_engine::backup::FileEntry;
 use holdfast_engine::identity::MemberUuid;
-use holdfast_queue::meta::NewUser;
+use holdfast_machines::meta::NewUser;
 use holdfast_recovery::restore::{Coverage, NewCluster};
 use http_body_util::BodyExt;
 use tokio::sync::{Semaphore, mpsc};
@@ -478,7 +478,7 @@ fn failed(failure: Failure) -> Refusal {
 pub(super) async fn new_user(user: Credentials, health: &Health) -> Result<NewUser, Refusal> {
     let mut user = credentials(user.name, user.password).await?;
     if !health.stores_verifiers {
-        holdfast_queue::meta::StoredPassword::drop_verifiers(&mut user.password_hash);
+        holdfast_machines::meta::StoredPassword::drop_verifiers(&mut user.password_hash);
     }
     Ok(NewUser { name: user.name, hash: user.password_hash, tags: vec!["administrator".into()] })
 }

@@ -14,10 +14,10 @@ use axum::extract::{DefaultBodyLimit, Path, State};
 use axum::http::HeaderMap;
 use holdfast_admin::{RestoreId, calls};
 use holdfast_engine::admin::{AdminErrorKind, typed_request};
-use holdfast_queue::codec::Codec;
-use holdfast_queue::meta::StreamRestoreCommand;
-use holdfast_queue::queue::LostBatch;
-use holdfast_queue::restore_steps::RestoreStep;
+use holdfast_machines::codec::Codec;
+use holdfast_machines::meta::StreamRestoreCommand;
+use holdfast_machines::queue::LostBatch;
+use holdfast_machines::restore_steps::RestoreStep;
 
 use super::dispatch::{CallResult, Refusal, Serve, reply, reply_in_full};
 use super::routes::{Admin, Shared};

@@ -15,8 +15,8 @@ use holdfast_engine::admin::{
     AdminAction, AdminErrorKind, ExpectedMember, KnownMember, ManagementAction, TypedRequest, UserCredentials,
     UserReport, typed_request,
 };
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::LinkCommand;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::LinkCommand;
 use serde::de::DeserializeOwned;
 
 use super::dispatch::{CallResult, Refusal, Serve, done, panicked, reply};

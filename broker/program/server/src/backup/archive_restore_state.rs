@@ -10,7 +10,7 @@ use holdfast_admin::{ArchivePoint, NamedQueues, Promotion, SourceOrder, SourcePr
 use holdfast_archive::{FencingRecord, PointRef};
 use holdfast_engine::identity::MemberUuid;
 use holdfast_journal::FileSystem;
-use holdfast_queue::meta::{ExpectedMember, NewUser};
+use holdfast_machines::meta::{ExpectedMember, NewUser};
 use holdfast_recovery::restore::{ArchiveRestore, Contents, NewCluster, queue_names};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@ use std::time::Instant;
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{BasicProperties, FieldTable, Method, ShortStr};
 use holdfast_engine::admin::AdminError;
-use holdfast_queue::meta::CANARY_VHOST;
+use holdfast_machines::meta::CANARY_VHOST;
 use holdfast_shovel::client::{Client, Content, Failure, Incoming, Login};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

@@ -1,7 +1,7 @@
 //! The configuration section `clients.kafkaTopics`: the defaults of new Kafka topics.
 
 use holdfast_engine::TopicDefaults;
-use holdfast_queue::meta::MAX_PARTITIONS;
+use holdfast_machines::meta::MAX_PARTITIONS;
 use serde::{Deserialize, Serialize};
 
 use super::archive::section_of;

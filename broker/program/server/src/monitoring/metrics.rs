@@ -192,7 +192,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
     registry.register(
         "holdfast_invariant_violations",
         "Assertions that failed, which only a bug can cause",
-        ConstCounter::new(holdfast_queue::invariant::violations()),
+        ConstCounter::new(holdfast_machines::invariant::violations()),
     );
     let times = [
         ("holdfast_journal_wait", "From handing a batch over to the begin of its write", &m.journal_wait_seconds),

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_queue::codec::Pieces;
+use holdfast_machines::codec::Pieces;
 use tokio::io::AsyncRead;
 use tokio::time::{Interval, MissedTickBehavior, interval_at, sleep_until};
 

@@ -7,7 +7,7 @@
 use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use holdfast_queue::codec::Pieces;
+use holdfast_machines::codec::Pieces;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Bytes before each payload.

@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use holdfast_engine::{Input, LinkId, LinkOrigin, expanded_bytes, is_sent_again};
-use holdfast_queue::codec::Pieces;
+use holdfast_machines::codec::Pieces;
 use rustls::pki_types::ServerName;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use holdfast_access::{Identity, LoginAttempt, LoginRefusal};
 use holdfast_engine::admin::NameSelector;
 use holdfast_engine::admin::typed_request::manage;
-use holdfast_queue::meta::UserInfo;
+use holdfast_machines::meta::UserInfo;
 use tokio::time::{Instant, sleep_until};
 
 use crate::canary::CanaryLogin;

@@ -11,7 +11,7 @@ use argon2::{Algorithm, Argon2, Params, Version};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use holdfast_access::scram::{self, Verifier};
-use holdfast_queue::meta::StoredPassword;
+use holdfast_machines::meta::StoredPassword;
 use sha2::{Digest, Sha256, Sha512};
 use tokio::time::{Instant, sleep_until, timeout};
 

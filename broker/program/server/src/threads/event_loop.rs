@@ -19,7 +19,7 @@ use holdfast_engine::{
     AWAITED_FOR, AdminRequestId, ConnId, Input, LinkId, Member, Output, PasswordToken, RemoteEvent, TaggedPosition,
 };
 use holdfast_journal::Batch;
-use holdfast_queue::codec::Pieces;
+use holdfast_machines::codec::Pieces;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
@@ -242,7 +242,7 @@ impl Core {
     }
 
     /// Passes an arrival to the member, and keeps the handle of a new connection.
-    fn take(&mut self, arrival: Arrival, now: holdfast_queue::time::Instant, wall_ms: u64) {
+    fn take(&mut self, arrival: Arrival, now: holdfast_machines::time::Instant, wall_ms: u64) {
         let input = match arrival {
             Arrival::Reconfigure(live) => return self.member.reconfigure(*live),
             Arrival::Written { reports, at } => {

@@ -8,8 +8,8 @@ use holdfast_engine::admin::{AdminAction, AdminRequest, ExpectedMember, UserCred
 use holdfast_engine::identity::MemberUuid;
 use holdfast_engine::{AdminRequestId, ConnId, Input, Member, MemberConfig, Output, Start};
 use holdfast_journal::{Journal, JournalConfig, RealFileSystem};
-use holdfast_queue::ids::BootId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::BootId;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::{Counter, ParallelismTuner, TRY_EVERY, WorkerThreads};
 

@@ -27,11 +27,11 @@ mod offset_map;
 mod retained_records;
 
 use bytes::Bytes;
-use holdfast_queue::codec::{DecodeError, Message};
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::TopicSettings;
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::{
+use holdfast_machines::codec::{DecodeError, Message};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::TopicSettings;
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::{
     ClosedChunk, HiddenBatches, Pack, Payload, QueueCommand, Stream, StreamMessage, stored_size,
 };
 

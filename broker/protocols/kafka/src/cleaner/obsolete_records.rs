@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::queue::ClosedChunk;
+use holdfast_machines::queue::ClosedChunk;
 
 use super::PassError;
 

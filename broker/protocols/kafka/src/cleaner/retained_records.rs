@@ -2,8 +2,8 @@
 //! merge into batches that end at their last record, with their own codec. AMQP messages keep their format, and empty
 //! batches cover the rest.
 
-use holdfast_queue::codec::{Codec, Message};
-use holdfast_queue::queue::{BatchHeader, StreamMessage};
+use holdfast_machines::codec::{Codec, Message};
+use holdfast_machines::queue::{BatchHeader, StreamMessage};
 
 use crate::records::{Builder, Compression, Unpacked};
 

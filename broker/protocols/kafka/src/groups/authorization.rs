@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use holdfast_access::Operation;
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::stored_records::{FORMAT, encode};
 use crate::api::{Request, Response};

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::planted_bug;
+use holdfast_machines::planted_bug;
 
 use super::assignors::{self, RANGE, UNIFORM};
 use super::{Access, Caller, CoordinatorContext, MAX_ID_BYTES};

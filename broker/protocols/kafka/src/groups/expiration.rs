@@ -1,6 +1,6 @@
 //! Drops the offsets and groups that have expired, a few at each tick.
 
-use holdfast_queue::ids::QueueId;
+use holdfast_machines::ids::QueueId;
 
 use super::consumer_group::Offset;
 use super::{Coordinator, CoordinatorContext, stored_records};

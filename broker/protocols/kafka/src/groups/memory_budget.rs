@@ -1,7 +1,7 @@
 //! Limits the memory of consumer groups. A group belongs to the user who last made it grow. Members and offsets have
 //! separate limits, so that the offsets which random group ids leave behind keep nobody from joining an existing group.
 
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner, Shares};
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner, Shares};
 
 use super::consumer_group::Group;
 use super::{Caller, Coordinator};

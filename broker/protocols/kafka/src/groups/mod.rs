@@ -33,8 +33,8 @@ mod transactions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::ConsumerGroupChange;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::queue::ConsumerGroupChange;
 
 use crate::api::{Header, Request, Response};
 use crate::messages::*;

@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::ConsumerGroupChange;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::ConsumerGroupChange;
 
 use super::classic_protocol::Rebalance;
 use super::consumer_group::{Offset, Partition};

@@ -1,8 +1,8 @@
 //! Restores the committed offsets of a topic that is restored in place.
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::ConsumerGroupChange;
-use holdfast_queue::restore_steps::RestoredOffset;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::queue::ConsumerGroupChange;
+use holdfast_machines::restore_steps::RestoredOffset;
 
 use super::consumer_group::{Offset, Partition};
 use super::{Coordinator, stored_records};

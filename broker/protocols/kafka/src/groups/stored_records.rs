@@ -2,7 +2,7 @@
 //! since any member may become the coordinator.
 
 use bytes::Bytes;
-use holdfast_queue::queue::{ConsumerGroupChange, TRANSACTIONS_KEY};
+use holdfast_machines::queue::{ConsumerGroupChange, TRANSACTIONS_KEY};
 
 use super::Coordinator;
 use super::consumer_group::{Group, Offset, Partition};

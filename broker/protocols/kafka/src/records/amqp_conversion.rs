@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, Properties, ShortStr};
-use holdfast_queue::codec::Message;
-use holdfast_queue::queue::{RECORD_TIMESTAMP, StreamMessage};
+use holdfast_machines::codec::Message;
+use holdfast_machines::queue::{RECORD_TIMESTAMP, StreamMessage};
 
 use super::{Builder, Record, RecordHeader, Unpacked};
 

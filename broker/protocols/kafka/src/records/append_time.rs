@@ -2,8 +2,8 @@
 //! within a partition, whichever members the producers use. The gateway only marks the batch, and whoever reads it from
 //! the log fills in the time.
 
-use holdfast_queue::codec::Message;
-use holdfast_queue::queue::{BatchHeader, StreamMessage};
+use holdfast_machines::codec::Message;
+use holdfast_machines::queue::{BatchHeader, StreamMessage};
 
 use super::builder::seal;
 

@@ -1,8 +1,8 @@
 //! Builds a record batch.
 
 use bytes::{BufMut, Bytes};
-use holdfast_queue::packed_map::put_varint;
-use holdfast_queue::queue::{BatchHeader, Decision};
+use holdfast_machines::packed_map::put_varint;
+use holdfast_machines::queue::{BatchHeader, Decision};
 
 use super::{Compression, Record, RecordHeader};
 

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Read, Write};
 
 use bytes::Bytes;
-use holdfast_queue::queue::BatchHeader;
+use holdfast_machines::queue::BatchHeader;
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
 /// Java's Snappy starts with this and two versions, and then has blocks with their sizes. Others send one bare block.

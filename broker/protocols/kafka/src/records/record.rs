@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 
 use bytes::Bytes;
-use holdfast_queue::queue::BatchHeader;
+use holdfast_machines::queue::BatchHeader;
 
 use super::{Compression, MAX_BATCH_BYTES};
 

@@ -3,8 +3,8 @@
 use std::io::ErrorKind;
 
 use bytes::Bytes;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::BatchHeader;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::queue::BatchHeader;
 
 use super::amqp_conversion::USER_ID;
 use super::builder::{CHECKED_FROM, seal};

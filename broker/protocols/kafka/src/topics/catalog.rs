@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{Binding, Destination, MAX_PARTITIONS, MetaMachine};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{Binding, Destination, MAX_PARTITIONS, MetaMachine};
 use siphasher::sip::SipHasher13;
 
 use super::View;

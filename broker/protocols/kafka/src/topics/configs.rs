@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::Permitted;
-use holdfast_queue::meta::{TopicCommand, TopicSettings};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::meta::{TopicCommand, TopicSettings};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::lifecycle::wrapped;
 use super::replication_factor::BROKER_IDS;

@@ -1,7 +1,7 @@
 //! The default settings of new topics.
 
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::TopicDefault;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::TopicDefault;
 
 /// `None` stands for Kafka's default, and -1 for unlimited retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

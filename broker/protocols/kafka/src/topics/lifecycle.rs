@@ -1,9 +1,9 @@
 //! Creates, grows and deletes topics.
 
 use holdfast_access::Operation;
-use holdfast_queue::Machine;
-use holdfast_queue::arguments::{Arguments, Value};
-use holdfast_queue::meta::{
+use holdfast_machines::Machine;
+use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::meta::{
     KAFKA_REPLICAS, KAFKA_TOPIC, MAX_PARTITIONS, MAX_SHOWN_REPLICAS, MetaCommand, NewSuperStream, Partitions,
     TopicCommand, TopicSettings,
 };

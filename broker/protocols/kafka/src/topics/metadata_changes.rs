@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::Permitted;
-use holdfast_queue::meta::{EXISTS, MetaCommand, MetaReply};
+use holdfast_machines::meta::{EXISTS, MetaCommand, MetaReply};
 
 use crate::{Code, Failure};
 

@@ -22,8 +22,8 @@ pub mod settings;
 use std::sync::Arc;
 
 use holdfast_access::{Gate, Operation, Permit, Permitted, Resource};
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::MetaMachine;
 
 use crate::Code;
 use crate::api::{Header, Request, Response};

@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{MAX_SHOWN_REPLICAS, MetaCommand, QueueInfo, TopicCommand};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{MAX_SHOWN_REPLICAS, MetaCommand, QueueInfo, TopicCommand};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::lifecycle::wrapped;
 use super::{Changes, Plan, Topic, View};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{MetaMachine, TopicDefault, TopicSettings};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{MetaMachine, TopicDefault, TopicSettings};
 
 use crate::{Code, Failure};
 use Kind::{Boolean, Int, List, Long, OneOf, Ratio, Text};

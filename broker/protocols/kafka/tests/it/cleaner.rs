@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast_kafka::cleaner::{Pass, PassError, Step};
 use holdfast_kafka::records::{Builder, Compression, Unpacked};
-use holdfast_queue::codec::{Batch, EntryBuilder, Message};
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{StreamRules, TopicSettings};
-use holdfast_queue::queue::{ClosedChunk, QueueCommand, QueueMachine, Stream};
-use holdfast_queue::{ApplyMeta, Machine};
+use holdfast_machines::codec::{Batch, EntryBuilder, Message};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{StreamRules, TopicSettings};
+use holdfast_machines::queue::{ClosedChunk, QueueCommand, QueueMachine, Stream};
+use holdfast_machines::{ApplyMeta, Machine};
 
 const QUEUE: QueueId = QueueId(1);
 const DAY_MS: u64 = 86_400_000;

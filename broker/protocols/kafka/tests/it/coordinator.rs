@@ -7,7 +7,7 @@ use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::groups::{Access, BudgetKind, Caller, Coordinator, CoordinatorContext};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::topics::Topic;
-use holdfast_queue::ids::QueueId;
+use holdfast_machines::ids::QueueId;
 
 use crate::wire::{received, sent};
 

@@ -20,7 +20,7 @@ proptest! {
     fn arbitrary_requests_are_rejected_or_survive_a_round_trip(
         body in vec(prop_oneof![8 => Just(0_u8), 6 => 1..4_u8, 1 => any::<u8>()], 0..120),
     ) {
-        let Response::ApiVersions(offered) = Header::default().api_versions(holdfast_queue::MachineVersion::NEWEST) else { unreachable!() };
+        let Response::ApiVersions(offered) = Header::default().api_versions(holdfast_machines::MachineVersion::NEWEST) else { unreachable!() };
         for api in offered.apis {
             for version in api.lowest..=api.highest {
                 let Ok((header, request)) = Request::decode(frame(api.key, version, &body)) else { continue };

@@ -9,8 +9,8 @@ use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::groups::{Access, Caller, Coordinator, CoordinatorContext};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::topics::Topic;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::QueueId;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::QueueId;
 
 /// A key and its value on each line.
 const RELEASED: &str = include_str!("snapshots/groups-10.hex");

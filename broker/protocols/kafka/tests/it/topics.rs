@@ -5,9 +5,9 @@ use holdfast_kafka::Code;
 use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::topics::{Address, Catalog, Changes, Topic, TopicDefaults, View, settings};
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::BootId;
-use holdfast_queue::meta::{ExpectedMember, MetaCommand, MetaMachine, NewMember, NewUser};
+use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::BootId;
+use holdfast_machines::meta::{ExpectedMember, MetaCommand, MetaMachine, NewMember, NewUser};
 
 use crate::wire::{received, sent};
 

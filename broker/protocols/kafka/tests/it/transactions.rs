@@ -11,8 +11,8 @@ use holdfast_kafka::groups::{
 };
 use holdfast_kafka::messages::*;
 use holdfast_kafka::topics::Topic;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::{Decision, TRANSACTIONS_KEY};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::queue::{Decision, TRANSACTIONS_KEY};
 
 const MINUTE_MS: u64 = 60_000;
 

@@ -46,7 +46,7 @@ fn api_versions_gets_a_response_in_every_version() {
         (99, b"unknown", &[0, 35, 0, 0, 0, 33, 0, 0, 0, 0, 0, 9]),
     ] {
         let (header, _) = Request::decode(frame(18, version, rest)).unwrap();
-        let response = header.api_versions(holdfast_queue::MachineVersion::KAFKA).encode(&header).into_bytes();
+        let response = header.api_versions(holdfast_machines::MachineVersion::KAFKA).encode(&header).into_bytes();
         assert_eq!(&response[8..8 + start.len()], start, "version {version}");
     }
 }

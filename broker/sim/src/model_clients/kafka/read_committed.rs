@@ -8,7 +8,7 @@ use holdfast_kafka::Code;
 use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::messages::{FetchRequest, Fetched, OffsetFetchRequest, ToFetch, WantedOffsets};
 use holdfast_kafka::records::Unpacked;
-use holdfast_queue::queue::BatchHeader;
+use holdfast_machines::queue::BatchHeader;
 
 use super::consumer::end_of;
 use super::transactional_producer::TRANSACTION_TIMEOUT_MS;

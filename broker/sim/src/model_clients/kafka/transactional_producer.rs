@@ -11,7 +11,7 @@ use holdfast_kafka::messages::{
     ToCommitInTxn, ToProduce, TxnOffsetCommitRequest,
 };
 use holdfast_kafka::records::{Builder, Compression};
-use holdfast_queue::queue::BatchHeader;
+use holdfast_machines::queue::BatchHeader;
 
 use super::{Client, Stop, TIMEOUT_MS, check, only};
 use crate::Violation;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use holdfast_queue::meta::{Permission, Refusal, TOPICS_EXCHANGE};
+use holdfast_machines::meta::{Permission, Refusal, TOPICS_EXCHANGE};
 
 /// A key in a `CC` header can be longer than a routing key.
 const MAX_KEY_BYTES: usize = 255;

@@ -9,7 +9,7 @@ mod operation;
 mod permit;
 mod role;
 
-use holdfast_queue::meta::{MetaMachine, Permission, QueueOperation, QueueRule, TOPICS_EXCHANGE};
+use holdfast_machines::meta::{MetaMachine, Permission, QueueOperation, QueueRule, TOPICS_EXCHANGE};
 
 use crate::{Identity, ObjectKind};
 pub use denial::{Denial, DenialReason};

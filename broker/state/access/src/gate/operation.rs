@@ -1,6 +1,6 @@
 //! The operations and resources that are authorized, and the table of the permissions that each operation needs.
 
-use holdfast_queue::meta::{Permission, QueueOperation, TOPICS_EXCHANGE};
+use holdfast_machines::meta::{Permission, QueueOperation, TOPICS_EXCHANGE};
 
 use crate::ObjectKind;
 

@@ -3,7 +3,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use holdfast_queue::meta::UserInfo;
+use holdfast_machines::meta::UserInfo;
 
 use super::verifier::{ITERATIONS, SALT_BYTES};
 use super::{Algorithm, Verifier};

@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use holdfast_queue::meta::{StoredPassword, UserInfo};
+use holdfast_machines::meta::{StoredPassword, UserInfo};
 
 use super::Algorithm;
 

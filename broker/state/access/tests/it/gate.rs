@@ -5,7 +5,7 @@ use holdfast_access::Operation::{
 };
 use holdfast_access::Resource::{Exchange, Name, Queue, RoutingKey, SomeTopic, Topic, Vhost};
 use holdfast_access::{AuditLog, Denial, Gate, Identity, Operation, Resource, Scopes, Source};
-use holdfast_queue::meta::MetaMachine;
+use holdfast_machines::meta::MetaMachine;
 
 const RETAINED: &str = "amq.mqtt.retained";
 const BACKLOG: &str = "amq.gen-shovel-1";

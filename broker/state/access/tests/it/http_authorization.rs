@@ -4,8 +4,8 @@ use holdfast_access::{
     AccessDecision, AccessSubject, AuthorizationRequest, AuthorizationResponse, Decision, Gate, Identity, Operation,
     Resource,
 };
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::time::{Duration, Instant};
 
 fn ann() -> Identity {
     Identity::delegated(AccessSubject { user: "ann".into(), ..AccessSubject::default() }).unwrap()

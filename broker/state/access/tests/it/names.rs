@@ -1,5 +1,5 @@
 use holdfast_access::{Identity, LdapGroups, PermissionSource, Scopes, Source, belongs_to_provider};
-use holdfast_queue::meta::UserInfo;
+use holdfast_machines::meta::UserInfo;
 
 const ACCOUNT: &str = "system:serviceaccount:shop:orders";
 

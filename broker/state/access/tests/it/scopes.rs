@@ -1,6 +1,6 @@
 use holdfast_access::Scopes;
-use holdfast_queue::meta::Permission::{Read, Write};
-use holdfast_queue::meta::Spelling::{Mqtt, Unchanged};
+use holdfast_machines::meta::Permission::{Read, Write};
+use holdfast_machines::meta::Spelling::{Mqtt, Unchanged};
 
 fn scopes(text: &str) -> Scopes {
     let claims = [("sub", "ann"), ("star", "*"), ("path", "a/%41"), ("empty", "")];
@@ -29,7 +29,7 @@ fn only_a_star_in_the_scope_is_a_wildcard() {
         assert!(!scopes.may(vhost, Read, refused) && !scopes.may(vhost, Write, allowed), "{scope}");
     }
     assert!(!scopes("read:shop/* tag:administrator").may_enter("shop2"));
-    assert!(!scopes("read:*/*").may_enter(holdfast_queue::meta::CANARY_VHOST));
+    assert!(!scopes("read:*/*").may_enter(holdfast_machines::meta::CANARY_VHOST));
     assert!(scopes("read:* read:a/b/c/d Read:*/* openid tag:").is_empty());
 }
 

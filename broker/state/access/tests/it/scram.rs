@@ -2,7 +2,7 @@
 
 use holdfast_access::scram::Algorithm::Sha256;
 use holdfast_access::scram::{ClientFirst, ScramError, Verifier};
-use holdfast_queue::meta::{StoredPassword, UserInfo};
+use holdfast_machines::meta::{StoredPassword, UserInfo};
 
 const VERIFIER: &str = "SCRAM-SHA-256$4096:AAAAAAAAAAAAAAAAAAAAAA==$\
                         cYb24178IFPJfwkjIWWOe5UyMYsPha0jpvVheOzD7fM=:VwyhxkJCO8QGAizhocQO03bRswvgJ9KCi+BMFMz6uvY=";

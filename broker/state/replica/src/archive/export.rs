@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location, RaftGroupKey};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
 use raft::Storage;
 
 use crate::group::Group;

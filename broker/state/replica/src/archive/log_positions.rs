@@ -2,9 +2,9 @@
 //! replicas were active, so that nobody has to look at the idle ones.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::{Incarnation, RaftGroupId, ReplicaId};
+use holdfast_machines::Machine;
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::ids::{Incarnation, RaftGroupId, ReplicaId};
 
 use crate::host::Host;
 use crate::host::replica_lifecycle::{INITIAL_INDEX, INITIAL_TERM};

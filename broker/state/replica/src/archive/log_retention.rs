@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_journal::{EntryReader, Location, Op, RaftGroupKey};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::group::Group;
 use crate::host::Host;

@@ -15,9 +15,9 @@
 
 use bytes::Bytes;
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{RaftGroupId, ReplicaId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{RaftGroupId, ReplicaId};
+use holdfast_machines::time::Instant;
 use raft::ProgressState;
 use raft::eraftpb::{Message, MessageType};
 

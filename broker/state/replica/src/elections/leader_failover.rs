@@ -2,8 +2,8 @@
 //! order (docs/decisions.md, "One Raft group for each queue").
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{MemberId, ReplicaId};
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{MemberId, ReplicaId};
 use raft::StateRole;
 use tracing::debug;
 

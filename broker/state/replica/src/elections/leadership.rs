@@ -1,9 +1,9 @@
 //! The leader's lease, and the transfer of leadership.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::ids::{MemberId, ReplicaId};
-use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, invariant, planted_bug};
+use holdfast_machines::ids::{MemberId, ReplicaId};
+use holdfast_machines::time::Instant;
+use holdfast_machines::{Machine, invariant, planted_bug};
 use raft::ProgressState;
 use tracing::info;
 

@@ -6,9 +6,9 @@
 //! present leader nor the next one counts it as in sync.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{RaftGroupId, ReplicaId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{RaftGroupId, ReplicaId};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::envelope::Body;
 use crate::group::Group;

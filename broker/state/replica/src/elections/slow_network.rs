@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::ReplicaId;
-use holdfast_queue::time::Instant;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::ReplicaId;
+use holdfast_machines::time::Instant;
 use raft::eraftpb::{Message, MessageType};
 use tracing::info;
 

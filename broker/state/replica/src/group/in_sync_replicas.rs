@@ -2,7 +2,7 @@
 //! a majority (`min-in-sync-replicas`).
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
+use holdfast_machines::Machine;
 use raft::{Progress, ProgressState};
 
 use crate::group::Group;

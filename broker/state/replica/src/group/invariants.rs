@@ -2,9 +2,9 @@
 //! invariants. Those about sent messages cannot be checked here, since they do not show in the state.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::invariant::Inconsistency;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::invariant::Inconsistency;
 
 use crate::group::Group;
 use crate::host::Host;

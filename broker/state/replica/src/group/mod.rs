@@ -22,9 +22,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use holdfast_journal::{BatchId, EntryReader, RaftGroupKey};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::time::Instant;
 use raft::eraftpb::{ConfState, HardState, MessageType};
 use raft::{Config, ProgressState, RawNode, StateRole};
 

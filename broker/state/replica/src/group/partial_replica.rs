@@ -13,8 +13,8 @@
 //! - A forced recovery may continue from it, without the missing messages.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::{Machine, planted_bug};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::{Machine, planted_bug};
 
 use crate::envelope::SnapshotOffer;
 use crate::group::Group;

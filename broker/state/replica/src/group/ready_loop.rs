@@ -9,8 +9,8 @@
 //! 5. [`Group::written`] does the rest once the batch is durable.
 
 use holdfast_journal::{BatchId, EntryReader, Op};
-use holdfast_queue::ids::{RaftGroupId, ReplicaId};
-use holdfast_queue::{ApplyMeta, Machine, invariant, planted_bug};
+use holdfast_machines::ids::{RaftGroupId, ReplicaId};
+use holdfast_machines::{ApplyMeta, Machine, invariant, planted_bug};
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{GetEntriesContext, ProgressState, Ready, StateRole};
 use tracing::{debug, error, info};

@@ -1,9 +1,9 @@
 //! Handles the messages that a running replica receives from its peers.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::ids::{MemberId, ReplicaId};
-use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, planted_bug};
+use holdfast_machines::ids::{MemberId, ReplicaId};
+use holdfast_machines::time::Instant;
+use holdfast_machines::{Machine, planted_bug};
 use raft::eraftpb::{Message, MessageType};
 use tracing::trace;
 

@@ -2,8 +2,8 @@
 //! (docs/decisions.md, "One Raft group for each queue").
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::ReplicaId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::ReplicaId;
 use raft::{Progress, StateRole};
 use tracing::debug;
 

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use holdfast_journal::{Batch, BatchId, Op, RaftGroupKey, Written, WrittenRecord};
-use holdfast_queue::ids::ReplicaId;
-use holdfast_queue::invariant;
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::ReplicaId;
+use holdfast_machines::invariant;
+use holdfast_machines::time::Instant;
 use raft::eraftpb::Message;
 
 /// [`WriteBatches::slowest`] looks back this far.

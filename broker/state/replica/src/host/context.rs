@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_journal::RaftGroupKey;
-use holdfast_queue::ids::{BootId, MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{BootId, MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::api::HostOutput;
 use crate::archive::log_retention::Archived;

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
 use raft::ProgressState;
 
 use crate::host::Host;

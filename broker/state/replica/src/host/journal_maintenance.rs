@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_journal::{CheckpointStored, EntryReader, Location, MaintenanceReport, MovedBody, RaftGroupKey};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Instant;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Instant;
 
 use crate::group::Group;
 use crate::host::Host;

@@ -33,9 +33,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, BatchId, EntryReader, Location, Op, RaftGroupKey, Written};
-use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, invariant};
+use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::time::Instant;
+use holdfast_machines::{Machine, invariant};
 use tracing::{info, trace};
 
 use crate::api::{

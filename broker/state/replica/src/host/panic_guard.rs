@@ -5,8 +5,8 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::{Machine, planted_bug};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::{Machine, planted_bug};
 use tracing::error;
 
 use crate::api::HostOutput;

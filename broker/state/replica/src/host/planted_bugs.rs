@@ -1,8 +1,8 @@
 //! Injects the panics with which the simulator tests that a replica recovers from them.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::group::Group;
 use crate::host::context::{Context, mix};

@@ -6,8 +6,8 @@ use std::fmt::{self, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Instant;
 use slog::{Drain, KV, Key, Level, Logger, Never, OwnedKVList, Record, Serializer};
 use tracing::{error, warn};
 

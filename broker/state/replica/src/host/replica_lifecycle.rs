@@ -12,8 +12,8 @@
 //! state.
 
 use holdfast_journal::{Checkpoint, EntryReader, Op, RaftGroupKey, RecoveredGroup};
-use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::{Machine, planted_bug};
+use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::{Machine, planted_bug};
 use raft::eraftpb::{ConfState, HardState};
 use tracing::info;
 
@@ -27,7 +27,7 @@ use crate::log::term_history::TermHistory;
 use crate::membership::encoding::StoredConf;
 use crate::recovery::copy_error::CopyError;
 use crate::repair::version_mismatch::QuarantineCause;
-use holdfast_queue::time::Instant;
+use holdfast_machines::time::Instant;
 
 pub(crate) const INITIAL_INDEX: u64 = 1;
 pub(crate) const INITIAL_TERM: u64 = 1;

@@ -1,7 +1,7 @@
 //! The lifecycle states of a member's replica of a Raft group.
 
 use holdfast_journal::{EntryReader, RaftGroupKey};
-use holdfast_queue::Machine;
+use holdfast_machines::Machine;
 
 use crate::group::Group;
 use crate::host::replica_lifecycle::Forming;

@@ -1,7 +1,7 @@
 //! Reports how far this member's replicas lag behind their leaders, for its log and its status.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
+use holdfast_machines::Machine;
 
 use crate::group::Group;
 use crate::host::Host;

@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_journal::{BatchId, EntryReader, MaintenanceReport, Op};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::time::Instant;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::time::Instant;
 
 use crate::host::Host;
 use crate::host::replica_state::Replica;

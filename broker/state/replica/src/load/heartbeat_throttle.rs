@@ -9,9 +9,9 @@
 use std::collections::BTreeSet;
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::config::HostConfig;
 use crate::group::Group;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::{Duration, Instant};
 
 /// A turn ends after this time even if its work has not, so that groups without quorum do not stop the others.
 const MAX_SLOT_TIME: Duration = Duration::from_secs(1);

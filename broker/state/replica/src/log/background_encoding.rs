@@ -14,9 +14,9 @@ use std::fmt;
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, RaftGroupKey};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Instant;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Instant;
 
 use crate::api::HostOutput;
 use crate::group::Group;

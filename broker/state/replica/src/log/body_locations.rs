@@ -4,7 +4,7 @@
 use std::iter::Peekable;
 
 use holdfast_journal::Location;
-use holdfast_queue::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};
+use holdfast_machines::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};
 
 /// The index of a payload below the prefix, and its place on disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 //! and again, which is much faster than going round the whole cache.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::group::Group;
 use crate::host::context::Context;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location, ReadError};
-use holdfast_queue::Machine;
-use holdfast_queue::time::Instant;
+use holdfast_machines::Machine;
+use holdfast_machines::time::Instant;
 use raft::GetEntriesContext;
 
 use crate::api::HostOutput;

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Op};
-use holdfast_queue::time::Duration;
-use holdfast_queue::{Machine, impossible, invariant};
+use holdfast_machines::time::Duration;
+use holdfast_machines::{Machine, impossible, invariant};
 use raft::Storage;
 use raft::eraftpb::HardState;
 use tracing::debug;

@@ -29,7 +29,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use holdfast_journal::{BatchId, EntryReader, Location, ReadError};
-use holdfast_queue::{impossible, invariant, planted_bug};
+use holdfast_machines::{impossible, invariant, planted_bug};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{RaftState, Storage};
 

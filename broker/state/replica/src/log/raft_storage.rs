@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location, ReadError};
-use holdfast_queue::invariant;
+use holdfast_machines::invariant;
 use raft::eraftpb::{Entry, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 

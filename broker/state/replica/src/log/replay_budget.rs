@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::host::Host;
 use crate::log::compaction::ENTRY_OVERHEAD_BYTES;

@@ -13,8 +13,8 @@
 //! recovery can then tell from the remaining voters whether a confirmed entry may be lost.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::ReplicaId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::ReplicaId;
 
 use crate::api::HostOutput;
 use crate::envelope::Body;

@@ -1,8 +1,8 @@
 //! Membership changes: checks the proposed ones, and applies the committed ones.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::ids::ReplicaId;
-use holdfast_queue::{Machine, invariant};
+use holdfast_machines::ids::ReplicaId;
+use holdfast_machines::{Machine, invariant};
 use raft::eraftpb::Entry;
 use tracing::{error, info, warn};
 

@@ -6,13 +6,13 @@ use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, Conf
 use crate::api::{HOST_PAYLOAD, MembershipChange};
 use crate::byte_codec::{Malformed, Reader, put_varint};
 use crate::log::term_history::TermHistory;
-use holdfast_queue::ids::ReplicaId;
+use holdfast_machines::ids::ReplicaId;
 
 const CONF_VERSION: u8 = 2;
 /// The version of the encoding that can describe partial replicas, which lack the messages from before their creation.
 /// Older builds cannot read it. So a cluster gets no partial replicas before all its members can read it.
 const PARTIAL_CONF_VERSION: u8 = 3;
-/// Adds the history. Needs [`holdfast_queue::MachineVersion::TERM_HISTORIES`].
+/// Adds the history. Needs [`holdfast_machines::MachineVersion::TERM_HISTORIES`].
 const HISTORY_CONF_VERSION: u8 = 4;
 
 /// A group's membership at an index, and facts about the replica that stores it.
@@ -177,7 +177,7 @@ pub(crate) fn raft_change(change: &MembershipChange) -> ConfChangeV2 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_queue::ids::MemberId;
+    use holdfast_machines::ids::MemberId;
 
     fn some(member: u64, generation: u32) -> ReplicaId {
         ReplicaId { member: MemberId(member), generation }

@@ -1,7 +1,7 @@
 //! The errors that make a disk's copy of a Raft group unusable.
 
 use holdfast_journal::ReadError;
-use holdfast_queue::codec::DecodeError;
+use holdfast_machines::codec::DecodeError;
 
 use crate::repair::version_mismatch::QuarantineCause;
 

@@ -1,5 +1,5 @@
 //! Continues a Raft group that has permanently lost quorum. A running member's copy of the group becomes the first
-//! replica of the group's next incarnation. `holdfast_queue::meta::NextIncarnation` describes the metadata's part in
+//! replica of the group's next incarnation. `holdfast_machines::meta::NextIncarnation` describes the metadata's part in
 //! this.
 //!
 //! The steps, and the state of the disk after a crash in each of them:
@@ -16,9 +16,9 @@
 //! nothing before the batch of step 3 is durable, since every acknowledgement is for an entry of a later batch.
 
 use holdfast_journal::{EntryReader, Op, RaftGroupKey, RecoveredGroup, WrittenRecord};
-use holdfast_queue::ids::{RaftGroupId, ReplicaId};
-use holdfast_queue::time::Instant;
-use holdfast_queue::{ApplyMeta, Machine};
+use holdfast_machines::ids::{RaftGroupId, ReplicaId};
+use holdfast_machines::time::Instant;
+use holdfast_machines::{ApplyMeta, Machine};
 use raft::Storage;
 use raft::eraftpb::{ConfState, HardState};
 use tracing::{info, warn};

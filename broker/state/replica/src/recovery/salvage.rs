@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, HardState, Location, Op, RaftGroupKey, RecoveredGroup};
-use holdfast_queue::ids::{QueueId, ReplicaId};
-use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
+use holdfast_machines::ids::{QueueId, ReplicaId};
+use holdfast_machines::{AnyMachine, ApplyMeta, Machine};
 use raft::eraftpb::ConfState;
 
 use crate::api::{EntryId, HOST_PAYLOAD, MembershipChange};
@@ -407,7 +407,7 @@ pub(crate) fn changed(before: VoterHalves, change: &MembershipChange) -> VoterHa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_queue::ids::MemberId;
+    use holdfast_machines::ids::MemberId;
 
     fn replica(member: u64) -> ReplicaId {
         ReplicaId::initial_voter(MemberId(member))

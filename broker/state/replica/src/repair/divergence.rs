@@ -10,9 +10,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_journal::{EntryReader, RaftGroupKey};
-use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, MachineVersion, planted_bug};
+use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::time::Instant;
+use holdfast_machines::{Machine, MachineVersion, planted_bug};
 use raft::Storage;
 use raft::eraftpb::{Entry, Message, MessageType};
 use tracing::warn;

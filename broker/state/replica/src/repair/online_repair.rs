@@ -26,9 +26,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Op};
-use holdfast_queue::ids::{RaftGroupId, ReplicaId};
-use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, invariant, planted_bug};
+use holdfast_machines::ids::{RaftGroupId, ReplicaId};
+use holdfast_machines::time::Instant;
+use holdfast_machines::{Machine, invariant, planted_bug};
 use raft::Storage;
 use raft::eraftpb::HardState;
 use tracing::{info, warn};

@@ -13,8 +13,8 @@
 //! if its log was being compacted or replaced by a snapshot when the panic came.
 
 use holdfast_journal::{Checkpoint, EntryReader, Op, RaftGroupKey};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::RaftGroupId;
 use raft::Storage;
 
 use crate::api::HostOutput;

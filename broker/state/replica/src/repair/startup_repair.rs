@@ -21,9 +21,9 @@ use bytes::{BufMut, Bytes};
 use holdfast_journal::{
     EntryReader, Location, MovedBody, Op, RaftGroupKey, RecoveredEntry, RecoveredGroup, WrittenRecord,
 };
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::time::Instant;
 use raft::Storage;
 use tracing::info;
 

@@ -2,9 +2,9 @@
 //! no copies, however few entries they lack.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::time::Duration;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::time::Duration;
 
 use crate::api::HostOutput;
 use crate::group::Group;

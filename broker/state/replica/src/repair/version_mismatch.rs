@@ -1,14 +1,14 @@
 //! Quarantines replicas that this build is too old to read. Their log, their checkpoint or their leader's state was
-//! written by a newer build (see [`holdfast_queue::MachineVersion`]).
+//! written by a newer build (see [`holdfast_machines::MachineVersion`]).
 //!
 //! If such a replica skipped the unreadable entries, its state would differ from that of the other replicas. So it
 //! takes no part in the group. Its disk is intact, so it is neither repaired nor replaced. A newer build continues with
 //! it.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::codec::DecodeError;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::Machine;
+use holdfast_machines::codec::DecodeError;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::host::Host;
 use crate::host::replica_state::Replica;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_journal::Space;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 /// Even on a nearly full disk, a copy may take a small part of the space that must stay free: that space divided by
 /// this number. A lagging replica may hold many messages that were consumed meanwhile, and can drop them only after a

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use holdfast_queue::ids::{RaftGroupId, ReplicaId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{RaftGroupId, ReplicaId};
+use holdfast_machines::time::Instant;
 
 /// The budget never exceeds the bytes of one second divided by this number. After a pause, a larger budget would allow
 /// a burst that slows clients down.
@@ -79,7 +79,7 @@ impl SnapshotRateLimiter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_queue::ids::MemberId;
+    use holdfast_machines::ids::MemberId;
 
     #[test]
     fn a_snapshot_transfer_counts_as_active_without_waiting() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location};
-use holdfast_queue::Machine;
+use holdfast_machines::Machine;
 
 use crate::api::{HostOutput, PayloadError};
 use crate::group::Group;

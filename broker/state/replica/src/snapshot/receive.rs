@@ -7,10 +7,10 @@
 
 use bytes::{Bytes, BytesMut};
 use holdfast_journal::{BatchId, EntryReader, Location, Op};
-use holdfast_queue::codec::DecodeError;
-use holdfast_queue::ids::ReplicaId;
-use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, invariant};
+use holdfast_machines::codec::DecodeError;
+use holdfast_machines::ids::ReplicaId;
+use holdfast_machines::time::Instant;
+use holdfast_machines::{Machine, invariant};
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
 use tracing::{info, warn};

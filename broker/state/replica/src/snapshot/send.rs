@@ -14,9 +14,9 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{RaftGroupId, ReplicaId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{RaftGroupId, ReplicaId};
+use holdfast_machines::time::Instant;
 use raft::eraftpb::{Message, Snapshot, SnapshotMetadata};
 use raft::{Progress, SnapshotStatus, Storage};
 use tracing::{info, warn};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, MaintenanceReport};
-use holdfast_queue::Machine;
+use holdfast_machines::Machine;
 use holdfast_replica::{Content, ExportBudget, HostConfig, PinId, Record, RetainedForArchive};
 
 use crate::harness::{Cluster, GROUP, key};

@@ -1,7 +1,7 @@
 //! Random faults, chosen by a seed. The harness checks the invariants after every output. In the end all replicas must
 //! agree. `HOLDFAST_SEEDS=n` runs n seeds, `HOLDFAST_SEED=x` only the seed x.
 
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::ids::MemberId;
 use holdfast_replica::{HostConfig, MembershipChange};
 
 use crate::harness::{Cluster, GROUP, key};

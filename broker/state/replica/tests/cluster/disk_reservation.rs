@@ -1,7 +1,7 @@
 //! Copies of groups on a nearly full disk.
 
 use holdfast_journal::{MaintenanceReport, Space};
-use holdfast_queue::ids::{Incarnation, RaftGroupId};
+use holdfast_machines::ids::{Incarnation, RaftGroupId};
 use holdfast_replica::{HostConfig, NextIncarnation, RaftGroupSpec, Role, group_key};
 
 use crate::forced_takeover::{begin, half_of_two};

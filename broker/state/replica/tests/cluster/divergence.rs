@@ -1,6 +1,6 @@
 //! Disks that were restored from copies of different ages, and replicas that do not catch up.
 
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::ids::MemberId;
 use holdfast_replica::{HostConfig, STUCK_AFTER};
 
 use crate::harness::{Cluster, GROUP, key};

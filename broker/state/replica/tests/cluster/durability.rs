@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::harness::{Cluster, GROUP, key};
 use crate::ledger::put;
 use holdfast_journal::{CheckpointStored, MaintenanceReport};
-use holdfast_queue::ids::{MemberId, ReplicaId};
+use holdfast_machines::ids::{MemberId, ReplicaId};
 use holdfast_replica::{HostConfig, Role};
 
 #[test]
@@ -211,7 +211,7 @@ fn an_unreadable_log_quarantines_only_its_own_group() {
     cluster.run_ms(11_000);
     assert_eq!(cluster.members[&2].quarantined.len(), 1);
     assert_eq!(cluster.role(2), holdfast_replica::Role::Quarantined);
-    let other = cluster.host(2).status(holdfast_queue::ids::RaftGroupId(99)).unwrap();
+    let other = cluster.host(2).status(holdfast_machines::ids::RaftGroupId(99)).unwrap();
     assert_ne!(other.role, holdfast_replica::Role::Quarantined);
     // The other members still have all entries that are unreadable here.
     cluster.heal();

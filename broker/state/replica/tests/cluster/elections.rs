@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_queue::ids::{Incarnation, MemberId};
+use holdfast_machines::ids::{Incarnation, MemberId};
 use holdfast_replica::{HostConfig, ProposeError, RaftGroupSpec, Role, TransferError, group_key};
 
 use crate::harness::{Cluster, GROUP, key};
@@ -237,7 +237,7 @@ fn leadership_is_not_transferred_to_a_lagging_or_silent_member() {
 fn a_draining_member_hands_over_all_its_leaderships() {
     let mut cluster = Cluster::new(3, 16);
     for group in 10..30 {
-        let key = group_key(holdfast_queue::ids::RaftGroupId(group), Incarnation::default());
+        let key = group_key(holdfast_machines::ids::RaftGroupId(group), Incarnation::default());
         let voters = [1, 2, 3].map(MemberId).to_vec();
         let birth =
             RaftGroupSpec { key, voters, learners: Vec::new(), leader: Some(MemberId(1)), machine: Ledger::default() };

@@ -1,7 +1,7 @@
 //! Forced recovery: the remaining copy becomes the first replica of the group's next incarnation.
 
 use holdfast_journal::RaftGroupKey;
-use holdfast_queue::ids::{Incarnation, MemberId, ReplicaId};
+use holdfast_machines::ids::{Incarnation, MemberId, ReplicaId};
 use holdfast_replica::MembershipChange::AddLearner;
 use holdfast_replica::{NextIncarnation, Role, TakeoverError, group_key};
 

@@ -2,7 +2,7 @@
 //! late.
 
 use bytes::Bytes;
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::ids::MemberId;
 use holdfast_replica::{HostConfig, RaftGroupSpec};
 
 use crate::harness::{Cluster, GROUP, Truth, key};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_journal::RaftGroupKey;
-use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::time::Instant;
 use holdfast_replica::{
     DiskReservations, Encoding, Envelope, Host, HostConfig, HostOutput, ProposalId, ProposeError, RaftGroupSpec,
     RaftGroupStatus, Role, group_key,

@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use holdfast_queue::codec::DecodeError;
-use holdfast_queue::{ApplyMeta, Machine, MachineVersion};
+use holdfast_machines::codec::DecodeError;
+use holdfast_machines::{ApplyMeta, Machine, MachineVersion};
 
 thread_local! {
     static NEWER: Cell<bool> = const { Cell::new(false) };

@@ -1,6 +1,6 @@
 //! Changes of a group's membership.
 
-use holdfast_queue::ids::{BootId, MemberId, ReplicaId};
+use holdfast_machines::ids::{BootId, MemberId, ReplicaId};
 use holdfast_replica::MembershipChange::{AddLearner, LeaveJoint, Promote, Remove, Swap};
 use holdfast_replica::{HostConfig, MembershipChange, ProposalId, ProposeError, Role};
 

@@ -1,6 +1,6 @@
 //! Damaged replicas for which it is not enough to ask a healthy peer.
 
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 use holdfast_replica::{HostConfig, Role};
 
 use crate::harness::{Cluster, GROUP};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::{Incarnation, MemberId, ReplicaId};
+use holdfast_machines::ids::{Incarnation, MemberId, ReplicaId};
 use holdfast_replica::MembershipChange::{AddLearner, Promote};
 use holdfast_replica::{NextIncarnation, Role, group_key};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::ids::MemberId;
 use holdfast_replica::HostConfig;
 
 use crate::harness::Cluster;

@@ -1,6 +1,6 @@
 //! Idle groups, and what wakes them.
 
-use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId};
 use holdfast_replica::{RaftGroupSpec, group_key};
 
 use crate::harness::Cluster;

@@ -3,7 +3,7 @@
 use std::io::{Read, Seek};
 use std::sync::Arc;
 
-use holdfast_queue::ids::{Incarnation, RaftGroupId};
+use holdfast_machines::ids::{Incarnation, RaftGroupId};
 use holdfast_replica::{RaftGroupSpec, group_key};
 use tracing::Level;
 

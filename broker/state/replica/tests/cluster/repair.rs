@@ -1,7 +1,7 @@
 //! Replicas with damaged disks.
 
 use holdfast_journal::{Damage, MaintenanceReport};
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::ids::MemberId;
 use holdfast_replica::MembershipChange::{AddLearner, Promote, Remove};
 use holdfast_replica::{HostConfig, PayloadError, Role};
 

@@ -1,6 +1,6 @@
 //! The limit on log replay at startup, for all groups together.
 
-use holdfast_queue::ids::{Incarnation, RaftGroupId};
+use holdfast_machines::ids::{Incarnation, RaftGroupId};
 use holdfast_replica::{HostConfig, RaftGroupSpec, ReplayProgress, group_key};
 
 use crate::harness::Cluster;

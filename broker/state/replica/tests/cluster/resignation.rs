@@ -1,7 +1,7 @@
 //! Replicas that are out of service while their member runs.
 
 use holdfast_journal::MaintenanceReport;
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId};
 use holdfast_replica::{HostConfig, RaftGroupSpec, group_key};
 
 use crate::harness::{Cluster, GROUP, Way};

@@ -1,8 +1,8 @@
 //! Checkpoints, compaction and Raft snapshots.
 
 use holdfast_journal::{EntryReader, MaintenanceReport};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::MemberId;
+use holdfast_machines::Machine;
+use holdfast_machines::ids::MemberId;
 use holdfast_replica::{HostConfig, RaftGroupCopy};
 
 use crate::harness::{Cluster, GROUP, Way, key};

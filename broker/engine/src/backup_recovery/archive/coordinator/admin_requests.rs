@@ -1,8 +1,8 @@
 //! Handles the admin requests about the archive: create or release a backup, and hand over to another cluster.
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{ArchiveCommand, MetaCommand};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{ArchiveCommand, MetaCommand};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::Coordinator;
 use super::main_loop::CoordinatorLoop;

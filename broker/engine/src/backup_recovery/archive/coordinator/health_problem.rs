@@ -1,7 +1,7 @@
 //! Describes the problem that makes an archive unhealthy.
 
 use holdfast_archive::{Error, StoreError};
-use holdfast_queue::time::Duration;
+use holdfast_machines::time::Duration;
 
 use crate::peer_protocol::archive_shipping::{ShipError, ShipErrorKind};
 use crate::stats::ArchiveState;

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use holdfast_archive::{Author, Head, Kind, OwnershipTransition, Page, PageDraft, PointRef};
-use holdfast_queue::Machine;
-use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::meta::{ArchiveCommand, HandOverStage};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::Machine;
+use holdfast_machines::ids::{BootId, MemberId};
+use holdfast_machines::meta::{ArchiveCommand, HandOverStage};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::health_problem::ArchiveProblem;
 use super::page_store::{PageEffects, PageStore, Progress};

@@ -25,10 +25,10 @@ mod status_listener;
 mod takeover;
 mod writer_token;
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{ArchiveCommand, HandOverStage, MetaCommand};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{ArchiveCommand, HandOverStage, MetaCommand};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::recovery_points::Points;
 use super::shipping::LogShipper;

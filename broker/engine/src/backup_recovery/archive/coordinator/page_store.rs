@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_archive::{Commit, Head, NextPage, OwnershipTransition, Page, Pruning};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::health_problem::ArchiveProblem;
 use crate::cx::Cx;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_archive::{Backup, Head, Page, PageDraft, PointRef};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::main_loop::ListedPoints;
 use super::status::{named_queues, point_of};

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_archive::{Cut, Head, LogPosition};
-use holdfast_queue::ids::{Incarnation, RaftGroupId};
-use holdfast_queue::time::Instant;
+use holdfast_machines::ids::{Incarnation, RaftGroupId};
+use holdfast_machines::time::Instant;
 
 use crate::peer_protocol::archive_status::CutChange;
 

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_archive::{Cut, Head, Kind, MissingRange, Shipment};
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::ArchiveContext;
 use super::health_problem::ArchiveProblem;

@@ -1,8 +1,8 @@
 //! Computes the archive's status at the coordinator, and logs its changes.
 
 use holdfast_archive::{Gap, Head, PointRef, TOLERANCE_MS, time_text};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::Duration;
 
 use super::ArchiveContext;
 use super::health_problem::ArchiveProblem;

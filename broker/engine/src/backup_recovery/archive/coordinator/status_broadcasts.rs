@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_archive::{Head, Page};
-use holdfast_queue::ids::{BootId, Incarnation, MemberId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
 
 use super::pending_cuts::PendingCuts;
 use crate::cluster::Cluster;

@@ -1,9 +1,9 @@
 //! Keeps each member's view of the archive, from the coordinator's status broadcasts and from the metadata.
 
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::meta::{self, ArchiveRecord};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::meta::{self, ArchiveRecord};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::ArchiveContext;
 use super::pending_cuts::PendingCuts;

@@ -5,7 +5,7 @@
 //! won a later page, because a standby may have claimed that one.
 
 use holdfast_archive::{ArchiveOwnership, Author, Error, FencingRecord, Head, OwnershipTransition};
-use holdfast_queue::meta::{ArchiveCommand, ArchiveRecord, HandOverStage as Stage, Promotion, Superseded};
+use holdfast_machines::meta::{ArchiveCommand, ArchiveRecord, HandOverStage as Stage, Promotion, Superseded};
 
 use super::health_problem::ArchiveProblem;
 use crate::stats::ArchiveState;

@@ -5,8 +5,8 @@
 //! that the archive has, and any other copy finds the archive taken.
 
 use holdfast_archive::{Head, Range, Shipment};
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::meta::{ArchiveCommand, MetaCommand};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::{ArchiveCommand, MetaCommand};
 
 use crate::cluster::Cluster;
 use crate::command_waiters::Waiter;

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::schedule::LONGEST_LIMIT;
 

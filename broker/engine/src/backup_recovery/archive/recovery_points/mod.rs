@@ -25,9 +25,9 @@ mod schedule;
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_archive::Cut;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion, planted_bug};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion, planted_bug};
 
 use crate::cluster::Cluster;
 use crate::cluster::metadata::leases::first_round;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::RaftGroupId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::peer_protocol::recovery_points::ReplicaPositions;

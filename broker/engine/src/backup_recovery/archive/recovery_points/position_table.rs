@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_archive::{Cut, LogPosition};
-use holdfast_queue::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
-use holdfast_queue::meta::RaftGroupMetadata;
-use holdfast_queue::planted_bug;
+use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::meta::RaftGroupMetadata;
+use holdfast_machines::planted_bug;
 use holdfast_replica::ReplicaPosition;
 
 use super::TakenCut;

@@ -1,6 +1,6 @@
 //! Schedules the attempts at recovery points, and limits how long each may pause confirms and deliveries.
 
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 
 const EVERY: Duration = Duration::from_secs(1);
 const SHORTEST_LIMIT: Duration = Duration::from_millis(25);

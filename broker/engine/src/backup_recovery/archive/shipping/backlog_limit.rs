@@ -2,7 +2,7 @@
 //! up, and the archive gets a gap.
 
 use holdfast_journal::Space;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::RetainedForArchive;
 
 use crate::cluster::Cluster;

@@ -2,7 +2,7 @@
 
 use holdfast_archive::{Kind, MissingRange};
 use holdfast_journal::RaftGroupKey;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::ids::RaftGroupId;
 use holdfast_replica::{ExportBudget, MachineAt, PinId, group_key};
 
 use crate::cluster::replicas::sharded_hosts::Hosts;

@@ -13,8 +13,8 @@ mod upload_task;
 use std::collections::BTreeMap;
 
 use holdfast_archive::{Kind, Shipment};
-use holdfast_queue::ids::MemberId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::MemberId;
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::group_key;
 
 use crate::cluster::Cluster;

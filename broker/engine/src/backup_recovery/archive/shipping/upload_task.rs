@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 use holdfast_archive::{Error, PART_BYTES, StoreError};
 use holdfast_journal::Location;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::ExportBudget;
 
 use super::log_ranges::Range;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::meta::mqtt_sessions::ClientId;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::meta::mqtt_sessions::ClientId;
+use holdfast_machines::time::{Duration, Instant};
 
 /// A count visits every session, so each of them delays the next one: 100,000 by ten seconds.
 const VALID_FOR_EACH_US: u64 = 100;

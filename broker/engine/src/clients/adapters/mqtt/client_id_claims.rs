@@ -2,12 +2,12 @@
 
 use holdfast_access::{Identity, Operation, Resource};
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
-use holdfast_queue::ids::{QueueId, SessionId};
-use holdfast_queue::meta::mqtt_sessions::{ClientId, MqttSession, MqttSessionOptions, SessionCommand, Will};
-use holdfast_queue::meta::{Binding, ClientIdInKeys, Cost, Destination, MetaCommand, MetaMachine};
-use holdfast_queue::queue::mqtt::{MqttRequest, OfflineLimit};
-use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::ids::{QueueId, SessionId};
+use holdfast_machines::meta::mqtt_sessions::{ClientId, MqttSession, MqttSessionOptions, SessionCommand, Will};
+use holdfast_machines::meta::{Binding, ClientIdInKeys, Cost, Destination, MetaCommand, MetaMachine};
+use holdfast_machines::queue::mqtt::{MqttRequest, OfflineLimit};
+use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::mqtt::{Connect, EXCHANGE, MqttReply, TAKEN_OVER, without_share};
 use holdfast_session::{Call, Refusal};
 

@@ -1,12 +1,12 @@
 //! Converts between the types of an MQTT session and those of the state machines.
 
 use holdfast_amqp_codec::{Properties, ShortStr};
-use holdfast_queue::codec::{Codec, Message};
-use holdfast_queue::ids::{MessageRef, QueueId};
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::queue::QueueReply;
-use holdfast_queue::queue::mqtt::{self as stored, PacketId as Stored};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_machines::codec::{Codec, Message};
+use holdfast_machines::ids::{MessageRef, QueueId};
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::queue::QueueReply;
+use holdfast_machines::queue::mqtt::{self as stored, PacketId as Stored};
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::mqtt::{ExchangeId, Mark, MqttReply, Opening, PacketId};
 use holdfast_session::{QueuePosition, Reply, adapter};
 

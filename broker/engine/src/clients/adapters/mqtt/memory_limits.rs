@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
-use holdfast_queue::meta::{MetaMachine, Placement};
-use holdfast_queue::queue::mqtt::{
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::meta::{MetaMachine, Placement};
+use holdfast_machines::queue::mqtt::{
     EXCHANGE_BYTES, LastQos2Mark, MANY_MARKS_BYTES, MqttBytes, MqttRequest, RETAINED_BYTES,
 };
-use holdfast_queue::queue::{QueueCommand, QueueMachine};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::queue::{QueueCommand, QueueMachine};
+use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::Refusal;
 use holdfast_session::mqtt::{FEW_EXCHANGES, PacketId};
 

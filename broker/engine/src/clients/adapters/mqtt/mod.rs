@@ -29,13 +29,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{Incarnation, QueueId, SessionId};
-use holdfast_queue::meta::mqtt_sessions::RETAINED_QUEUE;
-use holdfast_queue::meta::{MetaCommand, MetaMachine};
-use holdfast_queue::queue::mqtt::{MqttRequest, Search};
-use holdfast_queue::queue::{QueueCommand, QueueReply};
-use holdfast_queue::time::Instant;
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{Incarnation, QueueId, SessionId};
+use holdfast_machines::meta::mqtt_sessions::RETAINED_QUEUE;
+use holdfast_machines::meta::{MetaCommand, MetaMachine};
+use holdfast_machines::queue::mqtt::{MqttRequest, Search};
+use holdfast_machines::queue::{QueueCommand, QueueReply};
+use holdfast_machines::time::Instant;
 use holdfast_session::mqtt::{MqttCall, MqttReply, Storage, SysValues};
 use holdfast_session::{Refusal, Reply};
 

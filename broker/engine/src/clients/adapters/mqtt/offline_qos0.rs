@@ -3,11 +3,11 @@
 
 use std::cell::LazyCell;
 
+use holdfast_machines::Publication;
+use holdfast_machines::arguments::Value;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::{Binding, Destination, MetaMachine, QueueInfo};
 use holdfast_mqtt::{QOS_HEADER, is_owed_by_binding};
-use holdfast_queue::Publication;
-use holdfast_queue::arguments::Value;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{Binding, Destination, MetaMachine, QueueInfo};
 
 use crate::amqp::arguments::table_of;
 

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::memory_accounts::{MemoryAccounts, Owner};
-use holdfast_queue::queue::mqtt::Search;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::queue::mqtt::Search;
+use holdfast_machines::time::{Duration, Instant};
 
 use super::memory_limits::own_replica;
 use crate::cluster::Cluster;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use holdfast_access::{Operation, Resource};
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::queue::{QueueCommand, QueueReply};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::MetaMachine;
+use holdfast_machines::queue::{QueueCommand, QueueReply};
 use holdfast_session::mqtt::{MqttReply, Retain};
 use holdfast_session::{Refusal, Reply};
 

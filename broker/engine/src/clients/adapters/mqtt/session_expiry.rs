@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 
 use holdfast_access::{Gate, Identity, Operation, Permit, Resource};
 use holdfast_amqp_codec::Properties;
-use holdfast_queue::Publication;
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{QueueId, RaftGroupId, SessionId};
-use holdfast_queue::meta::mqtt_sessions::{ClientId, MqttSession, SessionCommand, Will};
-use holdfast_queue::meta::{MetaCommand, MetaMachine};
-use holdfast_queue::queue::QueueCommand;
-use holdfast_queue::time::Instant;
+use holdfast_machines::Publication;
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{QueueId, RaftGroupId, SessionId};
+use holdfast_machines::meta::mqtt_sessions::{ClientId, MqttSession, SessionCommand, Will};
+use holdfast_machines::meta::{MetaCommand, MetaMachine};
+use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::time::Instant;
 use holdfast_session::mqtt::EXCHANGE;
 
 use super::client_id_claims::name_client;

@@ -3,10 +3,10 @@
 //! only with the connection.
 
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{MessageRef, SessionId};
-use holdfast_queue::queue::mqtt::MqttRequest;
-use holdfast_queue::queue::{QueueCommand, QueueMachine};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::{MessageRef, SessionId};
+use holdfast_machines::queue::mqtt::MqttRequest;
+use holdfast_machines::queue::{QueueCommand, QueueMachine};
 use holdfast_session::Refusal;
 
 use super::MqttSessions;

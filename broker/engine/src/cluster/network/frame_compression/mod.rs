@@ -19,11 +19,11 @@ mod zstd_blocks;
 use std::ops::Range;
 
 use bytes::Bytes;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::codec::{Codec, DecodeError, Message, Pieces, batch_ranges};
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::queue::stored_size;
-use holdfast_queue::time::Instant;
+use holdfast_machines::MachineVersion;
+use holdfast_machines::codec::{Codec, DecodeError, Message, Pieces, batch_ranges};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::queue::stored_size;
+use holdfast_machines::time::Instant;
 use holdfast_replica::Envelope;
 
 use crate::cluster::network::peer_message::{ENVELOPE_FRAME, PeerMessage, SHORT_FRAME};

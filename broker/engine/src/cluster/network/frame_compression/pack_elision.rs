@@ -5,9 +5,9 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use holdfast_queue::ids::{MemberId, RaftGroupId};
-use holdfast_queue::planted_bug;
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::planted_bug;
+use holdfast_machines::time::{Duration, Instant};
 
 use crate::peer_protocol::payload_references::Checksum;
 

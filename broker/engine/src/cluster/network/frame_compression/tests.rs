@@ -1,5 +1,5 @@
-use holdfast_queue::ids::BootId;
-use holdfast_queue::time::Duration;
+use holdfast_machines::ids::BootId;
+use holdfast_machines::time::Duration;
 
 use super::wire_format::expanded_bytes;
 use super::*;

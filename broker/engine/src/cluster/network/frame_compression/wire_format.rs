@@ -5,9 +5,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::codec_enum;
-use holdfast_queue::ids::RaftGroupId;
+use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_machines::codec_enum;
+use holdfast_machines::ids::RaftGroupId;
 
 use crate::cluster::network::peer_message::SHORT_FRAME;
 use crate::peer_protocol::payload_references::Checksum;

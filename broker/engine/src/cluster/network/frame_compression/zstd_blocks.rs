@@ -4,8 +4,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use holdfast_queue::codec::DecodeError;
-use holdfast_queue::planted_bug;
+use holdfast_machines::codec::DecodeError;
+use holdfast_machines::planted_bug;
 use zstd::bulk::{Compressor, Decompressor};
 use zstd::zstd_safe::CParameter;
 

@@ -64,7 +64,7 @@ mod tests {
 
     use holdfast_admin::{ArchivePoint, Promotion, SourceProgress};
     use holdfast_archive::{Archive, Author, Cut, Keys, Kind, LogPosition, Packer, PageDraft, Salt};
-    use holdfast_queue::ids::RaftGroupId;
+    use holdfast_machines::ids::RaftGroupId;
     use holdfast_store::Settings;
 
     use super::*;

@@ -2,7 +2,7 @@
 
 use holdfast_amqp1::codec::OutValue::{self, Binary, Bool, Composite, Described, Null, Symbol, Text, Ubyte, Uint};
 use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, SASL_HEADER, write_frame};
-use holdfast_queue::meta::CANARY_VHOST;
+use holdfast_machines::meta::CANARY_VHOST;
 
 use super::{Probe, ProbeError, Progress, Transport};
 use crate::canary::login::USER;

@@ -7,7 +7,7 @@ use holdfast_kafka::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse, ToFetch, ToProduce,
 };
 use holdfast_kafka::records::{Builder, Compression, Unpacked};
-use holdfast_queue::meta::{CANARY_TOPIC_PREFIX, CANARY_VHOST};
+use holdfast_machines::meta::{CANARY_TOPIC_PREFIX, CANARY_VHOST};
 
 use super::{Probe, ProbeError, Transport};
 use crate::canary::login::USER;

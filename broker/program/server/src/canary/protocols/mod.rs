@@ -8,7 +8,7 @@ mod stomp;
 mod transport;
 
 use holdfast_engine::Protocol;
-use holdfast_queue::MachineVersion;
+use holdfast_machines::MachineVersion;
 
 use self::transport::Transport;
 use super::probe::ProbeError;

@@ -3,7 +3,7 @@
 use std::num::NonZeroU16;
 
 use bytes::BytesMut;
-use holdfast_queue::meta::CANARY_VHOST;
+use holdfast_machines::meta::CANARY_VHOST;
 use rmqtt_codec::types::{Publish, QoS};
 use rmqtt_codec::v3::{Codec, Connect, ConnectAckReason, Packet, SubscribeReturnCode};
 use tokio_util::codec::{Decoder, Encoder};

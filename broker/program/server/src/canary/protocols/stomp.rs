@@ -1,6 +1,6 @@
 //! The canary's STOMP 1.2 probe, through the member's queue.
 
-use holdfast_queue::meta::CANARY_VHOST;
+use holdfast_machines::meta::CANARY_VHOST;
 
 use super::{Probe, ProbeError, Progress, Transport};
 use crate::canary::login::USER;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::queue::Decision;
+use holdfast_machines::queue::Decision;
 
 use super::Enlisted;
 use super::stored_state::Transactional;

@@ -1,8 +1,8 @@
 //! Aborts transactions at their timeouts, and forgets idle transactional ids.
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::Decision;
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::Decision;
 
 use super::Transactions;
 use super::stored_state::Transactional;

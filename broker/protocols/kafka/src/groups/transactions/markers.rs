@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::queue::{Decision, TransactionId};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::queue::{Decision, TransactionId};
 
 use super::stored_state::{Decided, Transaction, Transactional};
 use crate::groups::{Coordinator, Output};

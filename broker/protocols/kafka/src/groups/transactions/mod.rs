@@ -25,7 +25,7 @@ mod stored_state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::planted_bug;
+use holdfast_machines::planted_bug;
 
 use super::memory_budget::{BudgetKind, Claimant};
 use super::{Caller, Coordinator, CoordinatorContext, code_of};

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::planted_bug;
+use holdfast_machines::planted_bug;
 
 use super::Transactions;
 use super::stored_state::{Identity, Pending, Transaction};

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::codec_struct;
+use holdfast_machines::codec_struct;
 
 use super::stored_state::{Identity, Transaction, Transactional};
 use crate::Code;

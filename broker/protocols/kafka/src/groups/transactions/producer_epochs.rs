@@ -1,8 +1,8 @@
 //! Handles InitProducerId and EndTxn: bumps producer epochs, fences old producers, and commits or aborts their
 //! transactions.
 
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::Decision;
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::Decision;
 use siphasher::sip::SipHasher13;
 
 use super::stored_state::{Identity, Transactional};

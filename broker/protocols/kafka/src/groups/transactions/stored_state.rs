@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::planted_bug;
-use holdfast_queue::queue::{ConsumerGroupChange, Decision, TRANSACTIONS_KEY, TransactionId};
+use holdfast_machines::ids::QueueId;
+use holdfast_machines::planted_bug;
+use holdfast_machines::queue::{ConsumerGroupChange, Decision, TRANSACTIONS_KEY, TransactionId};
 
 use super::Transactions;
 use super::partitions::{Enlisted, Waiting};
