@@ -1,4 +1,4 @@
-# `make help` lists the common commands, and docs/testing.md the others.
+# `make help` lists the common commands, and docs/internals/testing.md the others.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -114,7 +114,7 @@ previous:
 	rm -rf $(OTHER)/chart && cp -r $(OTHER)/source/charts/holdfast $(OTHER)/chart
 	git worktree remove --force $(OTHER)/source
 
-##@ Test (docs/testing.md has more)
+##@ Test (docs/internals/testing.md has more)
 test: ## operator, broker, simulator and real clients, without root
 test-all: ## every test, for hours (as root); resumes at the same commit
 test test-all sim-all:
@@ -144,7 +144,7 @@ test-tutorials: BUILD = try
 test-packaging: shell-image
 test-arm64: arm64
 test-%: ## pytest for kafka, mqtt, console, chart…; CASE=… BROKER=…
-	$(PYTEST) $(or $(SUITE_$*),$(wildcard tests/$* tests/clients/cases/$*),$(error there is no suite $*: see docs/testing.md))
+	$(PYTEST) $(or $(SUITE_$*),$(wildcard tests/$* tests/clients/cases/$*),$(error there is no suite $*: see docs/internals/testing.md))
 
 # FLAGS selects the tests.
 test-python:

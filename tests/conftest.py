@@ -1,4 +1,4 @@
-"""The options, fixtures and rules for skips that all tests in Python share. docs/testing.md describes them."""
+"""The options, fixtures and rules for skips that all tests in Python share. docs/internals/testing.md describes them."""
 
 import functools
 import os

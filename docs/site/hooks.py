@@ -25,7 +25,7 @@ def on_page_markdown(markdown: str, page: Any, **_: object) -> str:
         page.meta["search"] = {"boost": 0.1}
 
     def replace(link: re.Match[str]) -> str:
-        target = (DOCS / link[2]).resolve()
+        target = ((DOCS / page.file.src_uri).parent / link[2]).resolve()
         if target.is_relative_to(DOCS) and not target.is_dir():
             return link[0]
         if not target.exists() or not target.is_relative_to(DOCS.parent):

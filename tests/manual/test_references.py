@@ -13,7 +13,7 @@ pytestmark = pytest.mark.ci
 ROOT = Path(__file__).resolve().parents[2]
 # A page, perhaps with an anchor, or with a heading in quotes before or after it.
 REFERENCE = re.compile(
-    r'(?:"(?P<before>[A-Z][^"]*)" in )?(?<!\w/)(?P<page>docs/[\w-]+\.md)(?:#(?P<anchor>[\w-]+)|, "(?P<after>[^"]+)")?'
+    r'(?:"(?P<before>[A-Z][^"]*)" in )?(?<!\w/)(?P<page>docs/(?:internals/)?[\w-]+\.md)(?:#(?P<anchor>[\w-]+)|, "(?P<after>[^"]+)")?'
 )
 
 

@@ -6,7 +6,7 @@ use std::fmt;
 use std::io;
 use std::ops::RangeInclusive;
 
-/// Distinguishes the incarnations of a group, which all have the group's number (docs/decisions.md, "Identity and
+/// Distinguishes the incarnations of a group, which all have the group's number (docs/internals/decisions.md, "Identity and
 /// incarnation"). Replicas compare incarnations before Raft terms. A replica with a lower counter is outdated. Replicas
 /// with equal counters but different nonces refuse each other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -281,7 +281,7 @@ pub struct RecoveredGroup {
     pub entries: Vec<RecoveredEntry>,
     /// Bodies below the prefix, ascending by index. Some may not be needed any more.
     pub bodies: Vec<(u64, Location)>,
-    /// If set, this replica must neither campaign, vote nor acknowledge (docs/decisions.md, "A torn tail is not
+    /// If set, this replica must neither campaign, vote nor acknowledge (docs/internals/decisions.md, "A torn tail is not
     /// corruption").
     pub corruption: Option<Corruption>,
 }
@@ -395,7 +395,7 @@ impl JournalError {
     pub(crate) fn io(operation: &'static str, file: &str, source: io::Error) -> Self {
         let is_full = matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         // If space is lacking, the journal frees some and tries again. Nothing may be tried again after a failed sync,
-        // so a failed sync never counts as lack of space (docs/decisions.md, "Nothing is retried after a failed sync").
+        // so a failed sync never counts as lack of space (docs/internals/decisions.md, "Nothing is retried after a failed sync").
         if is_full && operation != "sync" {
             return Self::NoSpace { operation, file: file.to_owned() };
         }

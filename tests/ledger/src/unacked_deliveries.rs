@@ -1,6 +1,6 @@
 //! Tracks which session holds which unacknowledged message. A message that a connected session holds must not be
 //! delivered again as *redelivered*, neither to this session nor to another. This also applies after a change of leader
-//! (docs/decisions.md, "Consumers are replicated state").
+//! (docs/internals/decisions.md, "Consumers are replicated state").
 //!
 //! Only messages that were published once are checked. A session ends when its client closes or loses the connection,
 //! or when the boot of its member was declared as ended.

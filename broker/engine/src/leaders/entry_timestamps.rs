@@ -1,4 +1,4 @@
-//! Chooses the timestamps of the entries that a leader proposes (docs/decisions.md, "Group time").
+//! Chooses the timestamps of the entries that a leader proposes (docs/internals/decisions.md, "Group time").
 
 use std::collections::BTreeMap;
 

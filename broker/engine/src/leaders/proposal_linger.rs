@@ -1,6 +1,6 @@
 //! Delays a Raft proposal to batch more commands into it, where that gains more time than it costs.
 //!
-//! Each entry costs all replicas a write and a round, however small it is. See docs/decisions.md, "Entries that wait".
+//! Each entry costs all replicas a write and a round, however small it is. See docs/internals/decisions.md, "Entries that wait".
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Runs transient queues, which are kept in the memory of the member that declared them (docs/decisions.md, "Transient
+//! Runs transient queues, which are kept in the memory of the member that declared them (docs/internals/decisions.md, "Transient
 //! queues without Raft"). They share one queue machine. To the rest of the member, they look like a group that is
 //! always led here, but commands are applied at once.
 

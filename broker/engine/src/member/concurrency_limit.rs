@@ -1,4 +1,4 @@
-//! Adapts the concurrency limit (window) of bulk background work to this member's load (docs/decisions.md, "Overload").
+//! Adapts the concurrency limit (window) of bulk background work to this member's load (docs/internals/decisions.md, "Overload").
 
 use holdfast_machines::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Deduplicates the messages that a link moves between two Holdfast clusters (docs/decisions.md, "No duplicates").
+//! Deduplicates the messages that a link moves between two Holdfast clusters (docs/internals/decisions.md, "No duplicates").
 //!
 //! The source puts a [`Mark`] on each delivery, and the destination's queues remember it. The runner only carries the
 //! mark, and says whether it has published the message on an earlier channel.

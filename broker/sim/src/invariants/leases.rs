@@ -1,5 +1,5 @@
 //! Checks that no lease outlasts the responses that it rests on, and that nothing that needs a lease is done without
-//! one (docs/decisions.md, "Leases instead of reads through Raft").
+//! one (docs/internals/decisions.md, "Leases instead of reads through Raft").
 //!
 //! The simulator reads the frames on all links, and works out by itself which leases a member can have. The durations
 //! here are the promised ones. They are not taken from the broker, so that a wrong duration there is noticed.

@@ -1,5 +1,5 @@
 //! Checks that every member with a fresh lease has applied a declare, bind or delete once the client has its response.
-//! Members without a fresh lease route no messages (docs/decisions.md, "Leases instead of reads through Raft").
+//! Members without a fresh lease route no messages (docs/internals/decisions.md, "Leases instead of reads through Raft").
 
 use holdfast_machines::Publication;
 use holdfast_machines::arguments::Arguments;

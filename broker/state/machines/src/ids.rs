@@ -35,7 +35,7 @@ number!(
 );
 
 /// One replica of a group. Each new replica of the group on the same member has another generation. For Raft, this is a
-/// different node: votes and acknowledgements of the old replica do not count for the new one (docs/decisions.md,
+/// different node: votes and acknowledgements of the old replica do not count for the new one (docs/internals/decisions.md,
 /// "Identity and incarnation").
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaId {
@@ -73,7 +73,7 @@ impl RaftGroupId {
     pub const META: RaftGroupId = RaftGroupId(0);
 }
 
-/// Distinguishes a group from its earlier incarnations (docs/decisions.md, "Identity and incarnation"). It is compared
+/// Distinguishes a group from its earlier incarnations (docs/internals/decisions.md, "Identity and incarnation"). It is compared
 /// before the Raft term. Replicas with equal counters and different nonces refuse each other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation {

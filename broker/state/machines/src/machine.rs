@@ -133,7 +133,7 @@ impl AnyMachine {
     }
 
     /// Effects that a new leader must send after it has applied the first entry of its term. The previous leader may
-    /// not have sent them (docs/decisions.md, "Consumers are replicated state").
+    /// not have sent them (docs/internals/decisions.md, "Consumers are replicated state").
     pub fn state_enter(&self) -> Vec<AnyEffect> {
         match self {
             AnyMachine::Meta(machine) => machine.state_enter().into_iter().map(AnyEffect::Meta).collect(),

@@ -26,7 +26,7 @@ impl std::ops::Add<Duration> for Instant {
     }
 }
 
-/// The time that a leader gives an entry, in milliseconds since 1970 (docs/decisions.md, "Group time").
+/// The time that a leader gives an entry, in milliseconds since 1970 (docs/internals/decisions.md, "Group time").
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stamp {
     /// The time that the members agree on.

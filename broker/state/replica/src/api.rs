@@ -13,7 +13,7 @@ pub fn group_key(group: RaftGroupId, incarnation: Incarnation) -> RaftGroupKey {
 }
 
 /// A new group, as the metadata describe it. All founding voters and learners create their replicas from the same
-/// value. The value names the first leader, so that declaring a queue needs no election (docs/decisions.md, "One Raft
+/// value. The value names the first leader, so that declaring a queue needs no election (docs/internals/decisions.md, "One Raft
 /// group for each queue").
 #[derive(Clone, Debug)]
 pub struct RaftGroupSpec<M> {
@@ -176,7 +176,7 @@ pub enum HostOutput<E> {
     /// change after a restart.
     MembershipChanged { group: RaftGroupId, index: u64, voters: Vec<ReplicaId>, learners: Vec<ReplicaId> },
     /// A peer sent an envelope of a later incarnation, or of a different incarnation with the same counter. Either this
-    /// replica is outdated, or the two groups were created or recovered independently (docs/decisions.md, "Identity and
+    /// replica is outdated, or the two groups were created or recovered independently (docs/internals/decisions.md, "Identity and
     /// incarnation").
     OtherIncarnation { group: RaftGroupId, from: MemberId, theirs: Incarnation },
     /// Records of a running replica are damaged. The replica takes no part in the group until its peers have sent the

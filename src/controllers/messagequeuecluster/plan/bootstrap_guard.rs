@@ -1,4 +1,4 @@
-//! Ensures that a cluster is bootstrapped only once (docs/decisions.md, "Founding happens once").
+//! Ensures that a cluster is bootstrapped only once (docs/internals/decisions.md, "Founding happens once").
 //!
 //! ```text
 //! nothing known, all disks blank ──► Record: PVC annotations and Secret, then status.clusterID

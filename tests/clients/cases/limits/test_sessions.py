@@ -13,7 +13,7 @@ from pika import frame, spec
 from cases.limits.capped import AN_EIGHTH, MIB, Capped
 from harness import brokers
 
-# With 256 MiB, as docs/memory-accounting.md derives them.
+# With 256 MiB, as docs/internals/memory-accounting.md derives them.
 CONNECTIONS_BYTES = 77 * MIB
 BODY_FRAME_BYTES = 64 << 10
 

@@ -1,5 +1,5 @@
 //! Forced recovery: a majority of the disks is lost for good, and the cluster continues from those that are left
-//! (docs/decisions.md, "Identity and incarnation").
+//! (docs/internals/decisions.md, "Identity and incarnation").
 //!
 //! | module | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Restores a new cluster from a backup (docs/decisions.md, "A restored cluster is built, not cloned"): builds the
+//! Restores a new cluster from a backup (docs/internals/decisions.md, "A restored cluster is built, not cloned"): builds the
 //! journal of its bootstrap member from the copies of the old members' holds.
 //!
 //! | module | holds |

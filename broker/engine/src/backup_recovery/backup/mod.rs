@@ -1,4 +1,4 @@
-//! Backups that are consistent over the whole cluster (docs/decisions.md, "A barrier without a write").
+//! Backups that are consistent over the whole cluster (docs/internals/decisions.md, "A barrier without a write").
 //!
 //! | module | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Deduplicates the messages that shovels and federation links forward between Holdfast clusters (docs/decisions.md,
+//! Deduplicates the messages that shovels and federation links forward between Holdfast clusters (docs/internals/decisions.md,
 //! "No duplicates"). As the source of a link, a gateway puts a [`Mark`] on each delivery. As its destination, it takes
 //! the mark off and gives it to the target queues.
 

@@ -1,4 +1,4 @@
-//! Flow control by byte budgets that all connections of a member share (docs/decisions.md, "Budgets"). When a budget is
+//! Flow control by byte budgets that all connections of a member share (docs/internals/decisions.md, "Budgets"). When a budget is
 //! used up, the member stops reading from publishers, or leaves deliveries in the journal until clients have read
 //! earlier ones.
 //!

@@ -72,7 +72,7 @@ impl FailedChannel {
     }
 }
 
-/// A step that waits until earlier settlements of the channel are durable (docs/decisions.md, "Numbered commands from
+/// A step that waits until earlier settlements of the channel are durable (docs/internals/decisions.md, "Numbered commands from
 /// the gateway").
 #[derive(Debug)]
 pub(crate) struct Delayed {

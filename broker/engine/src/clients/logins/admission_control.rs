@@ -1,4 +1,4 @@
-//! Admits new connections of all protocols as fast as their logins finish (docs/decisions.md, "Overload").
+//! Admits new connections of all protocols as fast as their logins finish (docs/internals/decisions.md, "Overload").
 //!
 //! A connection that waits here has no session and no timeout of its protocol. An admitted one takes a place only while
 //! it waits for this member, so clients that are slow or silent keep nobody out.

@@ -1,4 +1,4 @@
-//! Metadata leases (docs/decisions.md, "Leases instead of reads through Raft"). A member routes and confirms messages
+//! Metadata leases (docs/internals/decisions.md, "Leases instead of reads through Raft"). A member routes and confirms messages
 //! only while a lease proves that its view of group 0 is fresh.
 //!
 //! **Granting.** A member asks group 0's leader for a lease twice a second. The leader then asks the voters whether

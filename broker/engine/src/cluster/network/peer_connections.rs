@@ -245,7 +245,7 @@ impl Cluster {
     }
 }
 
-/// Returns the reason if this member refuses another one (docs/decisions.md, "Identity and incarnation").
+/// Returns the reason if this member refuses another one (docs/internals/decisions.md, "Identity and incarnation").
 pub(super) fn refusal(hello: &Hello, metadata: Option<&MetaMachine>, local: &LocalMember, cx: &Cx) -> Option<String> {
     if hello.protocol != PROTOCOL_VERSION {
         return Some(format!(

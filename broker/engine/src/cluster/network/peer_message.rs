@@ -30,7 +30,7 @@ use crate::peer_protocol::stats_reports::{ReportPart, ReportQuery};
 use crate::peer_protocol::stream_reads::ReaderMessage;
 use crate::peer_protocol::volume_report::VolumeReport;
 
-/// Each member sends a heartbeat to each peer every 150 ms (docs/decisions.md, "One Raft group for each queue").
+/// Each member sends a heartbeat to each peer every 150 ms (docs/internals/decisions.md, "One Raft group for each queue").
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Heartbeat {
     pub boot: BootId,

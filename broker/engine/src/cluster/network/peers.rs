@@ -12,7 +12,7 @@ use crate::cluster::network::handshake::Hello;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::io::{LinkId, LinkOrigin, Output};
 
-/// The interval of heartbeats to each peer (docs/decisions.md, "One Raft group for each queue").
+/// The interval of heartbeats to each peer (docs/internals/decisions.md, "One Raft group for each queue").
 pub(crate) const HEARTBEAT_EVERY: Duration = Duration::from_millis(150);
 /// A member that was silent for this long is suspected.
 pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(600);

@@ -235,7 +235,7 @@ impl Cluster {
         self.network.joined_as(own.member);
     }
 
-    /// Destroys replicas of groups that are not in the metadata, once the metadata are proven fresh (docs/decisions.md,
+    /// Destroys replicas of groups that are not in the metadata, once the metadata are proven fresh (docs/internals/decisions.md,
     /// "Identity and incarnation").
     pub(crate) fn destroy_unknown_groups(&mut self, cx: &mut Cx) {
         if self.replicas.unknown_groups_checked || self.freshness.is_replaying() || !self.lease_fresh(cx) {

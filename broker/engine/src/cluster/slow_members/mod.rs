@@ -1,4 +1,4 @@
-//! Detects members that are much slower than their peers (docs/decisions.md, "Slow members"). Each member judges only
+//! Detects members that are much slower than their peers (docs/internals/decisions.md, "Slow members"). Each member judges only
 //! itself, and tells the others. `placement` moves the leaders.
 //!
 //! | file | holds |

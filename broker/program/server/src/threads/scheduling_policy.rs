@@ -1,7 +1,7 @@
 //! Switches the OS scheduling policy under heavy traffic, so that a woken thread of the member does not preempt the
 //! running one.
 //!
-//! See docs/decisions.md, "Heavy traffic waits for a core".
+//! See docs/internals/decisions.md, "Heavy traffic waits for a core".
 
 use std::time::{Duration, Instant};
 

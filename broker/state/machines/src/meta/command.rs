@@ -25,7 +25,7 @@ pub enum MetaCommand {
     /// Creates the cluster. A repeated command with the same cluster id has no effect and gives the same answer;
     /// another id is refused.
     Init {
-        /// The cluster's id, which the operator keeps outside the brokers' disks (docs/decisions.md, "Founding happens
+        /// The cluster's id, which the operator keeps outside the brokers' disks (docs/internals/decisions.md, "Founding happens
         /// once").
         cluster_id: String,
         /// Increases with each forced recovery.

@@ -146,7 +146,7 @@ impl MetaMachine {
     }
 
     /// Effects that a new leader must send after it has applied the first entry of its term. The previous leader may
-    /// not have sent them (docs/decisions.md, "Consumers are replicated state").
+    /// not have sent them (docs/internals/decisions.md, "Consumers are replicated state").
     pub fn state_enter(&self) -> Vec<MetaEffect> {
         let confirms = self.sequences.boots().map(|(boot, seq)| MetaEffect::Confirm { boot, seq });
         let replies = self.sequences.unanswered();

@@ -219,7 +219,7 @@ impl QueueMachine {
         self.sequences.last(boot)
     }
 
-    /// The effects that a new leader must send again (docs/decisions.md, "Consumers are replicated state"). Call this
+    /// The effects that a new leader must send again (docs/internals/decisions.md, "Consumers are replicated state"). Call this
     /// after the leader's own no-op entry was applied.
     pub fn state_enter(&self) -> Vec<QueueEffect> {
         let confirms = self.sequences.boots().map(|(boot, seq)| QueueEffect::Confirm { boot, seq });

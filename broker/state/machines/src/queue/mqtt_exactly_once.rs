@@ -1,4 +1,4 @@
-//! Deduplicates the QoS 2 messages that a queue receives from persistent MQTT sessions (docs/decisions.md, "MQTT's QoS
+//! Deduplicates the QoS 2 messages that a queue receives from persistent MQTT sessions (docs/internals/decisions.md, "MQTT's QoS
 //! 2"). Whatever is forgotten here can cause a duplicate, but never a loss.
 
 use std::collections::BTreeMap;

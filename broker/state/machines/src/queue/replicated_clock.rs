@@ -1,4 +1,4 @@
-//! The replicated clock of a Raft group, which advances with the timestamps of its log entries (docs/decisions.md,
+//! The replicated clock of a Raft group, which advances with the timestamps of its log entries (docs/internals/decisions.md,
 //! "Group time").
 //!
 //! A group is *adrift* while its leader knows no agreed time. Its time then lags, and jumps forward with the next agreed

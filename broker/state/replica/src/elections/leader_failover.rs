@@ -1,5 +1,5 @@
 //! Starts elections when a member is suspected to be down. The surviving voters of its groups campaign in a ranked
-//! order (docs/decisions.md, "One Raft group for each queue").
+//! order (docs/internals/decisions.md, "One Raft group for each queue").
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

@@ -1,5 +1,5 @@
 //! Runs the ticks of a Raft group. An idle group quiesces: it gets no ticks until there is work again
-//! (docs/decisions.md, "One Raft group for each queue").
+//! (docs/internals/decisions.md, "One Raft group for each queue").
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

@@ -1,5 +1,5 @@
 //! Overload protection: bounds the work that a member has in flight, so that it makes progress under any load
-//! (docs/decisions.md, "Overload").
+//! (docs/internals/decisions.md, "Overload").
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Takes checkpoints, and compacts the part of the log that they cover (docs/decisions.md, "Checkpoints").
+//! Takes checkpoints, and compacts the part of the log that they cover (docs/internals/decisions.md, "Checkpoints").
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Op};

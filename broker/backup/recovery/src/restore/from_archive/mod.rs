@@ -1,5 +1,5 @@
 //! Reads an archive into a journal, as a follower would write it, and makes that the journal of a new cluster's
-//! bootstrap member (docs/decisions.md, "One reader for restores and standbys").
+//! bootstrap member (docs/internals/decisions.md, "One reader for restores and standbys").
 //!
 //! | module | holds |
 //! |---|---|

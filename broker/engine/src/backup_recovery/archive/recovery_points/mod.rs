@@ -1,4 +1,4 @@
-//! Creates recovery points: a consistent cut through all Raft groups, once a second (docs/decisions.md, "Points ask
+//! Creates recovery points: a consistent cut through all Raft groups, once a second (docs/internals/decisions.md, "Points ask
 //! members, not groups").
 //!
 //! | file | holds |

@@ -1,4 +1,4 @@
-//! Adapts the metadata to a forced recovery of the whole cluster (docs/decisions.md, "Identity and incarnation"): only
+//! Adapts the metadata to a forced recovery of the whole cluster (docs/internals/decisions.md, "Identity and incarnation"): only
 //! the remaining members and replicas are kept, and every group begins a new incarnation.
 
 use crate::arguments::Arguments;

@@ -1,4 +1,4 @@
-//! Turns the metadata in a backup into those of a new cluster (docs/decisions.md, "A restored cluster is built, not
+//! Turns the metadata in a backup into those of a new cluster (docs/internals/decisions.md, "A restored cluster is built, not
 //! cloned").
 //!
 //! Users, virtual hosts, permissions, exchanges, bindings, policies and replicated queues are kept. Everything that

@@ -1,4 +1,4 @@
-//! Restores in place (docs/decisions.md, "A restore in place counts messages"): a queue or virtual host from a backup
+//! Restores in place (docs/internals/decisions.md, "A restore in place counts messages"): a queue or virtual host from a backup
 //! is restored under a new name into a running cluster.
 //!
 //! The restored object exists from the start, so that nobody else can take its name. Until it is complete, no message

@@ -9,7 +9,7 @@ use crate::meta::state::{MemberLifecycle, Placement, QueueInfo, RaftGroupMetadat
 use crate::version::MachineVersion;
 use std::collections::BTreeSet;
 
-/// The maximum number of voters in group 0. All other members are learners of it (docs/decisions.md, "One Raft group
+/// The maximum number of voters in group 0. All other members are learners of it (docs/internals/decisions.md, "One Raft group
 /// for each queue").
 pub(in crate::meta) const META_VOTERS: usize = 5;
 
