@@ -155,7 +155,7 @@ fn look(dir: &Path, scrutiny: InspectionDepth) -> Result<JournalReport, Failure>
     if journal.identity.is_none() && journal.segments.is_empty() {
         return Err(nothing_in(data_dir.journal(), &files));
     }
-    // The survey fails only if the identity is missing, is unreadable or names no cluster. The report says so in its
+    // The inventory fails only if the identity is missing, is unreadable or names no cluster. The report says so in its
     // first line, and lists the groups without their queues.
     let survey = take_inventory(&journal, &reader).unwrap_or_default();
     Ok(JournalReport { journal, inventory: survey })

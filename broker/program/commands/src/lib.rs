@@ -1,6 +1,6 @@
 //! The commands of `holdfast-broker` besides `run`: tools for the data directories of stopped members, for backups and
-//! archives, `rabbitmqctl` and its relatives, `migrate`, `convert-mosquitto`, `pre-stop`, `dev` and `single_node`. They reach a
-//! running member only through its HTTP APIs.
+//! archives, `rabbitmqctl` and its relatives, `migrate`, `convert-mosquitto`, `pre-stop`, `dev` and `single`. They
+//! reach a running member only through its HTTP APIs.
 
 pub mod archive;
 pub mod backup;

@@ -29,12 +29,12 @@ pub async fn pre_stop(config: &Config, timeout: Duration, serve_for: Duration) -
     tokio::join!(transfer, tokio::time::sleep(serve_for)).0
 }
 
-/// Fails unless the local member leads nothing within `patience`.
+/// Fails unless the local member leads nothing within `timeout`.
 pub(crate) async fn drain(config: &Config, timeout: Duration) -> Result<(), Failure> {
     transfer_leaders(config, timeout).await?.then_some(()).ok_or_else(|| unfinished("leaderships remain"))
 }
 
-/// Asks the local member to drain, until it leads nothing or `patience` is over, and returns whether it leads nothing.
+/// Asks the local member to drain, until it leads nothing or `timeout` is over, and returns whether it leads nothing.
 /// While it drains, the member accepts no leaderships.
 async fn transfer_leaders(config: &Config, timeout: Duration) -> Result<bool, Failure> {
     let until = Instant::now() + timeout;

@@ -2,7 +2,7 @@
 //!
 //! | folder | holds |
 //! |---|---|
-//! | `requests`, `responses` | what every route shares: log-in, permissions and bodies; lists, fields and errors |
+//! | `requests`, `responses` | what every route shares: login, permissions and bodies; lists, fields and errors |
 //! | `users` | users and virtual hosts, with their permissions and limits |
 //! | `topology` | exchanges, bindings, queues and super streams |
 //! | `settings` | policies, parameters and feature flags |

@@ -39,7 +39,7 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// Sends requests to one member. Each request takes at most the `patience` that it is given.
+/// Sends requests to one member. Each request takes at most the `timeout` that it is given.
 #[derive(Clone)]
 pub struct AdminClient {
     address: Address,

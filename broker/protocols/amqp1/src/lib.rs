@@ -14,8 +14,9 @@
 //!
 //! [`Amqp1`] does no I/O. The engine gives bytes to the session's `Connection::handle_bytes`, takes requests from
 //! `poll_request` and responds to them, and sends what `poll_transmit` returns. Within these calls, the session passes
-//! each of the engine's results to `Dialect::event`, and then calls `Dialect::step` until it waits or needs input.
-//! A step reads at most one frame. `Dialect::deadline_us` asks for a step when a lingering link must end.
+//! each of the engine's results to `ProtocolAdapter::event`, and then calls `ProtocolAdapter::step` until it waits or
+//! needs input. A step reads at most one frame. `ProtocolAdapter::deadline_us` asks for a step when a lingering link
+//! must end.
 //!
 //! An error has the smallest scope that can report it: a bad message is rejected, a bad address detaches its link, and
 //! only a frame that breaks the protocol closes the connection.

@@ -23,7 +23,7 @@ use crate::link_lifecycle::Attach;
 use crate::transactions::TransactionId;
 use crate::transport::{Lane, LinkNumbers, Transport, Unsettled};
 
-/// Room in a frame for its header and `transfer`.
+/// Space in a frame for its header and `transfer`.
 const TRANSFER_BYTES: usize = 48;
 
 /// Where the messages of a link come from.

@@ -237,7 +237,7 @@ impl Request {
     /// The frame with its size.
     pub fn encode(&self, header: &Header) -> Bytes {
         let mut out = Writer::default();
-        // Room for the size.
+        // Space for the size.
         0_i32.write(&mut out);
         header.key.write(&mut out);
         header.version.write(&mut out);

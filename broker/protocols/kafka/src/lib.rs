@@ -2,8 +2,8 @@
 //!
 //! # State machines
 //!
-//! Kafka's clients read by offset and settle nothing, so this is no dialect of the session. The engine owns each
-//! connection and its login, and passes every request through the parts of this crate:
+//! Kafka's clients read by offset and settle nothing, so this is no protocol adapter of the session. The engine owns
+//! each connection and its login, and passes every request through the parts of this crate:
 //!
 //! ```text
 //!  bytes ─► Frames ─► Request::decode ─┬─ login ───► sasl ──────────────────────────┬─► Response::encode ─► bytes

@@ -114,7 +114,7 @@ pub struct Mqtt {
     blocked: Option<Blocked>,
     /// The difference between the time since 1970 and the session's monotonic time.
     clock_offset_ms: u64,
-    /// Why this dialect has closed the connection.
+    /// Why this adapter has closed the connection.
     reason: Option<Reason>,
 }
 
@@ -259,7 +259,7 @@ impl Mqtt {
         }
     }
 
-    /// The session's errors have no room for a reason code, so it is kept here until [`Event::Failed`].
+    /// The session's errors have no field for a reason code, so it is kept here until [`Event::Failed`].
     fn refusal(&mut self, MqttError { reason, text }: MqttError) -> Refusal {
         self.reason.get_or_insert(reason);
         Refusal::new(ReplyCode::CommandInvalid, text)

@@ -77,7 +77,7 @@ impl Exchanges {
         self.open.len().saturating_sub(FEW_EXCHANGES) * 2 * size_of::<Open>()
     }
 
-    /// A repeat takes no further room, so a client at the limit can still finish its exchanges.
+    /// A repeat takes no further capacity, so a client at the limit can still finish its exchanges.
     pub(crate) fn has_capacity_for(&self, id: u16) -> bool {
         self.open.len() < usize::from(RECEIVE_MAXIMUM.get()) || self.open.contains_key(&id)
     }

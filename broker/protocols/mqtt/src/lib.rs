@@ -14,8 +14,9 @@
 //!
 //! [`Mqtt`] does no I/O. The engine gives bytes to the session's `Connection::handle_bytes`, takes requests from
 //! `poll_request` and responds to them, and sends what `poll_transmit` returns. Within these calls, the session passes
-//! each of the engine's results to `Dialect::event`, and then calls `Dialect::step` until it waits or needs input.
-//! A step performs one task or reads one packet. The last step sends deliveries, and starts to store packet ids.
+//! each of the engine's results to `ProtocolAdapter::event`, and then calls `ProtocolAdapter::step` until it waits or
+//! needs input. A step performs one task or reads one packet. The last step sends deliveries, and starts to store
+//! packet ids.
 //!
 //! # Mapping to queues
 //!

@@ -19,7 +19,7 @@ const MAX_BYTES: usize = 256 << 10;
 pub(crate) enum Next {
     Retaining,
     Routing,
-    /// There is no room for another retained topic.
+    /// There is no capacity for another retained topic.
     Refusal,
 }
 

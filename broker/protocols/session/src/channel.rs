@@ -81,8 +81,8 @@ pub(crate) struct Transaction {
     pub settles: Vec<Settle>,
     /// The acknowledged deliveries by tag. A rollback restores them.
     pub settled: Vec<(u64, Run)>,
-    /// How many of the acknowledged deliveries count towards a prefetch limit. They make room for other deliveries only
-    /// when the transaction is committed.
+    /// How many of the acknowledged deliveries count towards a prefetch limit. They free capacity for other deliveries
+    /// only when the transaction is committed.
     pub limited: u64,
     /// What the publishes and settlements take in memory.
     pub held_bytes: usize,

@@ -11,7 +11,7 @@ pub struct Config {
     pub channel_max: u16,
     /// Largest frame offered in `connection.tune`, in bytes, frame overhead included.
     pub frame_max: u32,
-    /// Additional room for a token in the frames before `connection.tune-ok`.
+    /// Additional space for a token in the frames before `connection.tune-ok`.
     pub token_max_bytes: u32,
     /// Offered in `connection.tune`.
     pub heartbeat_s: u16,

@@ -7,7 +7,7 @@ use holdfast_amqp_codec::Method;
 
 use crate::outbox::Outbox;
 
-/// The room for results that is kept between flushes.
+/// The space for results that is kept between flushes.
 const KEPT_RESULTS: usize = 512;
 
 /// The publisher confirms of one channel. The engine resolves publishes in any order. Publishes up to the first

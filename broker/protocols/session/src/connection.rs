@@ -32,7 +32,7 @@ pub struct Connection {
     pub(crate) decoder: FrameDecoder,
     /// Present if the client speaks another protocol.
     pub(crate) driver: Option<Box<Driver>>,
-    /// Boxed, because a map allocates room for eleven values at once.
+    /// Boxed, because a map allocates space for eleven values at once.
     pub(crate) channels: BTreeMap<u16, Box<Channel>>,
     pub(crate) generations: u32,
     /// The channel of the last frame. Only its incomplete message may still refer to a receive buffer.
@@ -54,7 +54,7 @@ pub(crate) enum Phase {
     Header { deadline_us: u64 },
     /// Waits for `connection.start-ok`.
     Start { deadline_us: u64 },
-    /// Waits for the engine to check the log-in.
+    /// Waits for the engine to check the login.
     Authenticating { deadline_us: u64 },
     /// Waits for `connection.tune-ok`.
     Tuning { deadline_us: u64 },
@@ -162,7 +162,7 @@ impl Connection {
             | Phase::OpeningVhost { deadline_us }
             | Phase::Closing { deadline_us } => Some(deadline_us),
             Phase::Open => {
-                // A dialect that is unblocked makes requests without any new input.
+                // An adapter that is unblocked makes requests without any new input.
                 let of_adapter = self
                     .adapter()
                     .and_then(|adapter| if self.shared.out.has_requests() { Some(0) } else { adapter.deadline_us() });

@@ -22,7 +22,7 @@ pub struct ChannelId {
 /// inside the session and cannot overtake it. All other requests get no answer.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Request {
-    /// Check a log-in. Answered with [`crate::Connection::reply_authenticated`].
+    /// Check a login. Answered with [`crate::Connection::reply_authenticated`].
     Authenticate(Credentials),
     /// Open a virtual host for the user. Answered with [`crate::Connection::reply_vhost`].
     OpenVhost { vhost: ShortStr },

@@ -87,7 +87,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Takes the engine's answer to [`Request::Authenticate`]. If the log-in was refused, clients that support it get a
+    /// Takes the engine's answer to [`Request::Authenticate`]. If the login was refused, clients that support it get a
     /// `connection.close` with code 403. For other clients the socket just closes.
     pub fn reply_authenticated(&mut self, accepted: bool, now_us: u64) {
         let Phase::Authenticating { deadline_us } = self.phase else { return };
@@ -134,7 +134,7 @@ impl Connection {
         self.shared.client.user = Some(user);
     }
 
-    /// Replaces the virtual host that a dialect opens once its client is authenticated.
+    /// Replaces the virtual host that an adapter opens once its client is authenticated.
     pub fn set_vhost(&mut self, vhost: ShortStr) {
         self.shared.client.vhost = Some(vhost);
     }
@@ -159,7 +159,7 @@ impl Connection {
         self.shared.client.needs.positions = true;
     }
 
-    /// The positions of the deliveries since the last call. A dialect gets them in its events instead.
+    /// The positions of the deliveries since the last call. An adapter gets them in its events instead.
     #[inline]
     pub fn take_positions(&mut self) -> Vec<TaggedPosition> {
         std::mem::take(&mut self.shared.out.positions)

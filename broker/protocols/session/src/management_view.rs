@@ -32,7 +32,7 @@ pub struct ConsumerView {
 /// What the client and the broker have agreed on at the start of the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HandshakeView {
-    /// The name of the mechanism of the log-in.
+    /// The name of the mechanism of the login.
     pub mechanism: &'static str,
     /// 0 = no heartbeats.
     pub heartbeat_s: u16,

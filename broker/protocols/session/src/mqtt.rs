@@ -145,7 +145,7 @@ pub enum MqttReply {
         messages: Vec<Message>,
         more_after: ShortStr,
     },
-    /// Whether there was room for each message. It ends before the first one that is forbidden.
+    /// Whether there was capacity for each message. It ends before the first one that is forbidden.
     Kept(Vec<bool>),
     SysValues(SysValues),
     Done,

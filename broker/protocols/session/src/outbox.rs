@@ -16,7 +16,7 @@ use crate::{ChannelId, Config, Needs, QueuePosition, Request, Settle, TaggedPosi
 const COPY_LIMIT_BYTES: usize = 16 << 10;
 /// The size of the buffers for the client's bytes while many wait.
 const BUFFER_BYTES: usize = 128 << 10;
-/// Room for a usual method with its names.
+/// Space for a usual method with its names.
 const METHOD_BYTES: usize = 128;
 
 #[derive(Debug)]
@@ -85,7 +85,7 @@ impl Client {
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     requests: VecDeque<Request>,
-    /// For a dialect, methods are not encoded, but wait here.
+    /// For an adapter, methods are not encoded, but wait here.
     events: Option<VecDeque<Event>>,
     /// The size of the deliveries in `events`.
     event_bytes: usize,
@@ -153,7 +153,7 @@ impl Outbox {
         self.requests.pop_front()
     }
 
-    /// Begins a new buffer if the present one lacks room, since growing it would copy its bytes again.
+    /// Begins a new buffer if the present one lacks space, since growing it would copy its bytes again.
     fn reserve(&mut self, bytes: usize) {
         if self.tail.capacity() - self.tail.len() < bytes {
             self.seal();

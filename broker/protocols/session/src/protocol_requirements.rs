@@ -6,8 +6,8 @@
 pub struct Needs {
     /// The client grants each consumer's credit, instead of a prefetch.
     pub credit: bool,
-    /// Each publish and call gets its own result, as a [`crate::adapter::links::LinkEvent`]. A refused publish does not
-    /// end its channel, and a failed channel never ends the connection.
+    /// Each publish and call gets its own result, as a [`crate::adapter::amqp1_links::LinkEvent`]. A refused publish
+    /// does not end its channel, and a failed channel never ends the connection.
     pub individual_results: bool,
     /// The first exchange is SASL, so other bytes count as a refused login.
     pub sasl: bool,

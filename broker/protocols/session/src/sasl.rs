@@ -5,7 +5,7 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, ShortStr};
 
 use crate::{Config, Credentials, Mechanism};
 
-/// Returns `None` if the response is malformed, which counts as a refused log-in.
+/// Returns `None` if the response is malformed, which counts as a refused login.
 pub(crate) fn credentials(mechanism: Mechanism, response: &Bytes, config: &Config) -> Option<Credentials> {
     match mechanism {
         Mechanism::Plain => plain(response),

@@ -17,7 +17,7 @@ pub use self::allow_rule::{BadRule, Rule};
 use crate::status::Problem;
 use crate::uri::Uri;
 
-/// The present rights of the user who has set a link.
+/// The present permissions of the user who has set a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuthorRole {
     Administrator,

@@ -51,7 +51,7 @@ pub trait Route: Send {
     /// Called about every 30 s while a federation link is connected to its source.
     fn check(&mut self) {}
 
-    /// What the user should know although the link goes on. It is logged, and shown as the last trouble.
+    /// What the user should know although the link goes on. It is logged, and shown as the last problem.
     fn warning(&mut self) -> Option<Problem> {
         None
     }

@@ -192,7 +192,7 @@ impl Route for ShovelRoute {
     }
 
     fn answered(&mut self, side: Side, answer: Result<Vec<Method>, Refusal>) -> Result<(), Problem> {
-        // A cluster without room for another durable queue still takes an exclusive one.
+        // A cluster without capacity for another durable queue still takes an exclusive one.
         if let (Side::Source, Step::Declares, Err(Refusal { code: 406, text, .. })) =
             (side, &self.steps[side as usize], &answer)
             && self.plan.backlog_queue.take().is_some()

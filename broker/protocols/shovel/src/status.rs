@@ -51,7 +51,7 @@ pub struct Counts {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     pub state: State,
-    /// The present trouble or, while the link runs, the last one.
+    /// The present problem or, while the link runs, the last one.
     pub problem: Option<Problem>,
     /// The URIs in use, or those that are tried, without passwords.
     pub source_uri: String,

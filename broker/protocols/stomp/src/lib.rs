@@ -13,8 +13,9 @@
 //!
 //! [`Stomp`] does no I/O. The engine gives bytes to the session's `Connection::handle_bytes`, takes requests from
 //! `poll_request` and responds to them, and sends what `poll_transmit` returns. Within these calls, the session passes
-//! each of the engine's results to `Dialect::event`, and then calls `Dialect::step` until it waits or needs input.
-//! A step reads at most one frame. An error from either method closes the connection, as STOMP requires of `ERROR`.
+//! each of the engine's results to `ProtocolAdapter::event`, and then calls `ProtocolAdapter::step` until it waits or
+//! needs input. A step reads at most one frame. An error from either method closes the connection, as STOMP requires of
+//! `ERROR`.
 //!
 //! # Mapping to queues
 //!

@@ -30,7 +30,7 @@ pub enum Until {
     Backup(String),
 }
 
-/// `POST /v1/source/apply`: makes the member the founder of a cluster with what it has read.
+/// `POST /v1/source/apply`: makes the member the bootstrap member of a cluster with what it has read.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ApplySourceRequest {
@@ -47,7 +47,8 @@ pub struct ApplySourceRequest {
     pub allow_partial: bool,
 }
 
-/// `GET /v1/source`, and a part of the health of a member that reads an archive or has founded its cluster with one.
+/// `GET /v1/source`, and a part of the health of a member that reads an archive or has bootstrapped its cluster with
+/// one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SourceProgress {
@@ -74,7 +75,7 @@ pub struct SourceProgress {
     pub handed_over: bool,
     /// The promotion that was asked for or done.
     pub promotion: Option<Promotion>,
-    /// The cluster that was founded, and when, in milliseconds since 1970.
+    /// The cluster that was bootstrapped, and when, in milliseconds since 1970.
     pub cluster_id: Option<String>,
     pub founded_at_ms: Option<u64>,
     /// After a forced failover, the store does not have the claim yet, so the former primary may still serve.

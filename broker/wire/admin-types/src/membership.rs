@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Credentials, KnownMember};
 
-/// Founds the cluster. Repeating it with the same `cluster_id` does no harm.
+/// Bootstraps the cluster. Repeating it with the same `cluster_id` does no harm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Bootstrap {

@@ -25,7 +25,7 @@ pub struct Frozen {
     pub frozen_for_seconds: u64,
 }
 
-/// `S` is a list of surveys: parsed in a broker, and of [`RawInventory`]s elsewhere.
+/// `S` is a list of inventories: parsed in a broker, and of [`RawInventory`]s elsewhere.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PlanRequest<S> {
@@ -77,7 +77,7 @@ pub struct QueueRecoveryPlan {
     pub plan: Value,
 }
 
-/// The nonce of an interrupted recovery with the same plan, if the surveyed disk has already applied its part.
+/// The nonce of an interrupted recovery with the same plan, if the inventoried disk has already applied its part.
 pub fn begun_under(plan_hash: &str, survey: &RawInventory) -> Option<u64> {
     #[derive(Deserialize)]
     struct Surveyed {

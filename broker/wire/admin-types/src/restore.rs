@@ -9,7 +9,7 @@ pub struct RestoreProgress {
     /// The barrier whose files the member receives.
     pub backup: Option<String>,
     pub manifest_sha256: Option<String>,
-    /// The cluster that the restore has founded.
+    /// The cluster that the restore has bootstrapped.
     pub cluster_id: Option<String>,
     pub state: RestoreState,
     pub files_present: u64,

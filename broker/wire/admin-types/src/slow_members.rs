@@ -11,7 +11,7 @@ pub const SLOW_MEMBERS_FEATURE: &str = "avoidSlowMembers";
 pub struct SlowMember {
     pub member: String,
     pub cause: SlowCause,
-    /// The figures when the member was found slow: `a write takes 98.0 ms, compared with 0.4 ms on its peers`.
+    /// The stats when the member was found slow: `a write takes 98.0 ms, compared with 0.4 ms on its peers`.
     pub detail: String,
 }
 

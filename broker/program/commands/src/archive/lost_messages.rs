@@ -132,7 +132,7 @@ impl Transfer {
         self.progress.exists && self.pending() > 0
     }
 
-    /// Sends what the queue had room for at the last step.
+    /// Sends what the queue had capacity for at the last step.
     async fn step(&mut self, members: &mut ClusterClient) -> Result<(), Failure> {
         let body = self.lost.batch(&self.progress, STEP_BYTES).map_err(failure)?.to_bytes();
         self.progress = members.call(|| calls::AppendLost { body: Encoded(body.clone()) }).await?;

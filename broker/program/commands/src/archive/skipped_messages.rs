@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::queues_text;
 use super::recovery_point::named_within;
 
-/// The result of a pod has little room.
+/// The result of a pod has little space.
 const NAMES_BYTES: usize = 600;
 
 #[derive(Default)]

@@ -9,7 +9,7 @@ use holdfast_server::fatal_error::{ExitKind, Failure};
 use rustix::fs::{FlockOperation, flock};
 
 const PREFIX: &str = "holdfast-restore-";
-/// Small, so that a small queue needs little room.
+/// Small, so that a small queue needs little space.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
 /// A new directory, which is removed at the end. That of a command that was killed is removed by the next one.

@@ -145,7 +145,7 @@ fn build(args: &BuildArgs) -> Result<(), Failure> {
     }
 }
 
-/// Locks the empty data directory, and describes the cluster that is founded in it.
+/// Locks the empty data directory, and describes the cluster that is bootstrapped in it.
 fn new_cluster(args: &BuildArgs) -> Result<(DataDir, NewCluster), Failure> {
     let dir = DataDir::open(&args.data_dir, Duration::ZERO)?;
     let admin_token = refuse_used(dir.path())?;

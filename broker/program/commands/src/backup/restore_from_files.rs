@@ -1,5 +1,5 @@
-//! Restores into a running cluster from copies of the members' backup files (holds). Several commands may share it,
-//! each with other copies.
+//! Restores into a running cluster from copies of the members' backup files (holds). Several commands may share the
+//! restore, each with other copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 

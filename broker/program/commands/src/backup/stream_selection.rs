@@ -45,7 +45,7 @@ pub struct SkippedStreams {
 }
 
 impl SkippedStreams {
-    /// The result of a pod has little room, and may name queues that are behind too.
+    /// The result of a pod has little space, and may name queues that are behind too.
     const NAMES_BYTES: usize = 1000;
 
     /// `None` if these streams can be restored.

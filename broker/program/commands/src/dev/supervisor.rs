@@ -350,7 +350,7 @@ async fn store_addresses(layout: &Layout, client: &AdminClient) -> Result<(), Ca
     Ok(())
 }
 
-/// Founds the cluster. Has no effect if the members already belong to the cluster with this id.
+/// Bootstraps the cluster. Has no effect if the members already belong to the cluster with this id.
 async fn bootstrap(layout: &Layout, clients: &[AdminClient], is_blank: bool, until: Instant) -> Result<(), Failure> {
     let member = |m: &MemberPlan| ExpectedMember {
         name: m.name.clone(),

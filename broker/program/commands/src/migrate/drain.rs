@@ -99,7 +99,7 @@ pub struct Drain<'a> {
     count_at: Instant,
     /// When a shovel was last seen.
     busy_at: Instant,
-    /// From then on, RabbitMQ's slow figures include all that was published before this run.
+    /// From then on, RabbitMQ's slow stats include all that was published before this run.
     stats_at: Instant,
 }
 

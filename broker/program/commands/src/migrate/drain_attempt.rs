@@ -88,7 +88,7 @@ impl DrainAttempt {
 
     /// Returns how many messages were moved since the last call.
     pub fn observe(&mut self, link: Link, now: Instant) -> u64 {
-        // The count begins anew on another member. It is also 0 while the shovel's member does not answer.
+        // The count begins again on another member. It is also 0 while the shovel's member does not answer.
         let is_silent = link.state == "starting" && link.forwarded == 0;
         let forwarded = if is_silent { self.link.forwarded } else { link.forwarded };
         let moved = forwarded.checked_sub(self.link.forwarded).unwrap_or(forwarded);

@@ -48,7 +48,7 @@ pub enum Blocker {
 }
 
 impl Blocker {
-    /// An obstacle that a queue has wherever it is to go.
+    /// A blocker that a queue has wherever it is to go.
     pub fn of(queue: &Queue) -> Option<Self> {
         match left_out("queues", &queue.0) {
             _ if queue.kind() == "stream" => Some(Self::Stream),
@@ -199,7 +199,7 @@ fn add_definitions(survey: &ClusterInventory, selection: &Selection, preflighted
 }
 
 fn sources(survey: &ClusterInventory, preflighted: &DryRunOutcome, user: &str, accepts_loss: bool) -> Vec<Source> {
-    // The permissions of a user of a log-in back end are unknown.
+    // The permissions of a user of a login back end are unknown.
     let is_known = items(&survey.definitions["users"]).iter().any(|it| it["name"] == user);
     let permissions = survey.chosen(&survey.definitions["permissions"]).filter(|it| it["user"] == user);
     let reads: BTreeMap<&str, _> =

@@ -11,7 +11,7 @@ const READY_BYTES: &str = "message_bytes_ready";
 pub enum Postponement {
     /// Only consumers in Holdfast can end it.
     NeedsConsumer(String),
-    /// A figure is missing or stale, and may still arrive.
+    /// A statistic is missing or stale, and may still arrive.
     Unknown(String),
 }
 
@@ -24,7 +24,7 @@ pub fn stricter_settings(old: &Queue, new: &Queue) -> Vec<&'static str> {
     lower.chain(["dead-letter-exchange", "dead-letter-routing-key"].into_iter().filter(is_rerouted)).collect()
 }
 
-/// Whether [`reason_to_postpone`] needs figures that RabbitMQ refreshes only every few seconds.
+/// Whether [`reason_to_postpone`] needs stats that RabbitMQ refreshes only every few seconds.
 pub fn needs_slow_stats(old: &Queue, new: &Queue) -> bool {
     new.limit("max-length-bytes").is_some() || new.limit("max-length").is_some() && old.kind() != "classic"
 }

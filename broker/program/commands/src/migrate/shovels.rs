@@ -31,7 +31,7 @@ pub const CONSUMER: &str = "holdfast-migrate";
 pub const LEFT_RUNNING: &str = "Shovels named holdfast-migrate.* may still run. The next run takes them over";
 const ADVICE: &str = "name RabbitMQ's AMQP address as Holdfast reaches it, with --from-amqp amqp://HOST:PORT";
 
-/// The old cluster's AMQP address with a log-in. `Display` leaves the password out.
+/// The old cluster's AMQP address with a login. `Display` leaves the password out.
 pub struct SourceAddress {
     url: Url,
     pub user: String,

@@ -21,7 +21,7 @@ const CONNECT: Duration = Duration::from_secs(10);
 /// What a command has found.
 struct CheckOutcome {
     passed: bool,
-    /// One line for each thing.
+    /// One line for each item.
     lines: Vec<String>,
     /// What `--formatter json` shows besides the lines.
     details: Json,

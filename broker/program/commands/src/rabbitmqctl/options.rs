@@ -1,4 +1,4 @@
-//! The options of all commands. `commands` says which command takes which.
+//! The options of all commands. `command_table` says which command takes which.
 
 use std::time::Duration;
 

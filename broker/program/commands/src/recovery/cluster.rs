@@ -116,7 +116,7 @@ fn to_json<T: serde::Serialize>(value: &T) -> Result<String, Failure> {
 struct Planned {
     made: HashedPlan,
     dirs: Vec<StoppedDir>,
-    /// The nonce of the recovery, if one of the disks or surveys shows that it was already begun.
+    /// The nonce of the recovery, if one of the disks or inventories shows that it was already begun.
     begun_under: Option<u64>,
     /// Directories of members that have not joined a cluster.
     blank: Vec<PathBuf>,

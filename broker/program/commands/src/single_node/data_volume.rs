@@ -15,7 +15,7 @@ use rustix::fs::{Access, access};
 const MARK: &str = "SINGLE";
 /// The mark's name until the first user and virtual host exist. No client is served before that.
 const BOOTSTRAP_MARK: &str = "SINGLE.new";
-/// The configuration and the certificates, with which `rabbitmqctl` reaches the member. Each start writes them anew.
+/// The configuration and the certificates, with which `rabbitmqctl` reaches the member. Each start writes them again.
 /// They are in the volume because nothing else may be writable.
 const RUN: &str = "run";
 const CERTIFICATE: &str = "member";

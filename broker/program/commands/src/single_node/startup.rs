@@ -72,7 +72,7 @@ pub(super) async fn open(
     Ok(())
 }
 
-/// Waits up to `patience` if this is the directory of a single member in its first start. A health check would otherwise
+/// Waits up to `timeout` if this is the directory of a single member in its first start. A health check would otherwise
 /// pass too early, and a user that a script adds would be removed again.
 pub(crate) async fn wait_for_first_start(data_dir: &Path, timeout: Duration) {
     let until = Instant::now() + timeout;

@@ -91,7 +91,7 @@ async fn pause(State(management): Shared, caller: Caller, named: Named) -> ApiRe
 
 async fn resume(State(management): Shared, caller: Caller, named: Named) -> ApiResult {
     let name = pausable(named)?;
-    // It would run with the rights of its author.
+    // It would run with the permissions of its author.
     if !caller.owns(&management.changeable(&caller, &name).await?) {
         return Err(Refusal::not_authorised(format!("only its author or an administrator may resume {name}")));
     }

@@ -93,7 +93,7 @@ impl Management {
         paused: Option<Pause>,
     ) -> Result<(), Refusal> {
         let json = value.to_string();
-        // The import of a cluster's own export must neither restart a policymaker's link nor give it all rights.
+        // The import of a cluster's own export must neither restart a policymaker's link nor give it all permissions.
         if self.link_parameter(&name).await?.is_some_and(|known| known.json == json) {
             return Ok(());
         }
@@ -102,7 +102,7 @@ impl Management {
         self.change_links(LinkCommand::Put { name, parameter }).await
     }
 
-    /// Refuses what could never run. The author's rights are checked again whenever a link connects.
+    /// Refuses what could never run. The author's permissions are checked again whenever a link connects.
     fn check_link(&self, name: &ParameterName, json: &str, author: Option<&Caller>) -> Result<(), Refusal> {
         let refused = |why: String| Refusal::bad(format!("{name} is refused: {why}"));
         let is_administrator = author.is_none_or(Caller::is_administrator);

@@ -68,7 +68,7 @@ fn preflight(shovel: &Shovel, value: &Json, copy: &mut DryRun) -> Result<(), Str
     }
 }
 
-/// The obstacles and warnings of all links in the copy.
+/// The blockers and warnings of all links in the copy.
 pub(crate) fn warnings(copy: &mut DryRun) -> Vec<Json> {
     let all = copy.metadata().link_parameters().map(|(vhost, component, name, parameter)| {
         (ParameterName { vhost: vhost.to_owned(), component, name: name.to_owned() }, parameter.json.clone())
@@ -94,7 +94,7 @@ pub(crate) fn warnings(copy: &mut DryRun) -> Vec<Json> {
 }
 
 impl Management {
-    /// Rejects a shovel with an obstacle. Most shovels need no copy of the metadata for that.
+    /// Rejects a shovel with a blocker. Most shovels need no copy of the metadata for that.
     pub(super) async fn check_blockers(&self, name: &ParameterName, value: &Json) -> Result<(), Refusal> {
         let Ok(shovel) = parameters::shovel(&value.to_string()) else { return Ok(()) };
         let may_be_unfit = local_queue(&shovel.source).and(needed_by_stream(&shovel)).is_some();

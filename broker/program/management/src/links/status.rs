@@ -123,7 +123,7 @@ fn place_of(link: &LinkReport, side: Side) -> Option<String> {
     })
 }
 
-/// The present trouble, or the last one of a link that runs.
+/// The present problem, or the last one of a link that runs.
 fn problem_of(link: &LinkReport) -> Option<Problem> {
     let cause = match link.paused {
         None => return link.status.problem.clone(),

@@ -44,7 +44,7 @@ pub(crate) struct Administrator {
     pub(crate) identity: Identity,
 }
 
-/// Logs refused log-ins.
+/// Logs refused logins.
 pub struct RefusedCallers {
     clock: Clock,
     counted: Mutex<RefusedLogins>,
@@ -74,7 +74,7 @@ impl FromRequestParts<Arc<Management>> for LoggedIn {
         }
         check_origin(&parts.headers)?;
         let refused = || match parts.headers.contains_key(CONSOLE) {
-            // The console shows its own log-in form, so the browser must not ask for the password.
+            // The console shows its own login form, so the browser must not ask for the password.
             true => Refusal::not_authorised("Not_Authorized"),
             false => Refusal::not_authenticated(),
         };
@@ -100,7 +100,7 @@ impl FromRequestParts<Arc<Management>> for LoggedIn {
         let mut attempt = login_attempt(&name, password, access);
         attempt.origin.address = visitor.map(|it| it.from.ip());
         let logins = &management.clients.metrics().http_logins;
-        // The line is logged before the delay, which a stranger need not wait for.
+        // The line is logged before the delay, which an unauthenticated client need not wait for.
         let log = |refusal: &LoginRefusal| {
             logins.count(false);
             AuditedRequest::login_refused(parts, &name, refusal);

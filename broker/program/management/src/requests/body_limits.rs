@@ -34,7 +34,7 @@ pub(crate) enum Limit {
     /// The names of all users, or of all connections.
     Names,
     Message,
-    /// Not always JSON, and parsed object by object: see [`crate::definitions::lists`].
+    /// Not always JSON, and parsed object by object: see [`crate::definitions::lazy_parser`].
     Definitions,
 }
 

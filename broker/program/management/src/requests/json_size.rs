@@ -6,8 +6,9 @@
 const FACTOR: usize = 3;
 pub(crate) const MAX_EXTRA_BYTES: usize = 4 << 20;
 
-/// What the parts of a `serde_json::Value` take at most. An object is a B-tree, whose nodes of 640 bytes have room for
-/// eleven fields, and may have five. An array has room for at least four values of 32 bytes, and doubles when it grows.
+/// What the parts of a `serde_json::Value` take at most. An object is a B-tree, whose nodes of 640 bytes have space for
+/// eleven fields, and may have five. An array has space for at least four values of 32 bytes, and doubles when it
+/// grows.
 const OBJECT_BYTES: usize = 512;
 const FIELD_BYTES: usize = 128;
 const ARRAY_BYTES: usize = 128;

@@ -37,7 +37,7 @@ impl Refusal {
         Self::new(StatusCode::NOT_FOUND, "Object Not Found", "Not Found")
     }
 
-    /// The log-in is missing or wrong.
+    /// The login is missing or wrong.
     pub(crate) fn not_authenticated() -> Self {
         let refusal = Self::new(StatusCode::UNAUTHORIZED, "not_authorized", "Not_Authorized");
         Self { asks_for_password: true, ..refusal }

@@ -57,7 +57,7 @@ pub(crate) async fn long_list<T>(
     long_work(move || listing.respond(&items, write)).await
 }
 
-/// Waits until there is room for another long list.
+/// Waits until there is capacity for another long list.
 pub(crate) async fn long_list_permit() -> Option<SemaphorePermit<'static>> {
     static PERMITS: Semaphore = Semaphore::const_new(LONG_LISTS);
     PERMITS.acquire().await.ok()

@@ -35,7 +35,7 @@ fn span(asked: &QueryParams, name: &str) -> Result<Option<Span>, Refusal> {
 }
 
 impl Management {
-    /// Adds samples to the figures of a queue, or of all queues if `queue` is `None`. Samples of queue lengths go to
+    /// Adds samples to the stats of a queue, or of all queues if `queue` is `None`. Samples of queue lengths go to
     /// `lengths`, and samples of message rates to `stats`. Does nothing if the query asks for no samples.
     pub(crate) async fn add_history(
         &self,

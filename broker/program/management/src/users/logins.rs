@@ -67,7 +67,7 @@ async fn whoami(Caller { identity, .. }: Caller) -> ApiResult {
     answer(json!({ "name": identity.name, "tags": identity.tags, "is_internal_user": !identity.source.is_external() }))
 }
 
-/// Tells tools how people can log in. Needs no user, since tools ask this before the log-in.
+/// Tells tools how people can log in. Needs no user, since tools ask this before the login.
 async fn login_methods(State(management): Shared) -> ApiResult {
     let providers = &management.authenticator.providers;
     answer(match providers.has_issuers() {

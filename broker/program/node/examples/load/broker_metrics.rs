@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
-/// The figures of a broker at one moment.
+/// The stats of a broker at one moment.
 pub struct Reading {
     /// User and system time of its process.
     pub cpu_seconds: f64,
@@ -15,7 +15,7 @@ pub struct Reading {
     samples: BTreeMap<String, f64>,
 }
 
-/// Where the figures of a broker are read.
+/// Where the stats of a broker are read.
 pub struct Broker {
     pub pid: u64,
     /// Address of its HTTP port without TLS.

@@ -47,7 +47,7 @@ impl Usage {
 }
 
 impl Cluster {
-    /// Founds a cluster in `dir`, which must not exist yet.
+    /// Bootstraps a cluster in `dir`, which must not exist yet.
     pub async fn bootstrap(program: PathBuf, dir: PathBuf) -> Result<Self> {
         let mut dev = Dev::spawn(Command::new(&program).stdout(Stdio::null()), &dir, &[])?;
         let Description { members, tls } = dev.ready().await?;

@@ -40,7 +40,7 @@ pub fn json_of(command: &mut Command) -> Value {
     serde_json::from_str(&printed[printed.find('{').unwrap()..]).unwrap()
 }
 
-/// Sends `total` messages, 100 a second if `whereabouts` can stop it, and otherwise at once.
+/// Sends `total` messages, 100 a second if `connections` can stop it, and otherwise at once.
 pub fn produce(
     (id, queue, total): (u32, &str, u64),
     endpoints: &Endpoints,
@@ -119,7 +119,7 @@ async fn a_new_cluster_begins_as_of_a_time_under_load() {
     consumer.abort();
     assert_built_holds(new, ledger.of_a_copy(point - SLACK, point + SLACK)).await;
 
-    // Another cluster is not founded on this archive, and leaves it whole.
+    // Another cluster is not bootstrapped on this archive, and leaves it whole.
     assert_eq!(cluster.stop().await, Some(0));
     let second = run(program().args(["dev", "--port", "0", "--members", "1", "--archive", text(dir.path())]));
     ended(&second, 78, &["pages", "give a new --archive"]);

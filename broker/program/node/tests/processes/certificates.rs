@@ -55,7 +55,7 @@ impl Mount {
 struct Signed {
     ca: Vec<u8>,
     member: TlsFiles,
-    /// The certificate of an administrator who trusts only this authority.
+    /// The certificate of an administrator who trusts only this CA.
     admin: TlsFiles,
 }
 
@@ -121,7 +121,7 @@ impl World {
         }
     }
 
-    /// Replaces the authority in three steps: members first trust both authorities, then use certificates of the new
+    /// Replaces the CA in three steps: members first trust both CAs, then use certificates of the new
     /// one, and then trust only the new one.
     async fn rotate(&mut self) {
         let both = std::fs::read(&self.bundle).unwrap();

@@ -22,7 +22,7 @@ use crate::new_member_fixture::{NewMembers, ports};
 /// It has no password, but only a token may name it.
 const SERVICE_ACCOUNT: &str = "system:serviceaccount:shop:orders";
 
-/// One member whose default user is `guest`, and the authority of its listener and its clients.
+/// One member whose default user is `guest`, and the CA of its listener and its clients.
 struct Broker {
     members: NewMembers,
     amqps: SocketAddr,
@@ -33,7 +33,7 @@ struct Broker {
 impl Broker {
     async fn start(login: Option<CertificateLogin>, login_from: LoginFrom) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        // The members' own certificates are of another authority, which clients do not know.
+        // The members' own certificates are of another CA, which clients do not know.
         let authority = LocalCa::load_or_create(dir.path()).unwrap();
         let TlsFiles { ca, cert, key } = authority.issue("listener", &["localhost"]).unwrap();
         let default_user = login.map(|_| "guest".to_owned());

@@ -88,13 +88,13 @@ impl Cluster {
         cluster
     }
 
-    /// Fills the small disk until only `left_mib` are free. Deleting the returned file frees the room again.
+    /// Fills the small disk until only `left_mib` are free. Deleting the returned file frees the space again.
     pub fn fill_disk(&self, left_mib: u64) -> PathBuf {
         let path = self.dev.dir.parent().expect("a mount point above the data").join("filler");
         let file = std::fs::File::create(&path).unwrap();
         let free_mib = || rustix::fs::statvfs(&self.dev.dir).map(|stat| (stat.f_bavail * stat.f_frsize) >> 20).unwrap();
         assert!(free_mib() > left_mib, "more room than is to be left");
-        // In steps, because the members take room for their next segments meanwhile.
+        // In steps, because the members take space for their next segments meanwhile.
         while free_mib() > left_mib {
             let end = file.metadata().unwrap().len();
             match rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), end, 1 << 20) {

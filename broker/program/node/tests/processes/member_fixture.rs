@@ -34,7 +34,7 @@ pub(crate) struct DiskOf {
 }
 
 enum Running {
-    /// Started by `dev`, which founded the cluster.
+    /// Started by `dev`, which bootstrapped the cluster.
     OfDev(i32),
     Own(Child),
 }

@@ -254,7 +254,7 @@ async fn a_recovery_of_separate_disks_can_be_applied_in_parts() {
     assert_eq!(applied["elsewhere"].as_array().map(Vec::len), Some(1), "{applied:#}");
     // After the first part, a new plan has the same hash, so it continues the same recovery.
     assert_eq!(members.plan(&[2, 3])["planHash"], hash);
-    // The survey for the second part was made before the first part was applied. It is still accepted.
+    // The inventory for the second part was made before the first part was applied. It is still accepted.
     let args = ["--plan-hash", hash, "--survey", &others_survey];
     let output = members.recover("apply", &[metadata_on], &args);
     assert!(output.status.success(), "{output:?}");
@@ -341,7 +341,7 @@ async fn simultaneous_surveys_leave_no_freeze_behind() {
     let ask = || members.get(0, SURVEY);
     let (first, second, third, fourth) = tokio::join!(ask(), ask(), ask(), ask());
     assert!([first, second, third, fourth].iter().any(Option::is_some), "one of them is answered");
-    // This survey would fail if the earlier ones had left the member frozen.
+    // This inventory would fail if the earlier ones had left the member frozen.
     eventually("a survey", || members.get(0, SURVEY)).await;
     members.start(1);
     members.publish(0, QUEUE, 10..20).await;

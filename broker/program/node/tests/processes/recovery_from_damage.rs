@@ -83,7 +83,7 @@ async fn a_missing_segment_on_the_last_disk_loses_only_its_messages() {
     let orders = group_of(&plan, QUEUE);
     assert_eq!((&plan["needed"], &orders["outcome"]), (&true.into(), &"damaged".into()));
     let lost = orders["unreadableEntries"].as_u64().unwrap() as u32;
-    // The missing segment had room for about twenty messages.
+    // The missing segment had space for about twenty messages.
     assert!((10..=21).contains(&lost), "{orders:#}");
     members.apply(&[0], &plan);
     members.start(0);

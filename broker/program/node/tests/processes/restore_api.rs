@@ -104,7 +104,7 @@ async fn a_blank_member_founds_a_cluster_from_a_backup_despite_crashes() {
     assert_eq!(status_of(apply(&new, &alone).await).0, 400, "it is not among the members");
 
     // The member is killed at different moments of the restore. After each start, it is either still blank and has
-    // everything that was sent to it, or it has already founded the cluster.
+    // everything that was sent to it, or it has already bootstrapped the cluster.
     let mut done = false;
     for after_ms in [0, 15, 40, 80, 130, 200] {
         if apply(&new, &apply_body(&new)).await.is_ok_and(|answer| answer["state"] == "done") {

@@ -49,7 +49,7 @@ async fn a_scrub_finds_damage_on_a_running_member_and_peers_repair_it() {
     // The test finds this message on the disk by its digits, which no other message of this test contains.
     let rotten = 4_000_000_001;
     members.publish(0, QUEUE, rotten..rotten + 1).await;
-    // A segment has room for twenty messages.
+    // A segment has space for twenty messages.
     members.publish_wide(0, QUEUE, 0..COUNT, 50_000).await;
     members.wait_for_copies().await;
     let journal = members.members[1].dir.join("journal");

@@ -112,7 +112,7 @@ async fn a_log_with_more_segments_than_allowed_open_files_is_opened() {
     members.kill(0);
     members.shrink_segments(0);
     members.start(0);
-    // A segment of 1 MiB has room for two messages.
+    // A segment of 1 MiB has space for two messages.
     let count = 2 * DESCRIPTORS as u32 + 10;
     members.publish_wide(0, QUEUE, 0..count, 500_000).await;
     members.kill(0);

@@ -4,9 +4,9 @@
 //! | path | does |
 //! |---|---|
 //! | `PUT /v1/source` | says how far to read: to a point, or on and on as a standby. The member goes on with it after a restart |
-//! | `GET /v1/source` | the progress, or what the cluster was founded with |
+//! | `GET /v1/source` | the progress, or what the cluster was bootstrapped with |
 //! | `GET /v1/source/profiles` | this member's settings, and those that the primary has archived |
-//! | `POST /v1/source/apply` | founds the cluster, or promotes a standby. Answers before that is done. At the end the process exits with code 75, and must be started again. After that, the same request answers that it is done |
+//! | `POST /v1/source/apply` | bootstraps the cluster, or promotes a standby. Answers before that is done. At the end the process exits with code 75, and must be started again. After that, the same request answers that it is done |
 //! | `DELETE /v1/source` | gives up, and removes what was read |
 
 use std::path::PathBuf;

@@ -8,14 +8,14 @@
 //! | path | does |
 //! |---|---|
 //! | `POST /v1/recovery/freeze` | `{"seconds": 300}`: nothing becomes durable for this time, so that the plan stays valid; 0 ends the freeze. `"evenWithMajority": true` if only a queue has lost its majority |
-//! | `GET /v1/recovery/survey` | the contents of this member's disk; one survey or apply at a time |
-//! | `POST /v1/recovery/plan` | `{"found": [surveys of all remaining members]}`: the plan and its hash |
+//! | `GET /v1/recovery/survey` | the contents of this member's disk; one inventory or apply at a time |
+//! | `POST /v1/recovery/plan` | `{"found": [inventories of all remaining members]}`: the plan and its hash |
 //! | `POST /v1/recovery/prepare` | `{"planHash": …, "nonce": "16 hex digits", "found": […]}`: builds this member's new journal beside the present one, without using it. A member that lacks space, for example, reports it here, before any member has changed |
 //! | `POST /v1/recovery/apply` | the same body: carries out this member's part. This is quick if the part was prepared and the member has been frozen since |
 //!
 //! Members that have carried out their part continue in the new epoch at once. Each of the others pauses as soon as it
 //! meets such a member (`engine/src/cluster/membership/epochs.rs`). An interrupted recovery can therefore be continued
-//! at any time: new surveys lead to the plan that was begun.
+//! at any time: new inventories lead to the plan that was begun.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -38,7 +38,7 @@ use crate::storage::journal_pause::{PauseError, WorkPause};
 use crate::storage::journal_thread::JournalPauser;
 use crate::threads::inbox::Inbox;
 
-/// Enough for surveys of tens of thousands of queues on several members.
+/// Enough for inventories of tens of thousands of queues on several members.
 const BODY_LIMIT: usize = 256 << 20;
 const LONGEST_FREEZE: Duration = Duration::from_secs(900);
 /// Longest pause of the journal to read or rebuild it.
@@ -258,8 +258,8 @@ async fn plan(body: Bytes) -> CallResult<calls::PlanRecovery> {
     reply_in_full(make(&found, None)?.as_json())
 }
 
-/// Reads a request to prepare or apply a part. Checks that its surveys lead to the plan that it names, and that this
-/// plan is needed.
+/// Reads a request to prepare or apply a part. Checks that its inventories lead to the plan that it names, and that
+/// this plan is needed.
 async fn part_of(recovery: &Recovery, headers: &HeaderMap, body: &Bytes) -> Result<Part, Refusal> {
     let PartRequest::<Vec<DirInventory>> { plan_hash, nonce, found } = parse(body)?;
     let nonce = u64::from_str_radix(&nonce, 16).map_err(|_| {

@@ -6,7 +6,7 @@
 //! | `GET /v1/restore/{backup}/members/{member}/files` | which of that member's files are here. `needed`: the missing ones should be sent. `needed` and `later`: do not send them yet, but ask again, because they are needed only if the copy of another member remains incomplete |
 //! | `PUT /v1/restore/{backup}/members/{member}/files/{name}` | the body is a file of that member's hold, as long as the manifest says. Can be repeated |
 //! | `GET /v1/restore` | the progress. `failed`: the received files are unusable. `complete` with an `error`: the apply failed for another reason, such as a full disk, and can be repeated |
-//! | `POST /v1/restore/{backup}/apply` | the body is that of a bootstrap: makes this member the founder. Answers before that is done, and `GET` shows the progress. At the end the process exits with code 75, and must be started again. After that, the same request with the same cluster id answers that it is done |
+//! | `POST /v1/restore/{backup}/apply` | the body is that of a bootstrap: makes this member the bootstrap member. Answers before that is done, and `GET` shows the progress. At the end the process exits with code 75, and must be started again. After that, the same request with the same cluster id answers that it is done |
 //! | `DELETE /v1/restore/{backup}` | gives up, and removes what was received |
 
 use std::path::PathBuf;
@@ -511,7 +511,7 @@ pub(super) fn new_cluster(health: &Health, body: &Bootstrap, admin_token: u64) -
 }
 
 impl Restore {
-    /// Makes this member the founder. Whatever happens, it is afterwards either empty or the founder.
+    /// Makes this member the bootstrap member. Whatever happens, it is afterwards either empty or the bootstrap member.
     fn build(&self, received: &StagedRestore, new: NewCluster) {
         let made = self.make(received, new);
         let mut state = self.state();

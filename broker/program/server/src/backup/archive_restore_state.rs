@@ -39,12 +39,12 @@ pub(crate) struct Orders {
     pub successor: Option<String>,
 }
 
-/// An apply: the new cluster, and how it is founded.
+/// An apply: the new cluster, and how it is bootstrapped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BootstrapOrder {
     pub cluster_id: String,
-    /// Name, address and zone of each member, the founder first.
+    /// Name, address and zone of each member, the bootstrap member first.
     members: Vec<(String, String, String)>,
     defaults: Option<(u32, u32)>,
     /// Its name, and the hash of its password.
@@ -57,7 +57,7 @@ pub(crate) struct BootstrapOrder {
     pub allow_partial: bool,
 }
 
-/// What a cluster was founded with.
+/// What a cluster was bootstrapped with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Record {

@@ -21,7 +21,7 @@ use crate::storage::journal_replacement::replace_journal;
 
 /// The directory in which the new journal is built.
 const BESIDE: &str = "journal-source";
-/// Reading pauses if there is space for fewer segments than this, so that the cluster can still be founded.
+/// Reading pauses if there is space for fewer segments than this, so that the cluster can still be bootstrapped.
 const LOW_SPACE_SEGMENTS: u64 = 2;
 
 pub(crate) type DiskRestore = ArchiveRestore<RealFileSystem>;
@@ -88,9 +88,9 @@ pub fn plan(archive: &Archive, target: &Target, allow_partial: bool) -> Result<P
     }
 }
 
-/// Makes an empty data directory that of the founder of `new`, at the point of `plan`. The caller holds the directory's
-/// lock, and has called [`super::restored_journal::refuse_used`]. After an error, a call for the same point goes on with
-/// what was read.
+/// Makes an empty data directory that of the bootstrap member of `new`, at the point of `plan`. The caller holds the
+/// directory's lock, and has called [`super::restored_journal::refuse_used`]. After an error, a call for the same point
+/// goes on with what was read.
 ///
 /// # Errors
 /// The directory is still that of a blank member.

@@ -2,8 +2,8 @@
 //!
 //! The journal is built beside the empty one, read again and compared with the manifest, and then replaces it
 //! ([`crate::storage::journal_replacement`]). The process may end at any moment. The directory is then either that of the
-//! founder, or still that of an empty member, perhaps with an unfinished journal. A file in the journal says which
-//! restore has made it.
+//! bootstrap member, or still that of an empty member, perhaps with an unfinished journal. A file in the journal says
+//! which restore has made it.
 
 use std::fs::File;
 use std::io::Write;
@@ -154,7 +154,7 @@ pub(crate) fn check_free_space(dir: &Path, needed: u64) -> Result<(), Failure> {
     ))
 }
 
-/// Builds the founder's journal beside the empty one, and verifies it. It has no effect before [`install`].
+/// Builds the bootstrap member's journal beside the empty one, and verifies it. It has no effect before [`install`].
 ///
 /// # Errors
 /// After an error, the present journal is unchanged.

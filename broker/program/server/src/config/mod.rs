@@ -195,14 +195,14 @@ pub struct ClientsConfig {
     pub kafka_topics: Option<kafka_topics::KafkaTopics>,
 }
 
-/// The certificate that clients see, and the authorities that sign clients' own certificates. All files are PEM files.
+/// The certificate that clients see, and the CAs that sign clients' own certificates. All files are PEM files.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClientTls {
     /// The certificate, followed by intermediate certificates.
     pub cert: PathBuf,
     pub key: PathBuf,
-    /// The authorities of the clients' certificates. With them, clients can log in without a password (SASL EXTERNAL).
+    /// The CAs of the clients' certificates. With them, clients can log in without a password (SASL EXTERNAL).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<PathBuf>,
     /// The part of a client's certificate that names its user.
@@ -211,7 +211,7 @@ pub struct ClientTls {
     /// Whether clients log in with a certificate. By default they may, but only as users without a password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<CertificateLogin>,
-    /// The user with whom the cluster was founded, and whom no certificate may name. `login` needs it.
+    /// The user with whom the cluster was bootstrapped, and whom no certificate may name. `login` needs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_user: Option<String>,
 }
@@ -221,7 +221,7 @@ impl ClientTls {
         Self { cert, key, ca: None, login_from: LoginFrom::default(), login: None, default_user: None }
     }
 
-    /// The file of the authorities, unless clients are not asked for a certificate.
+    /// The file of the CAs, unless clients are not asked for a certificate.
     pub fn ca_path(&self) -> Option<&Path> {
         self.ca.as_deref().filter(|_| self.login != Some(CertificateLogin::Off))
     }
@@ -358,7 +358,7 @@ pub struct Advertise {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TlsFiles {
-    /// The authorities that sign the certificates of members and administrators.
+    /// The CAs that sign the certificates of members and administrators.
     pub ca: PathBuf,
     /// This member's certificate, followed by intermediate certificates.
     pub cert: PathBuf,

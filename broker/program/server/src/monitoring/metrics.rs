@@ -133,7 +133,7 @@ pub enum Endpoint {
     Detailed,
 }
 
-/// How many log-ins with one protocol were accepted and refused.
+/// How many logins with one protocol were accepted and refused.
 #[derive(Debug, Default)]
 pub struct Logins {
     accepted: AtomicU64,

@@ -21,7 +21,7 @@ use crate::storage::disk_stats::DiskStats;
 use crate::threads::inbox::Inbox;
 use crate::threads::runtimes::long_work;
 
-/// How many scrapes have the figures of all queues in memory at the same time. Further ones wait.
+/// How many scrapes have the stats of all queues in memory at the same time. Further ones wait.
 const AT_A_TIME: usize = 2;
 
 struct ScrapeState {

@@ -37,7 +37,7 @@ use crate::security::certificate_reload::CurrentTls;
 use crate::security::certificate_user::user_of;
 use crate::threads::inbox::{Arrival, CoreGone, Inbox};
 
-/// At most this many beginnings and ends of connections wait for room in the clients' lane. The bytes of connected
+/// At most this many beginnings and ends of connections wait for space in the clients' lane. The bytes of connected
 /// clients overtake the others, which may be thousands.
 const COMING_AND_GOING: usize = 32;
 /// After the last bytes of a closed connection are written, its socket stays open for up to this long, so that the
@@ -166,7 +166,7 @@ impl Clients {
                 match (clients.client_behind(from, &mut stream, &stranger).await, tls) {
                     (None, _) => {}
                     (Some(from), None) => clients.plain(stream, from, stranger).await,
-                    // Boxed, or the task of each plain connection would have room for TLS.
+                    // Boxed, or the task of each plain connection would have space for TLS.
                     (Some(from), Some(acceptor)) => Box::pin(clients.encrypted(acceptor, stream, from, stranger)).await,
                 }
                 clients.metrics.connections_closed.inc();

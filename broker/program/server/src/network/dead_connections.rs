@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::network::timer_coalescing::tick_within;
 
-/// Number of checks within the `patience` of [`until_dead`], once packets are repeated. Before, there are two.
+/// Number of checks within the `timeout` of [`until_dead`], once packets are repeated. Before, there are two.
 const LOOKS: u32 = 8;
 
-/// Returns once no packet has arrived for `patience`, and sent data have been repeated for half of that time. Idle
+/// Returns once no packet has arrived for `timeout`, and sent data have been repeated for half of that time. Idle
 /// connections are left to keepalives.
 pub async fn until_dead(socket: RawFd, timeout: Duration) {
     let mut since: Option<Instant> = None;

@@ -51,14 +51,14 @@ pub type Acceptor = Box<dyn Fn() -> TlsAcceptor + Send>;
 pub struct HttpConnection {
     pub from: SocketAddr,
     known: AuthenticatedFlag,
-    /// The seats for known connections, and the one that this connection has.
+    /// The permits for authenticated connections, and the one that this connection has.
     seats: Arc<Semaphore>,
     permit: Arc<OnceLock<OwnedSemaphorePermit>>,
 }
 
 impl HttpConnection {
-    /// From now on, strangers do not replace this connection. Returns false if too many connections are known already;
-    /// this one then stays among the strangers.
+    /// From now on, unauthenticated connections do not replace this connection. Returns false if too many connections
+    /// are authenticated already; this one then stays unauthenticated.
     pub fn mark_logged_in(&self) -> bool {
         if self.permit.get().is_none() {
             let Ok(seat) = self.seats.clone().try_acquire_owned() else { return false };
@@ -72,7 +72,7 @@ impl HttpConnection {
 #[derive(Clone, Copy)]
 pub(crate) struct Limits {
     pub connections: usize,
-    /// Whether the head of a request has room for a token with many groups.
+    /// Whether the head of a request has space for a token with many groups.
     pub fits_tokens: bool,
 }
 
@@ -89,8 +89,8 @@ pub async fn serve(listener: TcpListener, tls: Option<Acceptor>, router: Router,
     serve_with(AuthenticatedBy::Handshake, listener, tls, router, Limits { connections, fits_tokens: false }).await;
 }
 
-/// As [`serve`], but a connection is a stranger until a request calls [`HttpConnection::mark_logged_in`], also with TLS. There
-/// can be `connections` strangers, and as many that are known.
+/// As [`serve`], but a connection is unauthenticated until a request calls [`HttpConnection::mark_logged_in`], also
+/// with TLS. There can be `connections` unauthenticated connections, and as many authenticated ones.
 pub(crate) async fn serve_users(listener: TcpListener, tls: Option<Acceptor>, router: Router, limits: Limits) {
     serve_with(AuthenticatedBy::Login, listener, tls, router, limits).await;
 }

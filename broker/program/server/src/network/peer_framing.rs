@@ -68,7 +68,7 @@ impl FrameReader {
             if let Some(payload) = self.take()? {
                 return Ok(Some(payload));
             }
-            // A frame gets all its room at once, so that it is not copied again and again while it arrives.
+            // A frame gets all its space at once, so that it is not copied again and again while it arrives.
             let room = self.buffer.capacity() - self.buffer.len();
             let missing = self.head().map(|(length, _)| HEADER_BYTES + length as usize - self.buffer.len());
             if room < missing.unwrap_or(MIN_SPARE_BYTES) {

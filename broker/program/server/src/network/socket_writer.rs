@@ -63,7 +63,7 @@ impl WriteBacklog {
         self.written.load(Ordering::Relaxed)
     }
 
-    /// Returns when the queue is closed and the socket has taken nothing for `patience`.
+    /// Returns when the queue is closed and the socket has taken nothing for `timeout`.
     pub async fn until_close_stalls(&self, timeout: Duration) {
         self.closed.notified().await;
         loop {

@@ -42,7 +42,7 @@ pub struct Record {
     pub epoch: u64,
     /// UUIDs of the members that continue in this epoch. Each of them has one of the directories.
     pub parts: Vec<String>,
-    /// The surveys that the plan was made from. With them the same plan can be made again, even if the disks have
+    /// The inventories that the plan was made from. With them the same plan can be made again, even if the disks have
     /// changed since.
     pub made_from: Vec<DiskInventory>,
 }

@@ -16,13 +16,13 @@ pub struct HashedPlan {
     /// The hash under which this recovery was begun, which is in the journals that it has made. `hash` differs if
     /// another disk has changed since, and more would be lost than the user has agreed to.
     pub begun_as: String,
-    /// The surveys that the plan was made from.
+    /// The inventories that the plan was made from.
     surveys: Vec<DiskInventory>,
 }
 
 impl HashedPlan {
     /// Makes the plan. If an interrupted recovery has already changed some of the directories, its plan is made again
-    /// from its original surveys. `begun` is the hash of that plan, if the caller knows it.
+    /// from its original inventories. `begun` is the hash of that plan, if the caller knows it.
     ///
     /// Other members may have run since the recovery was begun, and changed their disks. The plan differs only if some
     /// of these changes may be lost.
@@ -248,8 +248,8 @@ mod tests {
     }
 
     /// Regression: a recovery was interrupted after its first member. Then an absent member returned, and with it the
-    /// others had a majority again and confirmed messages for hours. The recovery was finished with the surveys from
-    /// its beginning, and these messages were lost.
+    /// others had a majority again and confirmed messages for hours. The recovery was finished with the inventories
+    /// from its beginning, and these messages were lost.
     #[test]
     fn messages_confirmed_between_parts_of_a_recovery_change_its_plan() {
         let begun = HashedPlan::make(&[of_member(1), of_member(2)], None).expect("a plan");

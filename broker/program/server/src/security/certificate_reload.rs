@@ -5,7 +5,7 @@
 //! new certificates, and existing ones keep theirs.
 //!
 //! The whole TLS configurations are replaced: they remember sessions, and a resumed session would not be checked
-//! against the new authorities.
+//! against the new CAs.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -31,7 +31,7 @@ impl ClientPem {
         Ok(Self { cert: read(&files.cert)?, key: read(&files.key)?, ca })
     }
 
-    /// When the certificates and their authorities end.
+    /// When the certificates and their CAs end.
     pub fn expiries(&self, files: &ClientTls) -> Result<CertificateExpiries, Failure> {
         let authorities = files.ca_path().zip(self.ca.as_deref());
         let authorities = authorities.map_or_else(|| Ok(Vec::new()), |(path, pem)| certificates(path, pem))?;
@@ -42,7 +42,7 @@ impl ClientPem {
         fingerprint(&certificates(&files.cert, &self.cert).ok()?)
     }
 
-    /// The configuration of the listener for AMQP. If authorities are given, it asks clients for a certificate.
+    /// The configuration of the listener for AMQP. If CAs are given, it asks clients for a certificate.
     pub fn amqp_server(&self, files: &ClientTls) -> Result<Arc<ServerConfig>, Failure> {
         let Some((path, pem)) = files.ca_path().zip(self.ca.as_deref()) else { return self.http_server(files) };
         let mut authorities = RootCertStore::empty();

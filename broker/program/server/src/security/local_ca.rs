@@ -18,7 +18,7 @@ pub struct LocalCa {
 }
 
 impl LocalCa {
-    /// Loads the authority in `dir`, or creates one.
+    /// Loads the CA in `dir`, or creates one.
     pub fn load_or_create(dir: &Path) -> Result<Self, Failure> {
         std::fs::create_dir_all(dir).map_err(|error| cannot(dir, &error))?;
         let (cert_path, key_path) = (dir.join("ca.crt"), dir.join("ca.key"));
@@ -40,7 +40,7 @@ impl LocalCa {
         Ok(Self { dir: dir.to_path_buf(), issuer })
     }
 
-    /// The files that [`LocalCa::issue`] writes for `name`, if the authority is in `dir`.
+    /// The files that [`LocalCa::issue`] writes for `name`, if the CA is in `dir`.
     pub fn files(dir: &Path, name: &str) -> TlsFiles {
         TlsFiles { ca: dir.join("ca.crt"), cert: dir.join(format!("{name}.crt")), key: dir.join(format!("{name}.key")) }
     }
@@ -62,7 +62,7 @@ impl LocalCa {
     }
 }
 
-/// The authority's parameters. They must be the same at each start, since issued certificates contain the name and key
+/// The CA's parameters. They must be the same at each start, since issued certificates contain the name and key
 /// of their issuer.
 fn ca_params() -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(Vec::<String>::new())?;

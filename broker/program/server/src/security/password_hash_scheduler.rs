@@ -2,7 +2,7 @@
 //! arrival:
 //!
 //! - One at a time for each user and door. Wrong passwords for one user do not hold up other users.
-//! - Of these, the newest first. A log-in does not wait for the wrong passwords that came before it.
+//! - Of these, the newest first. A login does not wait for the wrong passwords that came before it.
 //! - One at a time for the management API, which leaves one for AMQP.
 //! - The passwords that wait have a limit. Beyond it, the longest lines lose their oldest.
 
@@ -19,7 +19,7 @@ const MAX_WAITING_BYTES: u64 = 16 << 20;
 /// What one takes besides its password.
 const LOGIN_BYTES: u64 = 2 << 10;
 
-/// Where a log-in has arrived.
+/// Where a login has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LoginPort {
     Amqp,

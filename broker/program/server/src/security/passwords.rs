@@ -1,4 +1,4 @@
-//! Password hashes (argon2id). They are computed on other threads, few at a time. Recent log-ins are remembered, so
+//! Password hashes (argon2id). They are computed on other threads, few at a time. Recent logins are remembered, so
 //! that many clients can reconnect without a new hash for each.
 
 use std::collections::HashMap;
@@ -19,7 +19,7 @@ use crate::security::mosquitto_hash::{MAX_ITERATIONS, MosquittoHash};
 use crate::security::password_hash_scheduler::HashScheduler;
 pub use crate::security::password_hash_scheduler::LoginPort;
 
-/// The least number of users whose log-ins are remembered, and for how long after the last one.
+/// The least number of users whose logins are remembered, and for how long after the last one.
 const REMEMBERED: usize = 1024;
 const REMEMBERED_FOR: Duration = Duration::from_secs(300);
 /// Every refusal takes this long, which is longer than a hash. Its time then does not tell whether the user exists.

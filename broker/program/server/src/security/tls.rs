@@ -1,7 +1,7 @@
 //! TLS: reads certificates from files, and makes four configurations from them.
 //!
-//! Members and administrators use mutual TLS with certificates of the cluster's authority. AMQP clients verify the
-//! broker's certificate. They log in with a password, or with a certificate if the configuration names authorities for
+//! Members and administrators use mutual TLS with certificates of the cluster's CA. AMQP clients verify the
+//! broker's certificate. They log in with a password, or with a certificate if the configuration names CAs for
 //! that ([`crate::security::client_tls`]).
 
 use std::path::Path;
@@ -82,10 +82,10 @@ impl Certificates {
         Ok(Self { ends, cas: Arc::new(authorities), chain, key })
     }
 
-    /// Checks whether members that trust the same authorities accept the certificate now.
+    /// Checks whether members that trust the same CAs accept the certificate now.
     pub fn check(&self) -> Result<(), Failure> {
         self.verify_at(UnixTime::now()).map_err(|error| match error {
-            // `BadSignature` means another authority with the same name.
+            // `BadSignature` means another CA with the same name.
             rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
                 mismatch("none of the authorities has signed the certificate")
             }
@@ -93,7 +93,7 @@ impl Certificates {
         })
     }
 
-    /// When the certificates and their authorities end.
+    /// When the certificates and their CAs end.
     pub fn expiries(&self) -> CertificateExpiries {
         self.ends.clone()
     }

@@ -35,7 +35,7 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Opens a member's directory: creates it if needed, waits up to `patience` for its lock, and checks the marker.
+    /// Opens a member's directory: creates it if needed, waits up to `timeout` for its lock, and checks the marker.
     /// Finishes a replacement of the journal if one was under way. Never deletes anything.
     pub fn open(path: &Path, timeout: Duration) -> Result<Self, Failure> {
         refuse_dev(path)?;
@@ -359,8 +359,8 @@ mod tests {
         assert!(!dir.path().join(LOCK).exists());
     }
 
-    /// Regression: `dev` founded a cluster in a member's directory, and a member created its journal in the directory
-    /// of a `dev` cluster.
+    /// Regression: `dev` bootstrapped a cluster in a member's directory, and a member created its journal in the
+    /// directory of a `dev` cluster.
     #[test]
     fn directories_of_members_and_dev_clusters_are_not_interchangeable() {
         let (member, cluster) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());

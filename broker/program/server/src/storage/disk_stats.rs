@@ -1,7 +1,7 @@
 //! The space that the data directory uses, and the free space, for metrics and the admin API.
 //!
-//! Finding these figures takes as long as the disk needs to answer, and a broken disk may never answer. So only one
-//! thread waits for the disk, and everybody else gets the last known figures.
+//! Finding these stats takes as long as the disk needs to answer, and a broken disk may never answer. So only one
+//! thread waits for the disk, and everybody else gets the last known stats.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// How long figures are valid. Finding them reads the whole directory tree.
+/// How long stats are valid. Finding them reads the whole directory tree.
 const USED_FOR: Duration = Duration::from_secs(5);
-/// How long a caller waits for new figures.
+/// How long a caller waits for new stats.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Bytes used by a directory, and free on its file system; zero if unknown.
@@ -23,7 +23,7 @@ pub struct Disk {
     pub free_bytes: u64,
 }
 
-/// The last known figures. Clones share them.
+/// The last known stats. Clones share them.
 #[derive(Clone)]
 pub struct DiskStats {
     ask: SyncSender<()>,
@@ -37,7 +37,7 @@ impl DiskStats {
     /// Starts the thread, which calls `measure` on request.
     pub fn start(mut measure: impl FnMut() -> Disk + Send + 'static) -> std::io::Result<Self> {
         // The channel holds one request. A request that arrives during a measurement leads to another measurement,
-        // because the figures of the present one may be too old for it.
+        // because the stats of the present one may be too old for it.
         let (ask, asked) = sync_channel(1);
         let (found, known) = watch::channel(None);
         std::thread::Builder::new().name("disk-figures".into()).spawn(move || {
@@ -49,7 +49,7 @@ impl DiskStats {
         Ok(Self { ask, known })
     }
 
-    /// New figures, or the last known ones if the disk does not answer.
+    /// New stats, or the last known ones if the disk does not answer.
     pub async fn get(&self) -> Disk {
         let is_new = |known: &Measurement| known.is_some_and(|(at, _)| at.elapsed() < USED_FOR);
         let mut known = self.known.clone();

@@ -34,7 +34,7 @@ const AGE_EVERY: Duration = Duration::from_secs(30);
 /// All sealed segments are read for the first time after this at the latest, even if the interval is longer.
 const FIRST_SCRUB: Duration = Duration::from_secs(3600);
 
-/// After small writes, the journal's upkeep is done at most this often. It costs about as much as such a write.
+/// After small writes, the journal's maintenance is done at most this often. It costs about as much as such a write.
 const MAINTENANCE_EVERY: Duration = Duration::from_millis(10);
 const SMALL_BYTES: u64 = 64 << 10;
 
@@ -52,7 +52,7 @@ const SLOW: Duration = Duration::from_millis(500);
 enum Work {
     /// The batches of one round of the core, their size, and when they were sent.
     Write(Vec<Batch>, u64, Instant),
-    /// A chore, which is background work of the journal, is done. Its outcome is in another channel.
+    /// A maintenance task, which is background work of the journal, is done. Its outcome is in another channel.
     TaskDone,
     /// An order about holds, to be carried out once everything before it is durable.
     Hold(HoldCommand),
@@ -153,9 +153,9 @@ impl Drop for JournalHandle {
     }
 }
 
-/// Starts the journal's thread, and another one for chores. The journal's thread reports to `inbox`, and ends when the
-/// handle is dropped and everything is written. If the journal fails, the thread ends at once, and passes the reason to
-/// `failed`. All sealed segments are read again every `scrub_interval`.
+/// Starts the journal's thread, and another one for maintenance tasks. The journal's thread reports to `inbox`, and
+/// ends when the handle is dropped and everything is written. If the journal fails, the thread ends at once, and passes
+/// the reason to `failed`. All sealed segments are read again every `scrub_interval`.
 pub fn start<F: HoldingFileSystem>(
     journal: Journal<F>,
     inbox: Lane,
@@ -199,7 +199,7 @@ pub fn start<F: HoldingFileSystem>(
     Ok((handle, thread))
 }
 
-/// The thread that runs chores, one at a time.
+/// The thread that runs maintenance tasks, one at a time.
 struct MaintenanceThread<F: FileSystem> {
     todo: Sender<MaintenanceTask<F>>,
     done: Receiver<CompletedTask<F>>,
@@ -233,7 +233,7 @@ struct Writer<F: HoldingFileSystem> {
     pause: JournalPause,
     /// The disk is nearly full, so no holds are made.
     is_low: bool,
-    /// Chores under way.
+    /// Tasks in flight.
     busy: usize,
     granted_at: Instant,
     aged_at: Instant,
@@ -382,7 +382,7 @@ impl<F: HoldingFileSystem> Writer<F> {
         self.journal.close()
     }
 
-    /// Pauses after all chores are done, since they change files too.
+    /// Pauses after all tasks are done, since they change files too.
     fn pause(&mut self) -> Result<(), JournalError> {
         self.wait_for_tasks()?;
         self.pause.wait_while_paused();
@@ -436,7 +436,7 @@ impl<F: HoldingFileSystem> Writer<F> {
             self.journal.grant(GRANT_BYTES);
         }
         if let Some(task) = self.journal.next_task() {
-            // Sending cannot fail, since the thread for chores ends only with this one.
+            // Sending cannot fail, since the thread for maintenance tasks ends only with this one.
             let _ = self.tasks.todo.send(task);
             self.busy += 1;
         }

@@ -185,7 +185,8 @@ impl Lanes {
         }
     }
 
-    /// Adds the arrivals of one round. Blocks while there are none, at most for `patience`. Only one thread may call this.
+    /// Adds the arrivals of one round. Blocks while there are none, at most for `timeout`. Only one thread may call
+    /// this.
     pub fn take(&mut self, open: ReadableLanes, timeout: Duration, arrivals: &mut Vec<Queued>) {
         self.core.get_or_init(std::thread::current);
         let until = Instant::now() + timeout;

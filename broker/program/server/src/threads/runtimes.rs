@@ -47,7 +47,7 @@ impl Runtimes {
         })
     }
 
-    /// Waits at most `patience` for the work of each runtime.
+    /// Waits at most `timeout` for the work of each runtime.
     pub fn end(self, timeout: Duration) {
         self.logins.shutdown_background();
         for runtime in [self.sockets, self.http, self.links] {

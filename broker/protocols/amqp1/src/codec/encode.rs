@@ -50,7 +50,7 @@ fn variable(code: u8, bytes: &[u8], out: &mut Vec<u8>) {
 
 /// Always writes the long form, so that the size can be filled in afterwards without moving the content.
 fn compound(code: u8, count: usize, out: &mut Vec<u8>, fill: impl FnOnce(&mut Vec<u8>)) {
-    // The upper four bytes are the room for the size.
+    // The upper four bytes are the space for the size.
     fixed(code, &(count as u64).to_be_bytes(), out);
     let start = out.len() - 4;
     fill(out);

@@ -1,5 +1,5 @@
-//! Authorizes requests for consumer groups and transactional ids. Only the client's gateway knows them, so it sends its
-//! findings with each request.
+//! Authorizes requests for consumer groups and transactional ids. Only the client's gateway knows its permissions, so
+//! it sends its findings with each request.
 
 use std::collections::BTreeSet;
 
@@ -128,7 +128,7 @@ fn topics_of(request: &Request) -> Vec<&String> {
 }
 
 impl Access {
-    /// A [`super::Matching`] adds the topics of a pattern.
+    /// A [`super::PatternMatcher`] adds the topics of a pattern.
     pub fn of(request: &Request, view: &View<'_>, host: String) -> Access {
         let mut groups = groups_of(request).unwrap_or_default();
         // The configure permission on a group is enough to delete it or its offsets.

@@ -248,7 +248,7 @@ impl Coordinator {
         }
         let old = group.and_then(|group| group.consumers.members.get(&request.member)).map(|it| &it.wishes);
         let wishes = old.cloned().unwrap_or_default().updated(caller, &request);
-        // A small request can subscribe to many partitions, so room for their targets is taken first.
+        // A small request can subscribe to many partitions, so the budget for their targets is taken first.
         let is_new = |name: &&String| group.is_none_or(|group| !group.consumers.topics.contains_key(*name));
         let partitions =
             wishes.names().filter(is_new).filter_map(|name| (around.topic)(name)).map(|it| it.partitions.len());

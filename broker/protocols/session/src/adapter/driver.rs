@@ -9,7 +9,7 @@ use super::{Event, ListenerSettings, ProtocolAdapter, Session, Step};
 use crate::connection::Phase;
 use crate::{Connection, LostReason, Needs, Request};
 
-/// While the dialect waits, the socket is read until so much input waits too.
+/// While the adapter waits, the socket is read until so much input waits too.
 const MAX_UNREAD_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
@@ -108,7 +108,7 @@ impl Connection {
         self.shared.client.needs
     }
 
-    /// Whether the client opens the channels itself. Those of a dialect are internal.
+    /// Whether the client opens the channels itself. Those of an adapter are internal.
     pub fn has_own_channels(&self) -> bool {
         self.driver.is_none()
     }
@@ -135,7 +135,7 @@ impl Connection {
         )
     }
 
-    /// Tells the dialect the time, before it gets a delivery.
+    /// Tells the adapter the time, before it gets a delivery.
     #[inline]
     pub fn set_time(&mut self, now_us: u64) {
         if let Some(driver) = &mut self.driver {

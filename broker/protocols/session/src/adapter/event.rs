@@ -30,7 +30,7 @@ pub enum Event {
         queue: ShortStr,
     },
     Mqtt(MqttReply),
-    /// Only for a dialect with links, or for a mandatory publish.
+    /// Only for an adapter with links, or for a mandatory publish.
     Link {
         channel: u16,
         event: LinkEvent,

@@ -4,11 +4,11 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `driver` | runs a connection's dialect |
-//! | `session_api`, `event` | what a dialect can do, and what it is told |
+//! | `driver` | runs a connection's adapter |
+//! | `session_api`, `event` | what an adapter can do, and what it is told |
 //! | `amqp1_links` | more of both, for AMQP 1.0 |
 //! | `publisher` | publishes whose results are taken in order |
-//! | `websocket` | the optional framing around a dialect's bytes |
+//! | `websocket` | the optional framing around an adapter's bytes |
 
 pub mod amqp1_links;
 pub(crate) mod driver;
@@ -28,7 +28,7 @@ pub use session_api::{Login, MqttLogin, Session};
 /// The limit for a message's headers, so that they fit into a frame of an AMQP consumer.
 pub const MAX_HEADER_BYTES: usize = 64 << 10;
 
-/// An error closes the connection. The dialect then gets [`Event::Failed`], and can tell its client.
+/// An error closes the connection. The adapter then gets [`Event::Failed`], and can tell its client.
 pub trait ProtocolAdapter: std::fmt::Debug + Send {
     /// The protocol and its version, with the prefix `Web ` that lists show for WebSocket.
     fn web_name(&self) -> &'static str;

@@ -9,7 +9,7 @@ use super::{Message, Routing, Session};
 /// One publish without a result keeps the results of all later ones waiting.
 const MAX_PENDING: usize = 8192;
 
-/// `T` is what the dialect needs to acknowledge a publish. A connection has one publisher.
+/// `T` is what the adapter needs to acknowledge a publish. A connection has one publisher.
 #[derive(Debug)]
 pub struct Publisher<T> {
     channel: u16,
@@ -63,7 +63,7 @@ impl<T> Publisher<T> {
         self.pending.is_empty()
     }
 
-    /// The dialect should read no more input while this is true.
+    /// The adapter should read no more input while this is true.
     pub fn is_full(&self) -> bool {
         self.pending.len() >= MAX_PENDING
     }

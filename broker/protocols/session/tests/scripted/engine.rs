@@ -141,7 +141,7 @@ impl Engine {
         self.connection.deliver(channel, consumer, delivery);
     }
 
-    /// `None` for the session's own bookkeeping, which says nothing about the dialect.
+    /// `None` for the session's own bookkeeping, which says nothing about the adapter.
     fn serve(&mut self, request: Request) -> Option<String> {
         Some(match request {
             Request::Authenticate(credentials) => {

@@ -2,8 +2,8 @@
 //! the *collector*, which is bound to the upstream's exchange as the local queues are to the local one.
 //!
 //! The link keeps no state, and so does not know which stale bindings an earlier run has left. On each connection it
-//! therefore fills the collector A, makes B anew, and deletes A. One of them has all bindings at any time, wherever a run
-//! is interrupted, and a message that passes both is still queued once.
+//! therefore fills the collector A, recreates B, and deletes A. One of them has all bindings at any time, wherever a
+//! run is interrupted, and a message that passes both is still queued once.
 
 use holdfast_amqp_codec::{FieldValue, Method, ShortStr};
 
@@ -15,7 +15,7 @@ use crate::link_config::Upstream;
 use crate::status::{Problem, Side};
 
 const COLLECTOR_TYPE: &str = "x-federation-upstream";
-/// The longest name of the queue, which leaves room for the letter of a collector.
+/// The longest name of the queue, which leaves space for the letter of a collector.
 const MAX_NAME_BYTES: usize = 253;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -268,7 +268,7 @@ impl ExchangeLink {
                 self.is_check_due = true;
                 return Ok(Step::DeclareQueue);
             }
-            // To make the queue anew would lose its messages.
+            // To recreate the queue would lose its messages.
             Step::DeclareQueue if differs => {
                 self.warning = Some(Problem {
                     cause: format!("the upstream's queue keeps its earlier settings: {}", refusal.text),

@@ -35,7 +35,7 @@ pub enum Local {
     },
     Queue {
         declared: Declaration,
-        /// Whether the queue is empty, and a consumer of priority 0 or more has room.
+        /// Whether the queue is empty, and a consumer of priority 0 or more has capacity.
         is_wanted: bool,
     },
 }

@@ -46,7 +46,7 @@ pub fn upstreams_of_set<'a>(
             Entry::Occupied(entry) => entry.get().clone(),
             Entry::Vacant(entry) => {
                 let mut fields = Fields::of_value(parse(json)?)?;
-                // An item cannot replace the URIs, which are dialled with the rights of the upstream's author.
+                // An item cannot replace the URIs, which are dialled with the permissions of the upstream's author.
                 entry.insert((fields.uris("uri")?.into(), fields)).clone()
             }
         };

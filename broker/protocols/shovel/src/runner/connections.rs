@@ -146,7 +146,7 @@ impl Runner {
     fn client_failed(&mut self, side: Side, failure: Failure) {
         let problem = error_messages::of_failure(&self.end(side).name(), &failure);
         let loss = match failure {
-            // The broker stops, or has trouble of its own: that is no answer to a call.
+            // The broker stops, or has a problem of its own: that is no answer to a call.
             Failure::Closed { code: 320 | 541, .. } | Failure::Silent(_) => Loss::Broken,
             Failure::Closed { code, text } => {
                 // The client has answered, so that nothing more may be sent.

@@ -103,7 +103,7 @@ impl Endpoint {
         &self.uris[self.at]
     }
 
-    /// The end as troubles name it.
+    /// The end as problems name it.
     pub(super) fn name(&self) -> String {
         format!("the {} {}", self.side, self.uri())
     }

@@ -42,7 +42,7 @@ use crate::status::{Counts, Problem, Side, State, Status};
 use crate::uri::Uri;
 
 const SIDES: [Side; 2] = [Side::Destination, Side::Source];
-/// The same trouble is not logged again within this time.
+/// The same problem is not logged again within this time.
 const QUIET_US: u64 = 60_000_000;
 
 pub struct Runner {
@@ -66,7 +66,7 @@ pub struct Runner {
     counts: Counts,
     last_problem: Option<Problem>,
     logged_us: u64,
-    /// Whether the log's last line about this link is a trouble.
+    /// Whether the log's last line about this link is a problem.
     owes_good_news: bool,
     now_us: u64,
     wall_ms: u64,
@@ -262,10 +262,10 @@ impl Runner {
         &mut self.ends[side as usize]
     }
 
-    /// Keeps a trouble for the status, and logs it unless it is the same as shortly before.
+    /// Keeps a problem for the status, and logs it unless it is the same as shortly before.
     fn report(&mut self, problem: Problem) {
         let is_repeated = self.last_problem.as_ref() == Some(&problem) && self.now_us < self.logged_us + QUIET_US;
-        // A peer can cause many troubles with the bytes of one read.
+        // A peer can cause many problems with the bytes of one read.
         if !is_repeated && self.actions.len() < 16 {
             (self.logged_us, self.owes_good_news) = (self.now_us, true);
             let text = format!("{}; {}", problem.cause, problem.advice);

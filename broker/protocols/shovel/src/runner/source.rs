@@ -19,7 +19,7 @@ const MAX_HELD_BYTES: u64 = 32 << 20;
 const SETTLED_BYTES: u64 = MAX_HELD_BYTES >> 16;
 const CHECK_US: u64 = 30_000_000;
 /// RabbitMQ closes a connection that is not read for 30 s. Each time, that would count against the delivery limit of all
-/// messages that the link holds. So after this time the link reads on, and leaves what it has no room for.
+/// messages that the link holds. So after this time the link reads on, and leaves what it has no capacity for.
 const LONGEST_PAUSE_US: u64 = 10_000_000;
 /// A consumer timeout would requeue the messages of a blocked link, too. Heartbeats detect a link that is dead. RabbitMQ up
 /// to 4.2 ignores this argument.
@@ -280,8 +280,8 @@ impl Runner {
         }
     }
 
-    /// Begins an overflow when it is due, and ends it when there is room. What was left goes back once, and the smaller
-    /// prefetch keeps that from happening again.
+    /// Begins an overflow when it is due, and ends it when there is capacity. What was left goes back once, and the
+    /// smaller prefetch keeps that from happening again.
     fn watch_overflow(&mut self, may_go_on: bool) {
         let source = &mut self.source;
         source.overflows |= source.overflows_at_us.take_if(|at_us| *at_us <= self.now_us).is_some();

@@ -449,7 +449,7 @@ fn of_type(kind: &'static str) -> Local {
 fn a_link_unbinds_from_an_exchange_that_picks_one_target_unless_it_gets_copies() {
     let differs =
         |kind| format!("inequivalent arg 'type' for exchange 'x' in vhost '/': received 'y' but current is '{kind}'");
-    // The upstream's version, the local type, the refusal of that type, the trouble, and whether the link stays bound.
+    // The upstream's version, the local type, the refusal of that type, the problem, and whether the link stays bound.
     let cases = [
         (None, "x-modulus-hash", None, Some("of type x-modulus-hash"), false),
         (Some(9), "x-delayed-message", None, Some("of type x-random"), false),

@@ -5,9 +5,9 @@
 //! | file | holds |
 //! |---|---|
 //! | here | the handle of the admin API |
-//! | `worker` | the thread: takes orders, reads, and founds the cluster |
+//! | `worker` | the thread: takes orders, reads, and bootstraps the cluster |
 //! | `standby_promotion` | what a standby does: follows, and claims the archive |
-//! | `fencing` | the claim that a founder still owes after a forced failover |
+//! | `fencing` | the claim that a bootstrap member still owes after a forced failover |
 //! | `store_timeouts` | opens the source, with calls that the thread can stop waiting for |
 //! | `target_archive_check` | whether the archive that the new cluster would write can be used |
 

@@ -25,7 +25,7 @@ impl Opener {
         Self { config, store: None, shared }
     }
 
-    /// Returns the archive with the keys as they are now. Its calls fail when a request waits, or after `patience`.
+    /// Returns the archive with the keys as they are now. Its calls fail when a request waits, or after `timeout`.
     pub fn open(&mut self, timeout: Duration) -> Result<Archive, Error> {
         let none = || StoreError::Refused("this member's configuration has no `source` any more".into());
         let config = self.config.as_ref().ok_or_else(none)?;

@@ -337,7 +337,7 @@ impl Worker {
         orders.founding.as_ref().map_or(Ok(POLL_INTERVAL), |bootstrap| self.bootstrap(bootstrap, false))
     }
 
-    /// Opens the journal, unless it is open. Completes a founding that was interrupted.
+    /// Opens the journal, unless it is open. Completes a bootstrap that was interrupted.
     fn open(&mut self) -> Result<(), Problem> {
         if self.standby.is_none() && self.orders.is_some() {
             match restore_from_archive::open(&self.data_dir, self.around.config.limits.journal_segment_mib << 20)? {
@@ -386,7 +386,7 @@ impl Worker {
         shown.progress = progress;
     }
 
-    /// Founds the cluster with the point that the journal has, and ends the process.
+    /// Bootstraps the cluster with the point that the journal has, and ends the process.
     pub fn bootstrap(&mut self, bootstrap: &BootstrapOrder, unfenced: bool) -> Result<Duration, Problem> {
         self.show();
         let page = self.standby()?.restore.point().map_or(0, |point| point.page);

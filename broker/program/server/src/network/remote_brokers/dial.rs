@@ -171,7 +171,7 @@ mod tests {
             Self { answers: RefCell::new(answers.iter().rev().copied().collect()), dialled: RefCell::default() }
         }
 
-        /// The addresses that were dialled, and the trouble.
+        /// The addresses that were dialled, and the problem.
         async fn dial(&self, host: &str, standing: AuthorRole) -> (String, String) {
             let allow = ["*.mq.test:5672", "192.0.2.0/24:5672"].map(|rule| rule.parse().unwrap()).into();
             let guard = Guard { allow, member_ports: vec![5690], ..Guard::default() };

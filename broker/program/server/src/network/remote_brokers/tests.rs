@@ -15,7 +15,7 @@ use crate::threads::inbox::Lanes;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The core, a server, and the Secrets `up` (the server's authority, a client's certificate, a password) and `other`.
+/// The core, a server, and the Secrets `up` (the server's CA, a client's certificate, a password) and `other`.
 struct Bench {
     remotes: Remotes,
     lanes: Lanes,

@@ -1,4 +1,4 @@
-//! Builds the name for a bind to Active Directory. It accepts `NAME@DOMAIN` or `DOMAIN\name`, and its users type
+//! Builds the name for a bind to Active Directory, which accepts `NAME@DOMAIN` or `DOMAIN\name`, and its users type
 //! either, or only their name.
 //!
 //! It takes `NAME@DOMAIN` for a `userPrincipalName` first, whose `NAME` can be another account's `sAMAccountName`.

@@ -1,5 +1,5 @@
-//! Fetches and caches the signing keys (JWKS) of one token issuer, and verifies its tokens. While it is unavailable the
-//! last set stays in use, and a copy on disk outlasts a restart.
+//! Fetches and caches the signing keys (JWKS) of one token issuer, and verifies its tokens. While the issuer is
+//! unavailable, the last set stays in use, and a copy on disk outlasts a restart.
 
 use std::fs::File;
 use std::io::{self, Write};

@@ -1,5 +1,5 @@
-//! Transactional offset commits of consumer groups. They wait in its record, and become the groups' own with its
-//! decision.
+//! Transactional offset commits of consumer groups. They wait in the transaction's record, and become the groups' own
+//! with its decision.
 
 use std::collections::{BTreeMap, BTreeSet};
 
