@@ -107,7 +107,7 @@ pub enum QuorumLoss {
 
 pub trait BrokerAdmin: Send + Sync {
     fn health<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Health>;
-    /// Founds the cluster. The operator sends this to only one member, which `plan::bootstrap_guard` chooses.
+    /// Bootstraps the cluster. The operator sends this to only one member, which `plan::bootstrap_guard` chooses.
     fn bootstrap<'a>(&'a self, endpoint: &'a Endpoint, request: &'a Bootstrap) -> Call<'a, ()>;
     /// Sets the complete list of members.
     fn put_members<'a>(&'a self, endpoint: &'a Endpoint, members: &'a [ExpectedMember]) -> Call<'a, ()>;
@@ -141,13 +141,13 @@ pub trait BrokerAdmin: Send + Sync {
     fn recovery_freeze<'a>(&'a self, endpoint: &'a Endpoint, time: Duration, loss: QuorumLoss) -> Call<'a, ()>;
     /// Reads what the member's disk holds, as input for a forced recovery.
     fn recovery_inventory<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, RawInventory>;
-    /// Plans a forced recovery from the surveyed disks in `found`. Changes nothing.
+    /// Plans a forced recovery from the disk inventories in `found`. Changes nothing.
     fn recovery_plan<'a>(&'a self, endpoint: &'a Endpoint, found: &'a [RawInventory]) -> Call<'a, RecoveryPlan>;
     fn recovery_part<'a>(&'a self, endpoint: &'a Endpoint, step: RecoveryStep, part: &'a RecoveryPart) -> Call<'a, ()>;
     /// Reads how much of a backup a blank member has received.
     fn restore_progress<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, RestoreProgress>;
-    /// Founds the cluster with the received backup. The member's process ends and restarts as the founder. As with
-    /// [`BrokerAdmin::bootstrap`], only one member may get this request.
+    /// Bootstraps the cluster with the received backup. The member's process ends and restarts as the bootstrap member.
+    /// As with [`BrokerAdmin::bootstrap`], only one member may get this request.
     fn restore_apply<'a>(&'a self, endpoint: &'a Endpoint, backup: &'a str, request: &'a Bootstrap) -> Call<'a, ()>;
     /// Makes a blank member delete what it has received of `backup`.
     fn restore_discard<'a>(&'a self, endpoint: &'a Endpoint, backup: &'a str) -> Call<'a, ()>;
@@ -172,8 +172,8 @@ pub trait BrokerAdmin: Send + Sync {
     fn hand_over<'a>(&'a self, endpoint: &'a Endpoint, id: Option<&'a str>) -> Call<'a, ()>;
     /// Makes a blank member read the archive that is its source. Its health says how far it is.
     fn read_source<'a>(&'a self, endpoint: &'a Endpoint, order: &'a SourceOrder) -> Call<'a, ()>;
-    /// Founds the cluster with what the member has read. As with [`BrokerAdmin::bootstrap`], only one member may get
-    /// this request.
+    /// Bootstraps the cluster with what the member has read. As with [`BrokerAdmin::bootstrap`], only one member may
+    /// get this request.
     fn apply_source<'a>(&'a self, endpoint: &'a Endpoint, request: &'a ApplySourceRequest) -> Call<'a, ()>;
     /// Makes a blank member delete what it has read of an archive.
     fn discard_source<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()>;

@@ -1,6 +1,6 @@
 //! Generates a cluster's private CA, and issues and inspects TLS certificates.
 //!
-//! The authority is valid for 10 years, and is stored in a Secret that no pod mounts. All brokers of a cluster share
+//! The CA is valid for 10 years, and is stored in a Secret that no pod mounts. All brokers of a cluster share
 //! one leaf certificate for peer links, the admin API and AMQP. That certificate is valid for one year, and is renewed
 //! after two thirds of it. The operator's own client certificate is only in memory.
 
@@ -27,7 +27,7 @@ macro_rules! midnight {
     }};
 }
 
-/// An authority's common name is this text and its cluster's `namespace/name`.
+/// A CA's common name is this text and its cluster's `namespace/name`.
 const CA_PREFIX: &str = "Holdfast ";
 /// RFC 5280 limits a common name to this many characters.
 const COMMON_NAME_LENGTH: usize = 64;
@@ -67,7 +67,7 @@ pub enum CertificateError {
     Tls(#[from] rustls::Error),
 }
 
-/// A new certificate authority for the cluster `name` (namespace/name).
+/// A new CA for the cluster `name` (namespace/name).
 pub fn new_ca(name: &str, now: Timestamp) -> Result<KeyedCertificate, CertificateError> {
     let key = KeyPair::generate()?;
     let mut params = ca_params(name);
@@ -77,7 +77,7 @@ pub fn new_ca(name: &str, now: Timestamp) -> Result<KeyedCertificate, Certificat
     Ok(KeyedCertificate { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
 }
 
-/// A leaf certificate for `sans`, for clients and servers, signed by `authority`. `name` is the authority's name.
+/// A leaf certificate for `sans`, for clients and servers, signed by `ca`. `name` is the CA's name.
 pub fn new_leaf(
     authority: &KeyedCertificate,
     name: &str,
@@ -101,7 +101,7 @@ pub fn new_leaf(
     Ok(Leaf { pair: KeyedCertificate { certificate, key: key.serialize_pem() }, renew_after })
 }
 
-/// The TLS configuration for calls to brokers. It trusts only `authority`, which also signs a new client certificate.
+/// The TLS configuration for calls to brokers. It trusts only `ca`, which also signs a new client certificate.
 pub fn client_config(
     authority: &KeyedCertificate,
     name: &str,
@@ -120,7 +120,7 @@ pub fn client_config(
     Ok(Arc::new(config))
 }
 
-/// The authority's parameters. They follow from its name, so only the key has to be stored for later signatures.
+/// The CA's parameters. They follow from its name, so only the key has to be stored for later signatures.
 fn ca_params(name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = common_name_only(&format!("{CA_PREFIX}{name}"));
@@ -135,7 +135,7 @@ fn common_name_only(name: &str) -> DistinguishedName {
     names
 }
 
-/// The cluster (namespace/name) that an operator made this authority for, if that is not `name`. Long names are cut.
+/// The cluster (namespace/name) that an operator made this CA for, if that is not `name`. Long names are cut.
 pub fn foreign_ca_owner(certificate: &str, name: &str) -> Option<String> {
     let found = parsed(certificate, |it| Some(it.subject().iter_common_name().next()?.as_str().ok()?.to_owned()))?;
     let found = found.strip_prefix(CA_PREFIX)?;

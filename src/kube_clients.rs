@@ -1,7 +1,7 @@
 //! Clients for the API server: one for watches, and one for all other requests.
 //!
 //! kube's client retries requests that fail with 429, 503 or 504 for minutes. Only watches should do so. Any other
-//! request is sent once. If it fails, the next reconcile pass decides anew, a few seconds later. This matters most for
+//! request is sent once. If it fails, the next reconcile pass decides again, a few seconds later. This matters most for
 //! evictions: before the operator repeats one, it must ask the brokers again whether the pod may go.
 
 use std::{

@@ -13,7 +13,7 @@
 //! away before it removes a pod. It keeps new connections off silent brokers, and reports.
 //!
 //! Invariants: only `observe`, `apply` and the status write use the API; the time is passed as the argument `now`; one
-//! function removes pods; a cluster is founded only once; the operator never writes the user's spec.
+//! function removes pods; a cluster is bootstrapped only once; the operator never writes the user's spec.
 
 pub mod api;
 pub mod api_error;

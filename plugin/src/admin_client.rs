@@ -1,4 +1,4 @@
-//! Calls the members' admin API through forwarded ports. It answers without the operator, and without a majority.
+//! Calls the members' admin API through forwarded ports. That API responds without the operator, and without quorum.
 
 use std::{net::SocketAddr, sync::Arc};
 

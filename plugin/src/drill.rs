@@ -32,7 +32,7 @@ use crate::kube_client::{Connection, object_name};
 use crate::output::{Exit, Output, confirm, note, warn};
 use crate::{interrupted, kubectl_flags};
 
-/// Before the drill has begun, it waits this long for an obstacle to pass.
+/// Before the drill has begun, it waits this long for a blocker to pass.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Args)]

@@ -20,7 +20,7 @@ use crate::{
 /// operator crashes, members continue soon.
 const FREEZE: Duration = Duration::from_secs(300);
 
-/// A plan, and the disk surveys behind it.
+/// A plan, and the disk inventories behind it.
 pub struct PlannedRecovery {
     pub plan: RecoveryPlan,
     found: Vec<RawInventory>,

@@ -41,8 +41,8 @@ const RETRIES: u32 = 4;
 /// As [`RETRIES`], but for a verification: the Job never fails. Kubernetes deletes the pod of a failed Job, and with it
 /// the message about a damaged snapshot. A verification has its own deadline.
 const VERIFICATION_RETRIES: u32 = i32::MAX as u32;
-/// Upper limit for the requests of a Job's pod, which only reads and sends. There may be no node with room for a whole
-/// member.
+/// Upper limit for the requests of a Job's pod, which only reads and sends. There may be no node with capacity for a
+/// whole member.
 const RESERVED: [(&str, &str); 2] = [("cpu", "100m"), ("memory", "256Mi")];
 /// Fields of the user's pod template that also apply to Jobs.
 const PLACEMENT: [&str; 7] = [
@@ -92,7 +92,7 @@ pub fn admin_args(names: &Names, members: &[u32]) -> Vec<String> {
     to.chain(files).flat_map(|(name, value)| [name.to_owned(), value]).collect()
 }
 
-/// The Job for an errand. Its pod runs where members may run.
+/// The Job for a [`BrokerJob`]. Its pod runs where members may run.
 pub fn job(cluster: &ValidatedCluster, errand: BrokerJob<'_>) -> Object {
     job_with(cluster, errand, PodParts::default())
 }

@@ -2,7 +2,7 @@
 
 use holdfast_admin::{Encoded, PartRequest, RawInventory};
 
-/// The request to prepare and then apply a recovery. It contains all surveys, so it is serialized only once.
+/// The request to prepare and then apply a recovery. It contains all inventories, so it is serialized only once.
 #[derive(Clone, Debug)]
 pub struct RecoveryPart {
     pub plan_hash: String,

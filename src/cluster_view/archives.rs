@@ -48,7 +48,7 @@ pub struct Source {
 /// How a cluster comes to its data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum BootstrapMode {
-    /// It is founded, or begins empty or with snapshots.
+    /// It is bootstrapped, or begins empty or with snapshots.
     #[default]
     Other,
     Restore {
@@ -172,7 +172,7 @@ impl Archives {
         if mqc.spec.standby.is_some() && is_bootstrapped && !was_standby && mqc.pending_demotion().is_none() {
             blockers.push(invalid("standby has no effect, since this cluster has data; nothing is deleted. Remove the field. A superseded primary becomes a standby with demote.fencingRecord".into()));
         }
-        // After a forced failover, the founder still has to write its claim to the source.
+        // After a forced failover, the bootstrap member still has to write its claim to the source.
         let is_forced = mqc.spec.standby.as_ref().is_some_and(|it| it.promote == Promote::ForcedFailover);
         let promoted = status.standby.as_ref().filter(|standby| standby.promoted_at.is_some());
         let is_needed = !is_bootstrapped || (was_standby && promoted.map_or(is_forced, |standby| standby.unfenced));

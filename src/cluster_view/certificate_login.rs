@@ -18,7 +18,7 @@ const PATH: &str = "/etc/holdfast/client-authorities";
 #[derive(Clone, Debug, Serialize)]
 pub struct CertificateLogin {
     mode: CertificateLoginMode,
-    /// The Secret of the authorities, and the user whom they cannot name. Both are None if the mode is `Off`.
+    /// The Secret of the CAs, and the user whom they cannot name. Both are None if the mode is `Off`.
     secret: Option<String>,
     default_user: Option<String>,
     /// The broker's `clients.tls.loginFrom`, unless it is the default.
@@ -45,7 +45,7 @@ impl CertificateLogin {
         })
     }
 
-    /// Adds the variables and the authorities to a member's pod.
+    /// Adds the variables and the CAs to a member's pod.
     pub fn add_to(&self, pod: &mut PodParts) {
         pod.add_env("HOLDFAST_CERTIFICATE_LOGIN", format!("{:?}", self.mode));
         let (Some(secret), Some(user)) = (&self.secret, &self.default_user) else { return };
@@ -55,7 +55,7 @@ impl CertificateLogin {
         }
         // Kubernetes expands `$(NAME)` in a value, and reads `$$` as `$`.
         pod.add_env("HOLDFAST_DEFAULT_USER", user.replace('$', "$$"));
-        // The Secret may also hold the authority's key, which stays out of the pod.
+        // The Secret may also hold the CA's key, which stays out of the pod.
         let items = Some(only_key("ca.crt", "ca.crt"));
         pod.add_secret(VOLUME, PATH, SecretVolumeSource { items, ..secret_source(secret) });
     }

@@ -11,8 +11,8 @@ use crate::{
     secrets::text,
 };
 
-/// Refuses objects that were made elsewhere. Volumes say so in an annotation. For those that lack it, the founder's
-/// name and the certificates tell.
+/// Refuses objects that were made elsewhere. Volumes say so in an annotation. For those that lack it, the bootstrap
+/// member's name and the certificates tell.
 pub fn check(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Option<Blocker> {
     let (names, own) = (mqc.names(), ca_name(mqc));
     let volumes = || observed.members.iter().filter_map(|(number, member)| Some((*number, member.volume.as_ref()?)));
@@ -24,7 +24,7 @@ pub fn check(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Option<Bl
         let certificate = text(observed.secrets.ca.as_ref()?, "tls.crt")?;
         Some((format!("Secret {}", names.ca_secret()), certificates::foreign_ca_owner(&certificate, &own)?))
     };
-    // The brokers' certificate alone does no harm: it is issued anew.
+    // The brokers' certificate alone does no harm: it is issued again.
     let has_more = observed.secrets.ca.is_some() || volumes().any(|(_, volume)| volume.cluster_id.is_some());
     let by_leaf = || {
         let other = certified_cluster(observed).filter(|certified| has_more && *certified != own)?;
@@ -38,7 +38,7 @@ pub fn check(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Option<Bl
     Some(Blocker { reason: Reason::MadeElsewhere, message })
 }
 
-/// The name of the cluster that the recorded founder belongs to, if that is another one.
+/// The name of the cluster that the recorded bootstrap member belongs to, if that is another one.
 fn bootstrapped_as_another(volume: &VolumeFacts, names: &Names) -> Option<String> {
     let (pod, _) = volume.bootstrap_member.as_ref()?.split_once('/')?;
     let (cluster, _) = pod.strip_suffix("-0")?.rsplit_once('-')?;

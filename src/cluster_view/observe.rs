@@ -111,7 +111,7 @@ pub struct ObservedCluster {
     pub failing_since: Option<Timestamp>,
     /// When a forced recovery was last refused, and why.
     pub recovery_held: Option<(Timestamp, Blocker)>,
-    /// The restore that a new cluster begins with. None once the cluster is founded.
+    /// The restore that a new cluster begins with. None once the cluster is bootstrapped.
     pub restore: Option<restore::RestoreFacts>,
     pub leaving: LeavingFacts,
     pub rebalance: RebalanceFacts,
@@ -379,7 +379,7 @@ impl ObservedCluster {
         seen
     }
 
-    /// Was the cluster never founded? Then its volumes hold no data.
+    /// Was the cluster never bootstrapped? Then its volumes hold no data.
     pub fn is_new(&self, status: &MessageQueueClusterStatus) -> bool {
         let is_known = |m: &MemberFacts| {
             m.volume
@@ -390,7 +390,7 @@ impl ObservedCluster {
         status.cluster_id.is_none() && self.secrets.identity.is_none() && !self.members.values().any(is_known)
     }
 
-    /// Was the cluster ever founded? The brokers may be silent, so the status and the volumes count too.
+    /// Was the cluster ever bootstrapped? The brokers may be silent, so the status and the volumes count too.
     pub fn is_bootstrapped(&self, status: &MessageQueueClusterStatus) -> bool {
         let has_joined = |m: &MemberFacts| m.volume.as_ref().is_some_and(|volume| volume.member_uuid.is_some());
         status.was_bootstrapped()
@@ -398,7 +398,7 @@ impl ObservedCluster {
             || self.health().any(|(_, health)| health.cluster_id.is_some())
     }
 
-    /// Why the operator cannot sign certificates that running brokers trust; None if it can. The authority must not be
+    /// Why the operator cannot sign certificates that running brokers trust; None if it can. The CA must not be
     /// replaced while there is any pod: brokers would get the new files at different times, and refuse each other until
     /// all have them.
     pub fn ca_lost(&self) -> Option<&'static str> {
@@ -447,7 +447,7 @@ impl SecretFacts {
         text(self.user.as_ref()?, key).filter(|value| !value.is_empty())
     }
 
-    /// The authority, if it can sign.
+    /// The CA, if it can sign.
     pub fn usable_ca(&self) -> Option<KeyedCertificate> {
         self.ca.as_ref().and_then(keyed_certificate).filter(KeyedCertificate::is_usable)
     }
@@ -767,7 +767,7 @@ async fn storage_class_problem(ctx: &Context, mqc: &MessageQueueCluster) -> Opti
     }
 }
 
-/// The common name of the cluster's authority, which every later signature needs.
+/// The common name of the cluster's CA, which every later signature needs.
 pub fn ca_name(mqc: &MessageQueueCluster) -> String {
     let names = mqc.names();
     format!("{}/{}", names.namespace, names.cluster)

@@ -56,7 +56,7 @@ pub struct Validation {
 #[derive(Clone, Debug)]
 pub struct ValidatedCluster {
     pub names: Names,
-    /// The common name of the cluster's authority.
+    /// The common name of the cluster's CA.
     pub ca_name: String,
     pub owner: Option<OwnerReference>,
     /// The numbers of all members, including those to add.
@@ -67,7 +67,7 @@ pub struct ValidatedCluster {
     pub surplus: usize,
     /// The number that one more member would get.
     pub spare: u32,
-    /// The number of replicas of queues without a policy, as the brokers have it or will get it at the founding.
+    /// The number of replicas of queues without a policy, as the brokers have it or will get it at the bootstrap.
     pub replication_factor: i32,
     /// The number of replicas that queues without a policy are to have: what the spec asks for, or less if there are
     /// too few members.
@@ -510,9 +510,9 @@ pub(super) fn template(
     }
 }
 
-/// The broker image. Without an image in the spec, a founded cluster keeps the last one with which all members were
-/// Ready. So an upgrade of the operator restarts nothing, and removing a bad image from the spec brings back the good
-/// one.
+/// The broker image. Without an image in the spec, a bootstrapped cluster keeps the last one with which all members
+/// were Ready. So an upgrade of the operator restarts nothing, and removing a bad image from the spec brings back the
+/// good one.
 fn image(mqc: &MessageQueueCluster, settings: &Settings) -> String {
     match (&mqc.spec.image, &mqc.spec.version) {
         (Some(image), _) => image.clone(),

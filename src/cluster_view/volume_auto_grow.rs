@@ -157,7 +157,7 @@ impl AutoGrowth {
     }
 }
 
-/// None if the volume has room, is growing, or its usage is unknown. `needed` is the size that moves ask for.
+/// None if the volume has free space, is growing, or its usage is unknown. `needed` is the size that moves ask for.
 fn next_size(
     spec: &AutoGrowSpec,
     alarm: u64,

@@ -43,7 +43,7 @@ pub fn storage_size(
     let has_none = |number: &u32| observed.members.get(number).and_then(present).is_none();
     if observed.is_new(&mqc.status_or_default()) && members.iter().any(has_none) {
         // Until a new cluster has all its volumes, `storage.size` can be lowered, for example if the storage has no
-        // room for the former size.
+        // space for the former size.
         let in_the_way = |n: &u32| made_for_more(&mqc.names(), *n, observed.members.get(n)?, bytes);
         let objects: Vec<String> = members.iter().filter_map(in_the_way).collect();
         blockers.extend((!objects.is_empty()).then(|| Blocker {

@@ -279,8 +279,8 @@ fn found_no_label(member: &MemberFacts) -> bool {
 }
 
 /// Does the scheduler's message say that all nodes lack the zone label? If only some nodes lack it, the pod waits for
-/// room on the others. The message counts nodes by reason: `0/3 nodes are available: 3 node(s) didn't match … (missing
-/// required label)`.
+/// capacity on the others. The message counts nodes by reason: `0/3 nodes are available: 3 node(s) didn't match …
+/// (missing required label)`.
 fn all_lack_the_label(words: &str) -> bool {
     let number =
         |text: &str| text.split(|c: char| !c.is_ascii_digit()).rfind(|digits| !digits.is_empty())?.parse::<u32>().ok();

@@ -95,7 +95,7 @@ impl MountedArchive {
         for NeededSecret { name, part, .. } in self.secrets() {
             let mut secret = secret_source(name);
             secret.optional = is_optional.then_some(true);
-            // The Secret may also hold the authority's key, which stays out of the pod.
+            // The Secret may also hold the CA's key, which stays out of the pod.
             secret.items = (part == CA).then(|| only_key("ca.crt", "ca.crt"));
             pod.add_secret(&self.volume(part), &self.path(part), secret);
         }

@@ -2,7 +2,7 @@
 
 /// AMQP carries a user's name as a short string.
 pub const LONGEST_NAME: usize = 255;
-/// A log-in has to fit into the first frames of a connection, which may be as small as 4096 bytes.
+/// A login has to fit into the first frames of a connection, which may be as small as 4096 bytes.
 pub const LONGEST_PASSWORD: usize = 1024;
 
 /// `echo` and editors add line ends and a byte-order mark, which nobody means to be part of a value. None if it is not

@@ -11,7 +11,7 @@ pub fn store(url: &str) -> Value {
     json!({ "url": url, "region": "eu-north-1", "secretName": "s3-keys" })
 }
 
-/// Gives the founded cluster a healthy archive. Its Kubernetes has no snapshot CRDs.
+/// Gives the bootstrapped cluster a healthy archive. Its Kubernetes has no snapshot CRDs.
 pub fn write_archive(world: &World) {
     world.api.refuse(Method::GET, "snapshot.storage.k8s.io", 404, "no such resource", u32::MAX);
     world.set_spec("archive", json!({ "store": store(URL), "encryption": { "secretName": "archive-keys" } }));

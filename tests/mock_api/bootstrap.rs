@@ -237,7 +237,7 @@ async fn a_refused_object_is_reported_and_written_later() {
     world.settle().await;
 }
 
-/// If the Secret of the authority was never written, the next pass creates another authority, which running brokers
+/// If the Secret of the CA was never written, the next pass creates another CA, which running brokers
 /// would not trust.
 #[tokio::test]
 async fn no_broker_starts_before_its_authority_is_stored() {

@@ -1,4 +1,4 @@
-//! The certificate that clients see, and their log-in with certificates of their own.
+//! The certificate that clients see, and their login with certificates of their own.
 
 use k8s_openapi::ByteString;
 

@@ -4,8 +4,8 @@ use super::{scale_down::names, *};
 
 const MADE_FOR: &str = "holdfast.dev/made-for";
 
-/// Founds `namespace/name`, and gives a new world those of its objects whose paths have one of the `parts`. As Velero
-/// does, this keeps labels and annotations, and drops owners and the cluster's status.
+/// Bootstraps `namespace/name`, and gives a new world those of its objects whose paths have one of the `parts`. As
+/// Velero does, this keeps labels and annotations, and drops owners and the cluster's status.
 async fn copied(namespace: &str, name: &str, parts: &[&str], by_released_operator: bool) -> World {
     let original = World::new(json!({}));
     original.settle().await;

@@ -21,7 +21,7 @@ mod archive;
 mod management;
 mod recovery_state;
 
-/// Founding, joining, users and leaders behave as in the admin API. A member does not answer unless [`Self::set`] has
+/// Bootstrap, joining, users and leaders behave as in the admin API. A member does not answer unless [`Self::set`] has
 /// given it a health.
 #[derive(Default)]
 pub struct FakeBrokers {

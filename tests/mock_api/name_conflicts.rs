@@ -60,7 +60,7 @@ async fn a_new_cluster_creates_nothing_until_its_names_are_free() {
         let message = said(&world, ConditionType::Stalled);
         assert!(message.contains(&format!("{kind} {name} (")) && message.contains("Delete or rename"), "{message}");
 
-        // The application's object is unchanged. Once it is gone, the cluster is founded.
+        // The application's object is unchanged. Once it is gone, the cluster is bootstrapped.
         assert_eq!(world.api.get(&path), before, "{kind} {name}");
         world.api.remove(&path);
         world.settle().await;

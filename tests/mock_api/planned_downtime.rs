@@ -42,7 +42,7 @@ async fn planned_changes_cause_no_warning() {
     let world = World::new(json!({ "members": 5 }));
     world.settle().await;
     stamp_pods(&world);
-    // Founding the cluster is long ago.
+    // The cluster was bootstrapped long ago.
     world.seconds.fetch_add(3600, Ordering::Relaxed);
     let zone = world.status().members[1].zone.clone().expect("a zone");
     let changes = [

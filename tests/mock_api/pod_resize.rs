@@ -18,7 +18,7 @@ async fn with_closed_window() -> World {
     ready(json!({ "resources": memory("1Gi"), "maintenance": closed_window(), "rollout": gated() })).await
 }
 
-/// Runs passes with kubelets that take their time. That of the last member reports `obstacle` instead of resizing.
+/// Runs passes with kubelets that take their time. That of the last member reports `blocker` instead of resizing.
 async fn resize(world: &World, obstacle: Option<&str>) {
     for _ in 0..8 {
         run(world, 3).await;

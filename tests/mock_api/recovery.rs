@@ -205,8 +205,8 @@ async fn an_interrupted_recovery_is_reported_and_retried() {
     assert!(status.decisions.iter().all(|d| d.reason != "RecoveredByPolicy"));
 }
 
-/// To survey a disk, a member reads all of it. This may take longer than the 300 s for which the operator freezes the
-/// members, so the operator must renew the freeze.
+/// To take the inventory of a disk, a member reads all of it. This may take longer than the 300 s for which the
+/// operator freezes the members, so the operator must renew the freeze.
 #[tokio::test(start_paused = true)]
 async fn a_recovery_works_with_disks_that_take_long_to_read() {
     let mut one_lost = plan(None);

@@ -38,7 +38,7 @@ fn backup(world: &World, phase: &str) {
     }));
 }
 
-/// Runs passes until the founder is known, before anything was requested from it.
+/// Runs passes until the bootstrap member is known, before anything was requested from it.
 async fn begun(recovery: Value) -> World {
     let world = World::new(json!({ "bootstrap": { "recovery": recovery } }));
     for _ in 0..5 {
@@ -147,7 +147,7 @@ async fn a_new_cluster_is_restored_once_from_its_backup() {
     assert_eq!(world.brokers.calls().len(), calls, "it ran once: {:?}", world.brokers.calls());
     assert_eq!(world.condition(ConditionType::Ready).0, "True");
 
-    // While no broker answers, only the status shows that the cluster was already founded.
+    // While no broker answers, only the status shows that the cluster was already bootstrapped.
     let healths: Vec<_> = (0..3).map(|n| format!("demo-{n}-0")).map(|m| (world.brokers.get(&m), m)).collect();
     healths.iter().for_each(|(_, member)| world.brokers.silence(member));
     world.seconds.fetch_add(120, Ordering::Relaxed);

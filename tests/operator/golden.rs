@@ -231,7 +231,7 @@ fn jobs_with_their_pods_and_claims_inherit_metadata() {
     }
 }
 
-/// The stored file also covers the annotations that the operator writes on the volumes before it founds a cluster.
+/// The stored file also covers the annotations that the operator writes on the volumes before it bootstraps a cluster.
 #[test]
 fn volumes_with_deletion_policy_delete_are_owned_by_the_cluster() {
     let member = |n: u32| {

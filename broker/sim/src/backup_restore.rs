@@ -1,6 +1,6 @@
-//! Restores a backup into a new cluster. Production code builds the founder's disk from copies of held files, and two
-//! blank machines join. Consumers must receive exactly the messages in the copies, and all groups must get all their
-//! replicas.
+//! Restores a backup into a new cluster. Production code builds the bootstrap member's disk from copies of held files,
+//! and two blank machines join. Consumers must receive exactly the messages in the copies, and all groups must get all
+//! their replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ const SECOND_US: u64 = 1_000_000;
 /// The new cluster must be whole, and all messages consumed, within this time.
 const SETTLES_WITHIN_US: u64 = 120 * SECOND_US;
 
-/// Describes the new cluster, whose founder is the first machine.
+/// Describes the new cluster, whose bootstrap member is the first machine.
 pub fn new_cluster(rng: &mut Rng) -> NewCluster {
     let expected = |number: usize| {
         let Process { name, address, zone, .. } = Process::new(number);
@@ -47,7 +47,7 @@ pub fn new_cluster(rng: &mut Rng) -> NewCluster {
     }
 }
 
-/// Builds the founder's disk, and checks it.
+/// Builds the bootstrap member's disk, and checks it.
 ///
 /// # Errors
 /// The error of the restore.

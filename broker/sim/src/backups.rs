@@ -9,7 +9,7 @@
 //! - A reader may move a message to another queue, and ack it after the confirm. That message is in at least one of the
 //!   two queues.
 //!
-//! From some of the copies, a new cluster is created (`restored`).
+//! From some of the copies, a new cluster is created (`backup_restore`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -120,8 +120,8 @@ impl FaultRngs {
     }
 }
 
-/// The number by which [`PlanSubset::faults`] names a fault. `at` is the number of earlier faults of the same kind. Strikes
-/// have even places and changes odd ones.
+/// The number by which [`PlanSubset::faults`] names a fault. `at` is the number of earlier faults of the same kind.
+/// Faults have even places and changes odd ones.
 fn place(fault: FaultKind, at: usize) -> usize {
     at * 2 + usize::from(fault == FaultKind::Change)
 }

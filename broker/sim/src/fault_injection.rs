@@ -14,7 +14,7 @@ use crate::rng::Rng;
 use crate::shovels::LinkFault;
 use crate::world::{Event, MEMBERS, RotTarget, World};
 
-/// The target of a strike. Roles are looked up when the strike begins.
+/// The target of a fault. Roles are looked up when the fault begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultTarget {
     Member(usize),
@@ -97,7 +97,7 @@ pub enum Fault {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimedFault {
-    /// Virtual time after the founding, in microseconds.
+    /// Virtual time after the bootstrap, in microseconds.
     pub at_us: u64,
     pub fault: Fault,
 }

@@ -36,7 +36,7 @@ pub struct FaultScenario {
 /// How a fault is simulated, or why it is not.
 #[derive(Clone, Copy, Debug)]
 pub enum Coverage {
-    /// What is checked, and the function that draws the strikes.
+    /// What is checked, and the function that draws the faults to inject.
     Simulated(&'static str, fn(&mut Rng, &mut Draft)),
     /// What is checked in runs of another kind; see [`crate::membership`].
     OfMembership(&'static str),
@@ -259,7 +259,7 @@ pub fn plan(number: u8, rng: &mut Rng) -> Plan {
     plan
 }
 
-/// Returns the times of a strike that is repeated about every `every_us`, varied by up to half of that.
+/// Returns the times of a fault that is repeated about every `every_us`, varied by up to half of that.
 fn times(rng: &mut Rng, draft: &Draft, every_us: u64) -> Vec<u64> {
     let mut times = Vec::new();
     let mut at = rng.range(every_us / 2, every_us);

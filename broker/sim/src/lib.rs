@@ -6,12 +6,12 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `run_plan` | the plan of a run: clients, strikes, promises; parts can be left out |
-//! | `faults` | the fault list: for each fault its strikes and what is asserted |
-//! | `run` | one seed: founding, faults, settling, verdict |
+//! | `run_plan` | the plan of a run: clients, faults, promises; parts can be left out |
+//! | `faults` | the fault list: for each fault its injections and what is asserted |
+//! | `run` | one seed: bootstrap, faults, settling, verdict |
 //! | `world` | the agenda of events in virtual time; links and client connections |
 //! | `broker_process`, `disk` | a machine: its process, and its disk, which keeps only synced data |
-//! | `network`, `fault_injection` | the links between machines, and the strikes (injected faults) |
+//! | `network`, `fault_injection` | the links between machines, and the injected faults |
 //! | `client`, `ledger` | AMQP clients, and what they were told |
 //! | `model_clients` | clients that know exactly which messages they must receive |
 //! | `invariants` | one promise in each file, with its source |

@@ -34,7 +34,7 @@ const SECOND_US: u64 = 1_000_000;
 const CHANGES_US: u64 = 90 * SECOND_US;
 /// After the last change, the cluster must be whole and idle within this time.
 const SETTLES_WITHIN_US: u64 = 90 * SECOND_US;
-/// The percentage of runs in which the first member founds the cluster before the others are there.
+/// The percentage of runs in which the first member bootstraps the cluster before the others are there.
 const BOOTSTRAPPED_ALONE_PERCENT: u64 = 30;
 /// The percentage of removed disks for which the other members lose power at the same moment.
 const POWER_GOES_TOO_PERCENT: u64 = 40;
@@ -145,7 +145,7 @@ fn play(world: &mut World, rng: &mut Rng, draws: &mut FaultRngs, kind: Kind) -> 
     play.judge()
 }
 
-/// Founds the cluster on the first machine. The others join once clients have declared their queues.
+/// Bootstraps the cluster on the first machine. The others join once clients have declared their queues.
 fn bootstrap_alone(world: &mut World, rng: &mut Rng) -> Result<(), Violation> {
     for member in 1..MEMBERS {
         world.crash(member, true);

@@ -66,7 +66,7 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     /// Begins with the run that `best` describes; `None` if that run does not fail. `all` lists the parts of the whole
-    /// run, except strikes that are drawn during the run. The failure names these.
+    /// run, except faults that are drawn during the run. The failure names these.
     fn of(play: &'a dyn Fn(&PlanSubset) -> Option<Box<Failure>>, best: PlanSubset, all: PlanSubset) -> Option<Self> {
         let failure = *play(&best)?;
         let strikes = all.faults.or_else(|| Some(failure.drawn.clone()));

@@ -164,7 +164,7 @@ mutations! {
     LimitExceeded,
     /// A message that was returned to its queue has lost its priority.
     PriorityLost,
-    /// While the single active consumer has no room, the next consumer gets messages.
+    /// While the single active consumer has no prefetch capacity, the next consumer gets messages.
     SecondActive,
     /// Later messages of a message group overtake one that was requeued.
     GroupOvertaken,

@@ -14,7 +14,7 @@ use crate::rng::Rng;
 use crate::run_plan::{MOVES_WITHIN_US, Plan, PlanSubset, Profile, SECOND_US};
 use crate::world::{MEMBERS, Repairs, World};
 
-/// Time limit for founding a cluster, and for recovering after the faults.
+/// Time limit for bootstrapping a cluster, and for recovering after the faults.
 const SETTLES_WITHIN_US: u64 = 60 * SECOND_US;
 
 /// Once nothing is published any more, all replicas must have applied the same entries at some moment within this time.
@@ -38,8 +38,8 @@ pub struct Summary {
     pub starts: u64,
     pub steps: u64,
     pub virtual_us: u64,
-    /// The time from each strike to the next confirm of a message that was published after it. There is one for each
-    /// client that the strike did not affect.
+    /// The time from each fault to the next confirm of a message that was published after it. There is one for each
+    /// client that the fault did not affect.
     pub service_gaps_us: Vec<u64>,
     pub repairs: Repairs,
     pub transfers_cut: u64,

@@ -133,7 +133,7 @@ pub struct Plan {
 /// The parts of a plan that are kept. By default, everything is kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlanSubset {
-    /// Strikes by their place in the plan.
+    /// Faults by their place in the plan.
     pub faults: Option<Vec<usize>>,
     /// Clients by their place in the plan.
     pub clients: Option<Vec<usize>>,

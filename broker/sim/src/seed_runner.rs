@@ -260,7 +260,8 @@ pub fn find(campaign: &Campaign, mutation: Mutation) -> Option<Failure> {
     campaign.play(play, false).failures.into_iter().next()
 }
 
-/// Runs every fault that can be simulated. True if all runs passed, each fault struck, and confirms continued in time.
+/// Runs every fault that can be simulated. True if all runs passed, each fault was injected, and confirms continued in
+/// time.
 #[must_use]
 pub fn sim_faults(campaign: &Campaign) -> bool {
     println!("| fault | runs | passed | next confirm after it, p95 | asserted |");

@@ -40,7 +40,7 @@ pub(crate) fn plan(rng: &mut Rng) -> Plan {
 pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, Violation> {
     run::bootstrap(world)?;
     heal(world);
-    // The queue is led where it is declared. The founder leads the metadata too.
+    // The queue is led where it is declared. The bootstrap member leads the metadata too.
     let leader = if rng.chance(70) { 0 } else { 1 };
     world.gateways = vec![leader];
     run::add_clients(world, plan);
@@ -99,7 +99,7 @@ fn all_are_slow(world: &mut World, cause: Cause, rng: &mut Rng) -> Result<(), Vi
     all_report(world, &[])
 }
 
-/// A heavy queue. Its use of the CPU shows in the leader's figures, so it must not move at all. Here, its use of the
+/// A heavy queue. Its use of the CPU shows in the leader's stats, so it must not move at all. Here, its use of the
 /// disk or the network does not, so it may move once and return.
 fn any_leader_is_slow(world: &mut World, cause: Cause, rng: &mut Rng) -> Result<(), Violation> {
     let (terms, end_us) = (world.highest_terms(), world.now_us + 100 * SECOND_US);

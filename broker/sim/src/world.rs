@@ -188,11 +188,11 @@ pub struct World {
     majority_lost_us: Option<u64>,
     /// Whether no process has run at some time since `majority_lost_us`, so that no leader is left.
     were_all_down: bool,
-    /// Clients that wait for a first confirm after a strike, as the faults in `fault_injection.rs` are called: the time of the
-    /// strike, the client, and its connection. Only clients whose connection the strike did not affect are listed, and
-    /// only messages that were published after the strike count.
+    /// Clients that wait for a first confirm after a fault: the time of the
+    /// fault, the client, and its connection. Only clients whose connection the fault did not affect are listed, and
+    /// only messages that were published after the fault count.
     unanswered_faults: Vec<(u64, usize, u32)>,
-    /// The times from a strike to such a first confirm.
+    /// The times from a fault to such a first confirm.
     pub service_gaps_us: Vec<u64>,
     admin_answers: BTreeMap<u64, Result<(), Violation>>,
     /// The last answer to a request for the reports of shovels and federation.

@@ -411,7 +411,7 @@ impl Consumer {
 }
 
 /// Waits until every confirmed message was received. Gives up after `limit`, or if no missing message arrives for
-/// `patience`. A slow machine thus has time while there is progress.
+/// `timeout`. A slow machine thus has time while there is progress.
 pub async fn wait_until_drained(ledger: &Ledger, timeout: Duration, limit: Duration) {
     let end = Instant::now() + limit;
     let mut missing = ledger.unsettled_count();

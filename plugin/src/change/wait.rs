@@ -18,7 +18,7 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A status may repeat a former trouble for a pass or two.
+/// A status may repeat a former problem for a pass or two.
 const STUCK: Duration = Duration::from_secs(8);
 /// For how long the API server may be away, or the operator may ignore the change.
 const SILENCE: Duration = Duration::from_secs(60);

@@ -1,6 +1,6 @@
 //! A TLS client configuration that accepts only one pinned server certificate.
 //!
-//! The certificate of `listeners.clientTLS` may be for any name and of any authority, and its Secret need not say of
+//! The certificate of `listeners.clientTLS` may be for any name and of any CA, and its Secret need not say of
 //! which. So the drill expects exactly the certificate in that Secret.
 
 use std::sync::Arc;

@@ -19,7 +19,7 @@ use crate::port_forward::Forward;
 
 const EVERY: Duration = Duration::from_secs(1);
 
-/// What one member has used. A figure is absent if nothing has reported it.
+/// What one member has used. A value is absent if nothing has reported it.
 #[derive(Serialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Usage {

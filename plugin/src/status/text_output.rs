@@ -64,7 +64,7 @@ fn list(title: &str, lines: impl ExactSizeIterator<Item = String>) -> Option<Str
 
 fn member(Member { status, answers, replica_bytes, .. }: &Member) -> Vec<String> {
     let known = |text: Option<String>| text.unwrap_or("-".into());
-    // The figures of a member that is away are those of an earlier time.
+    // The stats of a member that is away are those of an earlier time.
     let figure = |text: Option<String>| known(text.filter(|_| answers.unwrap_or(status.ready)));
     vec![
         known(status.zone.clone()),

@@ -40,7 +40,7 @@ pub const MADE_FOR_ANNOTATION: &str = "holdfast.dev/made-for";
 pub const OPTIONAL_ANNOTATION: &str = "holdfast.dev/optional";
 /// On a volume claim: the cluster's id. It is written before any broker gets the id.
 pub const CLUSTER_ID_ANNOTATION: &str = "holdfast.dev/cluster-id";
-/// On a volume claim: the founder's name and disk, `name/uuid`.
+/// On a volume claim: the bootstrap member's name and disk, `name/uuid`.
 pub const BOOTSTRAP_MEMBER_ANNOTATION: &str = "holdfast.dev/founder";
 /// On a volume claim: the UUID of the data directory that joined the cluster. If the disk is blank although the claim
 /// has this annotation, data was lost.
@@ -298,7 +298,7 @@ impl Names {
     pub fn displaced_user_secret(&self) -> String {
         format!("{}-connection", self.cluster)
     }
-    /// The certificate authority; never mounted into a pod.
+    /// The CA; never mounted into a pod.
     pub fn ca_secret(&self) -> String {
         format!("{}-ca", self.cluster)
     }

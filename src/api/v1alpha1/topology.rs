@@ -1,8 +1,9 @@
 //! The topology CRDs, such as `Queue` and `User`, and the types that they share. Data only. Their fields and defaults
 //! are those of RabbitMQ's messaging-topology-operator.
 //!
-//! What identifies a thing cannot change in its object. Other fields that a cluster cannot change are accepted, and
-//! reported as a condition: a thing that was adopted may differ from the first spec, which must then be corrected.
+//! What identifies a broker object cannot change in its resource. Other fields that a cluster cannot change are
+//! accepted, and reported as a condition: a broker object that was adopted may differ from the first spec, which must
+//! then be corrected.
 
 use k8s_openapi::{
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,

@@ -31,7 +31,8 @@ impl ObservedCluster {
         })
     }
 
-    /// How far a member has read another cluster's archive. A founder keeps saying from which point it went on.
+    /// How far a member has read another cluster's archive. A bootstrap member keeps saying from which point it went
+    /// on.
     pub fn source(&self) -> Option<&SourceProgress> {
         let mut said = self.health().filter_map(|(_, health)| health.source.as_ref());
         said.find(|source| source.order.is_some() || source.cluster_id.is_some())

@@ -48,7 +48,7 @@ pub struct ClusterHistory {
     pub status_written: Option<Timestamp>,
     /// Decisions that are not in the status yet.
     pub unwritten: Vec<Decision>,
-    /// The operator's client certificate: the authority that signed it, and when.
+    /// The operator's client certificate: the CA that signed it, and when.
     client: Option<(KeyedCertificate, Timestamp, Arc<ClientConfig>)>,
 }
 
@@ -209,7 +209,7 @@ async fn poll_through(
     }
 }
 
-/// The operator's client certificate. It is renewed after 200 days, long before it expires, and when the authority
+/// The operator's client certificate. It is renewed after 200 days, long before it expires, and when the CA
 /// changes.
 fn client_certificate(
     ctx: &Context,
@@ -221,7 +221,7 @@ fn client_certificate(
     let lost = observed.ca_lost().is_some();
     let uid = mqc.uid().unwrap_or_default();
     ctx.with_cluster_state(&uid, |memory| {
-        // Running brokers still trust the lost authority, so the certificate that it signed is kept.
+        // Running brokers still trust the lost CA, so the certificate that it signed is kept.
         if let (true, Some((.., config))) = (lost, &memory.client) {
             return Ok(Some(config.clone()));
         }

@@ -78,7 +78,7 @@ impl ObservedCluster {
         is_own
     }
 
-    /// The Secrets that belong to the cluster. If a person has created the Secret of the certificate authority again,
+    /// The Secrets that belong to the cluster. If a person has created the Secret of the CA again,
     /// it may lack labels and owner. It still counts if the brokers trust its certificate.
     pub(super) fn own_secrets(&mut self, read: SecretFacts, mqc: &MessageQueueCluster) -> SecretFacts {
         let mut own = |secret: Option<Secret>| secret.filter(|s| self.is_own(mqc, "Secret", &s.metadata, None));

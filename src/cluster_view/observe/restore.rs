@@ -27,13 +27,14 @@ pub struct RestoreFacts {
     pub names_backup: bool,
     /// None if the spec names no backup in snapshots. Data that was already received is then discarded.
     pub source: Option<Result<Source, Blocker>>,
-    /// By name, the Jobs that send the backup to the founder.
+    /// By name, the Jobs that send the backup to the bootstrap member.
     pub loaders: BTreeMap<String, LoaderFacts>,
-    /// The founder's answer; None if no founder can be asked.
+    /// The bootstrap member's answer; None if no bootstrap member can be asked.
     pub progress: Option<Result<RestoreProgress, AdminError>>,
 }
 
-/// Reads the backup and the state of its restore. None if there is nothing to restore, or if the cluster is founded.
+/// Reads the backup and the state of its restore. None if there is nothing to restore, or if the cluster is
+/// bootstrapped.
 pub(super) async fn observe(
     ctx: &Context,
     mqc: &MessageQueueCluster,
@@ -42,7 +43,7 @@ pub(super) async fn observe(
 ) -> Result<Option<RestoreFacts>, Error> {
     let recovery = mqc.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.recovery.as_ref());
     let status = mqc.status_or_default();
-    // Without a founder, no data was received.
+    // Without a bootstrap member, no data was received.
     let is_over = observed.is_bootstrapped(&status) || (recovery.is_none() && status.founder.is_none());
     if is_over || mqc.spec.hibernate {
         return Ok(None);
@@ -91,7 +92,7 @@ async fn archive(
 }
 
 impl ObservedCluster {
-    /// The archive that a cluster which is not founded yet begins with.
+    /// The archive that a cluster which is not bootstrapped yet begins with.
     pub fn archive_recovery(&self) -> Option<&ArchiveRecovery> {
         self.restore.as_ref()?.archive.as_ref()
     }

@@ -255,7 +255,7 @@ fn cutting(
     (BackupStep::Cut { create }, HOLDING)
 }
 
-/// Has the storage reported errors for `patience` without taking the snapshot? Once the snapshot is taken, errors
+/// Has the storage reported errors for `timeout` without taking the snapshot? Once the snapshot is taken, errors
 /// do not count: the csi-snapshotter clears them only when the snapshot is ready to use.
 fn cannot_be_cut(snapshot: &SnapshotStatus, timeout: Duration, now: Timestamp) -> bool {
     let is_cut = snapshot.creation_time.is_some() || snapshot.ready_to_use;

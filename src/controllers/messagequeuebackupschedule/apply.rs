@@ -20,7 +20,7 @@ use crate::{
 #[derive(Debug, Default)]
 pub struct ScheduleOutcome {
     pub failure: Option<Error>,
-    /// Reason and text of an Event for each thing done.
+    /// Reason and text of an Event for each action taken.
     pub done: Vec<(Reason, String)>,
     /// Was the due time handled?
     pub acted: bool,

@@ -61,7 +61,7 @@ pub struct ApplyOutcome {
     pub told_factor: Option<i32>,
     /// The definitions that the brokers were given, and those that they refused.
     pub imported: Option<DefinitionsStatus>,
-    /// Why the founder has refused to read an archive, or to found the cluster.
+    /// Why the bootstrap member has refused to read an archive, or to bootstrap the cluster.
     pub bootstrap_refused: Option<Blocker>,
     /// Were the claims and Secrets written, which record the cluster's identity?
     pub applied: bool,

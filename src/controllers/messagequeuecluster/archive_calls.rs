@@ -81,8 +81,8 @@ async fn send_to_reader(
     }
 }
 
-/// Has the founder accepted to found the cluster? It refuses if its own archive has pages, or if that store does not
-/// answer.
+/// Has the bootstrap member accepted to bootstrap the cluster? It refuses if its own archive has pages, or if that
+/// store does not answer.
 pub fn accepted(
     mqc: &MessageQueueCluster,
     answer: Result<(), AdminError>,

@@ -48,9 +48,9 @@ pub struct Children {
     pub secrets: Option<Secrets>,
     /// By claim name, the new requested sizes of volumes.
     pub resize: BTreeMap<String, Resize>,
-    /// Jobs that send a backup to the founder.
+    /// Jobs that send a backup to the bootstrap member.
     pub loaders: Vec<Object>,
-    /// The request to found the cluster, if it is time.
+    /// The request to bootstrap the cluster, if it is time.
     pub bootstrap: Option<crate::broker_admin::Bootstrap>,
 }
 
@@ -84,7 +84,7 @@ pub fn build(
         cluster.template.inherited.add_to(&mut object.body);
     }
     let bootstrap = match (&plan.guard, &secrets.user) {
-        // A hibernated cluster is not founded.
+        // A hibernated cluster is not bootstrapped.
         (super::plan::BootstrapGuard::Bootstrap { cluster_id, .. }, Some(user)) if !cluster.hibernate => {
             Some(crate::broker_admin::Bootstrap {
                 cluster_id: cluster_id.clone(),

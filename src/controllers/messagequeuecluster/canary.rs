@@ -32,7 +32,7 @@ pub fn rolled_back(cluster: &ValidatedCluster, plan: &ClusterPlan) -> Option<(Re
     Some((Reason::RolledBack, message))
 }
 
-/// The condition `CanaryHealthy`. Its message has no figure that changes with each probe.
+/// The condition `CanaryHealthy`. Its message has no number that changes with each probe.
 pub fn healthy(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<ConditionState> {
     let serves = cluster.rollout.recorded.is_some() && !cluster.hibernate && !observed.has_stepped_down();
     let spec = cluster.rollout.canary.filter(|_| serves)?;

@@ -78,8 +78,8 @@ fn truth(cluster: &MessageQueueCluster, type_: ConditionType) -> Option<(bool, &
     (condition.status != "Unknown").then_some((condition.status == "True", reason))
 }
 
-/// Has the cluster a majority, by its condition `Available`? None if it is not known, or if the cluster is not founded
-/// yet, hibernated, a standby or superseded.
+/// Has the cluster a majority, by its condition `Available`? None if it is not known, or if the cluster is not
+/// bootstrapped yet, hibernated, a standby or superseded.
 fn quorum(cluster: &MessageQueueCluster) -> Option<bool> {
     let status = cluster.status.as_ref()?;
     let available = status.condition(ConditionType::Available)?;

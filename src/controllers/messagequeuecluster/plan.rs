@@ -63,7 +63,7 @@ const DRAIN_AGAIN: Duration = Duration::from_secs(60);
 const PROVIDED_WITHIN: Duration = Duration::from_secs(60);
 /// When to renew the leaf certificate, in RFC 3339.
 pub const RENEW_ANNOTATION: &str = "holdfast.dev/renew-after";
-/// The hash of the certificate's names and its authority.
+/// The hash of the certificate's names and its CA.
 pub const NAMES_ANNOTATION: &str = "holdfast.dev/certified-names";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ pub struct ClusterPlan {
     pub drain: Vec<u32>,
     /// By pod, the new value of its serving label.
     pub serving: BTreeMap<String, bool>,
-    /// In a cluster that was never founded, the members whose claims have waited for a volume for too long. These
+    /// In a cluster that was never bootstrapped, the members whose claims have waited for a volume for too long. These
     /// claims are deleted with the cluster, even if `deletionPolicy` is `Retain`. They are immutable, and would force
     /// their size and storage class on a new cluster of that name.
     pub unprovided: BTreeSet<u32>,
@@ -284,7 +284,7 @@ fn is_settled(
         let is_promoted = plan.archives.standby.as_ref().is_some_and(|standby| standby.promotion.is_some());
         return stalled.is_some() || (status.is(ConditionType::Ready) && !is_promoted);
     }
-    // Each attempt to found the cluster asks the store.
+    // Each attempt to bootstrap the cluster asks the store.
     if stalled.is_some_and(|stalled| stalled.reason == Reason::ArchiveTaken.to_string()) && plan.outdated.is_empty() {
         return true;
     }
@@ -371,7 +371,7 @@ fn staying_volumes<'a>(
     staying.filter_map(|(number, member)| Some((*number, member.volume.as_ref().filter(|volume| volume.bound)?)))
 }
 
-/// Keeps the brokers' certificate until it is due for renewal, or its names or authority change.
+/// Keeps the brokers' certificate until it is due for renewal, or its names or CA change.
 pub(super) fn leaf(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Timestamp) -> LeafPlan {
     let annotations = observed.secrets.tls.as_ref().and_then(|s| s.metadata.annotations.clone()).unwrap_or_default();
     let id = annotations.get(LEAF_ANNOTATION).filter(|id| !id.is_empty());
@@ -398,7 +398,7 @@ pub fn certified_names(cluster: &ValidatedCluster, observed: &ObservedCluster) -
     certified(cluster, &authority)
 }
 
-/// As [`certified_names`], for an authority whose Secret is not written yet.
+/// As [`certified_names`], for a CA whose Secret is not written yet.
 pub fn certified(cluster: &ValidatedCluster, authority: &str) -> String {
     hex_digest(&format!("{:?}{authority}", cluster.certificate_names()))
 }

@@ -74,7 +74,7 @@ pub async fn report(
     let (done, written) = ctx.with_cluster_state(&uid, |memory| {
         let new = outcome.done.iter().map(|b| decision(DecisionOutcome::Done, b, now.to_string()));
         memory.unwritten.extend(new);
-        // Writes may fail for a long time, and the status has room for only this many decisions.
+        // Writes may fail for a long time, and the status has space for only this many decisions.
         let surplus = memory.unwritten.len().saturating_sub(MAX_DECISIONS);
         memory.unwritten.drain(..surplus);
         memory.failing_since = outcome.failure.as_ref().map(|_| memory.failing_since.unwrap_or(now));

@@ -94,8 +94,8 @@ pub fn forecast(plan: &RecoveryPlan, from: &[&Endpoint]) -> RecoveryForecast {
     }
 }
 
-/// The first of the texts that fit into `room` bytes of JSON, which is reduced by their length. If one does not fit, no
-/// room is left for others.
+/// The first of the texts that fit into `budget` bytes of JSON, which is reduced by their length. If one does not fit,
+/// no budget is left for others.
 fn as_many_as_fit(texts: impl IntoIterator<Item = String>, room: &mut usize) -> Vec<String> {
     let fits = |text: &String| {
         // Each text has quotation marks and a comma.

@@ -60,8 +60,8 @@ fn news(
         (None, Some(failure)) => {
             news.push((EventType::Warning, Reason::RestoreFailed, format!("{}: {}", failure.reason, failure.message)));
         }
-        // Partial data that could not be removed gets an Event of its own. One Event has no room for both messages, and
-        // the object may soon be gone.
+        // Partial data that could not be removed gets an Event of its own. One Event has no space for both messages,
+        // and the object may soon be gone.
         (Some(failure), Some(after)) if after != failure => {
             let left = after.message.strip_prefix(&format!("{}; ", failure.message)).unwrap_or(&after.message);
             news.push((EventType::Warning, Reason::LeftInPart, left.to_owned()));

@@ -1,5 +1,5 @@
-//! Extends the grace period before a deletion, for resources that Argo CD tracks. It prunes before it applies, so a
-//! renamed object has no successor for most of a sync.
+//! Extends the grace period before a deletion, for resources that Argo CD tracks. Argo CD prunes before it applies, so
+//! a renamed object has no successor for most of a sync.
 
 use std::{collections::HashMap, time::Duration};
 

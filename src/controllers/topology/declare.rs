@@ -38,7 +38,7 @@ use crate::{
     },
 };
 
-/// An object that may have its thing, with what its Secrets have given.
+/// A resource that may have its broker object, with what its Secrets have given.
 struct DesiredObject<'a> {
     object: &'a TopologyResource,
     user: String,
@@ -69,7 +69,7 @@ pub(super) async fn stage(
     claims.retain(|claim| !claim.object.is_deleting());
     permission_user_change::release(pass, cluster, &listings.listed, &claims).await?;
     claims.retain(|claim| pass.has_budget_for(claim.object));
-    // These wait until the winners have declared their things.
+    // These wait until the winners have declared their broker objects.
     let (twins, claims): (Vec<_>, Vec<_>) = claims.into_iter().partition(may_be_twin);
     let winners = claims.iter().filter(|it| matches!(it.standing, ClaimOutcome::Wins));
     let needed = winners.flat_map(listings_of).collect();
@@ -188,7 +188,7 @@ impl<'w> StageContext<'w> {
         thing.needs(user).iter().find(|it| self.listed.row(it).is_none()).map_or(Ok(()), |it| Err(waiting_for(it)))
     }
 
-    /// None if the thing is as it should be.
+    /// None if the broker object is as it should be.
     async fn declare<'a>(
         &self,
         object: &'a TopologyResource,
@@ -213,7 +213,7 @@ impl<'w> StageContext<'w> {
                 if is_first && shovel_queues::replace(pass, cluster, object, status).await? {
                     return Ok(Some(wanted));
                 }
-                // The object's own declaration has failed, so somebody else has made this thing.
+                // The resource's own declaration has failed, so somebody else has made this broker object.
                 if is_first || object.has_ready_reason(Reason::BrokerRefuses) {
                     pass.set_finalizer(object, false).await?;
                 }

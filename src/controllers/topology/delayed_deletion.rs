@@ -1,4 +1,4 @@
-//! Deletes broker objects that route or hold messages, after a grace period. These objects wait a little, so that a
+//! Deletes broker objects that route or hold messages, after a grace period. Their resources wait a little, so that a
 //! successor can adopt them, and those of one virtual host are then decided together: what stays for its messages keeps
 //! those messages' route.
 //!

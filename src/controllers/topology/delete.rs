@@ -1,7 +1,7 @@
 //! Deletes the broker objects whose resources are being deleted, and then removes the finalizer. Users, permissions and
 //! links end at once; `delayed_deletion` decides on the rest.
 //!
-//! Whether a thing holds messages is never taken from a listing. It is asked just before the deletion.
+//! Whether a broker object holds messages is never taken from a listing. It is asked just before the deletion.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ use crate::{
     reconciler::{Error, blocker::Blocker, status::publish_event},
 };
 
-/// A deleted object that is the last one for its thing, and may delete it.
+/// A deleted resource that is the last one for its broker object, and may delete it.
 pub(super) struct PendingDeletion<'a> {
     pub object: &'a TopologyResource,
     pub user: String,
@@ -205,7 +205,7 @@ pub(super) async fn finish(
             Ok(())
         }
         Err(Interruption::Waits(why) | Interruption::Stalled(why)) => {
-            // The first refusal is often that of a condition, and the next pass finds that the thing stays.
+            // The first refusal is often that of a condition, and the next pass finds that the broker object stays.
             if !object.has_ready_reason(why.reason) {
                 pass.next_within(SOON);
             }
@@ -216,7 +216,7 @@ pub(super) async fn finish(
     pass.conclude(object, done).await
 }
 
-/// Returns why the thing stays, if it does.
+/// Returns why the broker object stays, if it does.
 pub(super) async fn delete(
     pass: &Pass<'_>,
     cluster: &Cluster,

@@ -85,7 +85,7 @@ impl<T: Serialize> ToJson for T {
     }
 }
 
-/// The thing in a cluster that a spec describes.
+/// The broker object in a cluster that a spec describes.
 ///
 /// `user` is the name in the cluster that [`BrokerObject::source`] leads to. Only users and permissions have one; other kinds
 /// ignore it. Keys and deletions need no Secret, since that is often deleted first.
@@ -97,10 +97,10 @@ pub trait BrokerObject: ToJson + Send + Sync {
         Source::Nothing
     }
 
-    /// Two objects with the same key and cluster describe the same thing.
+    /// Two resources with the same key and cluster describe the same broker object.
     fn key(&self, user: &str) -> Key;
 
-    /// The thing in messages.
+    /// The broker object in messages.
     fn title(&self, user: &str) -> String {
         self.key(user).to_string()
     }
@@ -110,7 +110,7 @@ pub trait BrokerObject: ToJson + Send + Sync {
         None
     }
 
-    /// What must exist before the thing can be declared.
+    /// What must exist before the broker object can be declared.
     fn needs(&self, user: &str) -> Vec<Key> {
         self.key(user).vhost.iter().map(|vhost| Key::of_vhost(vhost)).collect()
     }
@@ -129,12 +129,13 @@ pub trait BrokerObject: ToJson + Send + Sync {
         Vec::new()
     }
 
-    /// What the thing consists of, for [`Routes`].
+    /// What the broker object consists of, for [`Routes`].
     fn parts(&self, _routes: &Routes) -> Vec<Key> {
         vec![self.key("")]
     }
 
-    /// Says which parts the thing has beyond its spec, and what to do. Such a thing is neither changed nor deleted.
+    /// Says which parts the broker object has beyond its spec, and what to do. Such a broker object is neither changed
+    /// nor deleted.
     fn undescribed_parts(&self, _listed: &Listed) -> Option<String> {
         None
     }
@@ -149,7 +150,7 @@ pub trait BrokerObject: ToJson + Send + Sync {
         false
     }
 
-    /// What is declared instead if the cluster rejects the thing, and its absence would allow everything.
+    /// What is declared instead if the cluster rejects the broker object, and its absence would allow everything.
     fn fallback(&self) -> Option<Box<dyn BrokerObject>> {
         None
     }
@@ -159,7 +160,7 @@ pub trait BrokerObject: ToJson + Send + Sync {
         false
     }
 
-    /// Whether the thing outlives its object while it holds messages.
+    /// Whether the broker object outlives its resource while it holds messages.
     fn keeps_messages(&self) -> bool {
         false
     }
@@ -190,8 +191,8 @@ pub trait BrokerObject: ToJson + Send + Sync {
     }
 }
 
-/// Why a team with these virtual hosts may not have the thing. Whose a user is, and where a link may connect, cannot be
-/// told from a spec.
+/// Why a team with these virtual hosts may not have the broker object. Whose a user is, and where a link may connect,
+/// cannot be told from a spec.
 pub fn refusal_for_team(thing: &dyn BrokerObject, vhosts: &[String]) -> Option<String> {
     thing.forbidden_for_teams().or_else(|| {
         let vhost = thing.key("").vhost.filter(|vhost| !vhosts.contains(vhost))?;
@@ -205,7 +206,7 @@ pub fn refusal_for_team(thing: &dyn BrokerObject, vhosts: &[String]) -> Option<S
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source<'a> {
     Nothing,
-    /// A link's Secret, for [`Inputs::uris`]. A link has the rights of the user who declares it.
+    /// A link's Secret, for [`Inputs::uris`]. A link has the permissions of the user who declares it.
     Uris {
         secret: &'a str,
     },
@@ -249,8 +250,8 @@ pub enum Deletion {
     /// An answer of 404 means that this part is gone already. A request with a condition in its query is refused if the
     /// condition no longer holds.
     By(Vec<Request>),
-    /// The thing is kept for this reason, and the object may go.
+    /// The broker object is kept for this reason, and the resource may go.
     Stays(String),
-    /// It is not known at the moment whether the thing may be deleted.
+    /// It is not known at the moment whether the broker object may be deleted.
     Unknown(String),
 }

@@ -36,7 +36,7 @@ impl LinkStates {
         Self(cluster.get_json(pass.ctx, PATH).await.map_err(|error| error.to_string()))
     }
 
-    /// An upstream has a link for each federated exchange and queue. One that is in trouble decides.
+    /// An upstream has a link for each federated exchange and queue. One that is failing decides.
     pub fn verdict(&self, pass: &Pass, key: &Key) -> ConditionState {
         let unknown = |message: &str| ConditionState::new(ConditionStatus::Unknown, Reason::LinkStateUnknown, message);
         let links = match &self.0 {

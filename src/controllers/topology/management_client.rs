@@ -55,7 +55,7 @@ pub(super) struct Cluster {
     pub default_users: Vec<String>,
     /// The cluster's own connection Secret, which has the address for clients.
     pub connection: Secret,
-    /// The private key of the cluster's authority.
+    /// The private key of the cluster's CA.
     pub key: String,
     /// A member whose broker has neither links nor streams.
     pub old_member: Option<String>,

@@ -4,10 +4,10 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `kinds` | how the thing of each kind is declared, compared and deleted |
+//! | `kinds` | how the broker object of each kind is declared, compared and deleted |
 //! | `watch`, `resource` | which cluster gets a pass, and when; what is kept of an object |
 //! | `management_client` | whether the cluster can be asked, and the requests to it |
-//! | `ownership_rules` | which object may have a thing |
+//! | `ownership_rules` | which resource may have a broker object |
 //! | `selected_namespaces` | the teams that a label selector chooses |
 //! | `team_limits` | the limits that the cluster's spec gives teams |
 //! | `topic_defaults` | the defaults that the cluster's spec gives new topics |
@@ -26,9 +26,9 @@
 //! | `copied_user_secrets` | connection Secrets that were copied from another namespace |
 //! | `status_writer` | finalizer, status and Events |
 //!
-//! Invariants: an object has the finalizer, and its status names the cluster and the user, before its thing is first
-//! declared. Only such an object deletes a thing, and only in that cluster. Nothing is deleted in order to change it,
-//! except an unused queue that a shovel has declared.
+//! Invariants: a resource has the finalizer, and its status names the cluster and the user, before its broker object is
+//! first declared. Only such a resource deletes a broker object, and only in that cluster. Nothing is deleted in order
+//! to change it, except an unused queue that a shovel has declared.
 
 use std::{
     sync::{Arc, Mutex},

@@ -1,9 +1,9 @@
 //! Manages the broker users as which the operator calls the management API, where its certificate will not do.
 //!
 //! The management API declares and deletes queues, exchanges and bindings in an AMQP session, which needs a user. And a
-//! link has the rights of the user who sets it. So the operator keeps one user for the cluster's own namespace, and one
-//! for each team: a policymaker with permissions in exactly the team's virtual hosts. The brokers then hold a team's
-//! links to these limits for as long as they run.
+//! link has the permissions of the user who sets it. So the operator keeps one user for the cluster's own namespace,
+//! and one for each team: a policymaker with permissions in exactly the team's virtual hosts. The brokers then hold a
+//! team's links to these limits for as long as they run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +61,7 @@ impl<'a> OperatorUser<'a> {
         json!([if self.0.is_some() { "policymaker" } else { "management" }, TAG])
     }
 
-    /// The password is stored nowhere. Only who has the key of the cluster's authority can compute it, and that key
+    /// The password is stored nowhere. Only who has the key of the cluster's CA can compute it, and that key
     /// already makes an administrator.
     fn credentials(self, cluster: &Cluster) -> Credentials {
         let name = self.name();

@@ -43,9 +43,9 @@ pub(super) struct OwnershipClaim<'a> {
 
 pub(super) enum ClaimOutcome<'a> {
     Wins,
-    /// This other object for the same thing wins.
+    /// This other resource for the same broker object wins.
     Follows(&'a TopologyResource),
-    /// It is not known yet which thing the object means.
+    /// It is not known yet which broker object the resource means.
     Open(Interruption),
     Loses(Interruption),
 }
@@ -138,7 +138,7 @@ async fn claim<'a>(
     }
 }
 
-/// Objects that may not have a thing take no part, so they cannot keep it from others.
+/// Resources that may not have a broker object take no part, so they cannot keep it from others.
 fn choose_winners(cluster: &Cluster, claims: &mut [OwnershipClaim]) {
     let mut rivals: Vec<&mut OwnershipClaim> =
         claims.iter_mut().filter(|it| matches!(it.standing, ClaimOutcome::Wins)).collect();
@@ -153,7 +153,7 @@ fn choose_winners(cluster: &Cluster, claims: &mut [OwnershipClaim]) {
                 !object.broker_object.keeps_messages(),
             )
         });
-        // Times of creation have whole seconds. Within one, the object that has the thing keeps it.
+        // Times of creation have whole seconds. Within one, the resource that has the broker object keeps it.
         let age = (object.created, !object.has_finalizer(), &object.namespace, &object.name);
         (deletion, !has_priority(cluster, object), age)
     });
@@ -173,7 +173,7 @@ fn has_priority(cluster: &Cluster, object: &TopologyResource) -> bool {
     cluster.team_of(object).is_none() && object.kind.stage != Stage::Users && !yields
 }
 
-/// What an object says if `winner` has its thing.
+/// What a resource says if `winner` has its broker object.
 pub(super) fn lost(
     cluster: &Cluster,
     object: &TopologyResource,

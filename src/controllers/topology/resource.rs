@@ -24,8 +24,8 @@ pub(super) const FINALIZER: &str = "holdfast.dev/topology";
 /// The most JSON in a table of a spec, such as `arguments`. Larger ones are not kept in memory.
 pub(super) const MAX_TABLE_BYTES: usize = 16 << 10;
 
-/// A thing needs only things of earlier stages. Policies come before queues, which then begin with the right replicas.
-/// Topic permissions restrict what permissions grant, and so come before them.
+/// A broker object needs only broker objects of earlier stages. Policies come before queues, which then begin with the
+/// right replicas. Topic permissions restrict what permissions grant, and so come before them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     Vhosts,
@@ -52,7 +52,7 @@ impl Stage {
         Self::Links,
     ];
 
-    /// Whether its things route or hold messages.
+    /// Whether its broker objects route or hold messages.
     pub fn carries_messages(self) -> bool {
         !matches!(self, Self::Users | Self::TopicPermissions | Self::Permissions | Self::Links)
     }
@@ -116,7 +116,7 @@ pub(super) struct Stored {
     pub version: Option<String>,
     pub finalizers: Vec<String>,
     pub status: TopologyStatus,
-    /// Whether the object was deleted and its thing kept. Only in memory.
+    /// Whether the resource was deleted and its broker object kept. Only in memory.
     pub was_kept: bool,
 }
 
@@ -217,7 +217,7 @@ impl TopologyResource {
         self.broker_object.ownership().deletion_policy == DeletionPolicy::Retain
     }
 
-    /// Whether the object has declared or adopted its thing in the cluster with this UID.
+    /// Whether the resource has declared or adopted its broker object in the cluster with this UID.
     pub(super) fn owns_object_in(&self, cluster: &str) -> bool {
         self.has_finalizer() && self.names(cluster)
     }
@@ -227,7 +227,7 @@ impl TopologyResource {
         locked(&self.stored).status.cluster_uid.as_deref() == Some(cluster)
     }
 
-    /// Whether the cluster has rejected every declaration so far. A thing of its name is then somebody else's.
+    /// Whether the cluster has rejected every declaration so far. A broker object of its name is then somebody else's.
     pub(super) fn is_rejected(&self) -> bool {
         locked(&self.stored).status.rejected == Some(true)
     }

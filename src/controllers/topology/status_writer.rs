@@ -1,7 +1,7 @@
 //! Writes a topology resource's finalizer, status and Events.
 //!
 //! Each write names the version of the object that the pass has seen. So it fails if the object has changed since, or
-//! if a new one has its name, and the next pass decides anew.
+//! if a new one has its name, and the next pass decides again.
 
 use kube::{
     Api,
@@ -210,7 +210,7 @@ impl Pass<'_> {
         }
     }
 
-    /// Removes the finalizer of an object that has no thing. Says why, unless the object is being deleted.
+    /// Removes the finalizer of a resource that has no broker object. Says why, unless the resource is being deleted.
     pub(super) async fn give_up(&self, object: &TopologyResource, why: Interruption) -> Result<(), Error> {
         let released = self.set_finalizer(object, false).await;
         self.conclude(object, if object.is_deleting() { released } else { released.and(Err(why)) }).await

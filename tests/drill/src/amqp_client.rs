@@ -22,7 +22,7 @@ pub enum Settle {
     Refuse,
 }
 
-/// A member without a majority refuses a log-in only after 10 s, because the majority may return.
+/// A member without a majority refuses a login only after 10 s, because the majority may return.
 const REFUSED_WITHIN: Duration = Duration::from_secs(15);
 
 /// Returns the message with which a member refuses a client.

@@ -31,7 +31,7 @@ pub struct Settings {
     pub dynamic: Option<PathBuf>,
     /// The folder for the runs' directories.
     pub work: PathBuf,
-    /// Strikes in one run, if set.
+    /// Fault injections in one run, if set.
     pub fault_count: Option<u32>,
     /// Messages in a long queue, if set.
     pub messages: Option<u64>,
@@ -97,7 +97,7 @@ impl Run {
     }
 
     /// Waits for `window`, and records the longest time for which a producer in `watch` got no confirm. Create `watch`
-    /// with [`Workload::watch`] before the strike.
+    /// with [`Workload::watch`] before the fault.
     pub async fn record_gap(&mut self, watch: &crate::workload::Watch, window: Duration) {
         let gap = self.workload.longest_gap(watch, window).await;
         self.record.gaps.push(gap);
@@ -210,7 +210,7 @@ pub struct Outcome {
     pub findings: Findings,
     /// Broken promises that the ledgers do not see.
     pub broken: Vec<String>,
-    /// The longest time without a confirm for each measured strike.
+    /// The longest time without a confirm for each measured fault.
     pub gaps_ms: Vec<u64>,
     /// Times from the end of a fault to the next confirms.
     pub returns_ms: Vec<u64>,

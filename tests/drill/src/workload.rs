@@ -125,7 +125,7 @@ impl Stream {
         spared.map_or(Duration::ZERO, |(_, spared)| self.ledger.longest_confirm_gap(watch.from, window, spared))
     }
 
-    /// The producers that are not connected to any of the members in `struck`.
+    /// The producers that are not connected to any of the members in `targets`.
     fn spared(&self, struck: &[String]) -> Vec<u32> {
         let mut spared = self.connections.split("").1;
         for uri in struck {
@@ -224,7 +224,7 @@ impl Workload {
         [&self.live, &self.kept]
     }
 
-    /// Selects the producers that are not connected to any of the `struck` members now.
+    /// Selects the producers that are not connected to any of the `targets` now.
     pub fn watch(&self, cluster: &Cluster, struck: &[usize]) -> Watch {
         let uris: Vec<String> = struck.iter().map(|number| cluster.members[*number].uri()).collect();
         let spared = self.streams().map(|stream| (stream.queue, stream.spared(&uris)));

@@ -22,23 +22,23 @@ pub enum Fault {
     ForceDelete,
 }
 
-/// The result of one strike.
+/// The result of one fault.
 #[derive(Clone, Debug, Serialize)]
 pub struct Failover {
     pub strike: Fault,
     pub leader_before: String,
     pub leader_after: String,
-    /// The number of producers that were connected to the struck member.
+    /// The number of producers that were connected to the targeted member.
     pub clients_on_struck: usize,
     /// The number of producers that were connected to other members.
     pub clients_elsewhere: usize,
     /// The longest time without a confirm for any producer on another member.
     pub gap_elsewhere_ms: u64,
-    /// The same for producers on the struck member, which must reconnect; 0 if there were none.
+    /// The same for producers on the targeted member, which must reconnect; 0 if there were none.
     pub gap_on_struck_ms: u64,
 }
 
-/// How long confirms are watched after a strike.
+/// How long confirms are watched after a fault.
 const WATCH: Duration = Duration::from_secs(6);
 
 /// One producer and one consumer for each member. They end when the load is dropped.

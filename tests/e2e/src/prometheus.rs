@@ -130,7 +130,7 @@ impl Prometheus {
         .await
     }
 
-    /// Waits until all rules are evaluated anew, since earlier results may be based on older data. Returns the alerts.
+    /// Waits until all rules are evaluated again, since earlier results may be based on older data. Returns the alerts.
     async fn alerts(&self) -> Result<Vec<Alert>> {
         let before = self.alert_rules().await?;
         let rules = eventually("all rules are evaluated again", STEP, || async {

@@ -1,4 +1,4 @@
-//! Writes measurements to `target/reports/NAME.json`, for programs. The same figures are printed for people.
+//! Writes measurements to `target/reports/NAME.json`, for programs. The same numbers are printed for people.
 
 use std::path::Path;
 use std::time::Duration;

@@ -33,7 +33,7 @@ impl FakeBrokers {
         self.lock().things.rows.clone()
     }
 
-    /// Changes things as a person or a client would.
+    /// Changes broker objects as a person or a client would.
     pub fn change_broker_objects(&self, change: impl FnOnce(&mut BTreeMap<String, Value>)) {
         change(&mut self.lock().things.rows);
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// A cluster that is being founded from the snapshots `a` and `b`, with the Jobs that read them.
+/// A cluster that is being bootstrapped from the snapshots `a` and `b`, with the Jobs that read them.
 async fn loading() -> (World, String, String) {
     let world = begun(json!({ "volumeSnapshots": ["a", "b"] })).await;
     snapshot(&world, "a", "b-1", true);

@@ -127,7 +127,7 @@ impl<'a> Draft<'a> {
         self.plan.faults.push(TimedFault { at_us, fault: strike.into() });
     }
 
-    /// Adds strikes that are about `every_us` apart.
+    /// Adds faults that are about `every_us` apart.
     fn every<S: Into<Fault>>(&mut self, every_us: u64, draw: impl Fn(&mut Rng) -> S) {
         let mut at_us = self.rng.range(0, every_us);
         while at_us < self.plan.faults_us {

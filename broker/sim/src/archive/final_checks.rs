@@ -213,7 +213,7 @@ pub(crate) fn take_over(world: &mut World, plan: &Plan) -> Result<Summary, Viola
     if head.ownership.claim() != Some(&claim) {
         return Err(Violation(format!("{claim:?} has won, and the archive is {:?}", head.ownership)));
     }
-    // As after a restart between the claim and the founding.
+    // As after a restart between the claim and the bootstrap.
     winner.running = None;
     let restore = open(&disk, &mut archived.rng).map_err(|error| error.to_string())?;
     let tail = head.newest.ok_or("the archive has no point")?.point;
@@ -260,7 +260,7 @@ impl ArchiveEnvironment {
         Ok((disk, restore))
     }
 
-    /// Founds a new cluster. If its point is exact, consumers must get just the messages of that point.
+    /// Bootstraps a new cluster. If its point is exact, consumers must get just the messages of that point.
     fn begin_cluster(
         &mut self,
         disk: SimDisk,

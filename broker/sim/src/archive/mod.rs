@@ -3,7 +3,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `fault_plan` | the kinds of runs, and their strikes |
+//! | `fault_plan` | the kinds of runs, and their faults |
 //! | `object_store` | the store and its faults |
 //! | `point_checker` | rebuilds every point as soon as it is stored, and compares its groups with their sources |
 //! | `client_history` | when clients were told what, and what a point must therefore have |

@@ -78,7 +78,7 @@ fn any_fault(rng: &mut Rng, clients: usize, has_policies: bool) -> Vec<Fault> {
     vec![strike]
 }
 
-/// Returns a strike that damages records on the disk of a running member. A scrub, a delivery or a start then finds the
+/// Returns a fault that damages records on the disk of a running member. A scrub, a delivery or a start then finds the
 /// damage.
 pub fn rot_while_running(rng: &mut Rng, who: FaultTarget) -> Fault {
     let place = match rng.range(0, 100) {

@@ -115,8 +115,8 @@ async fn fill(amqp: &Amqp, channel: &Channel, books: &mut [QueueModel]) -> Resul
     Ok(open)
 }
 
-/// Commits the transaction. Returns false if a queue has no room for its messages. Then the other queues have theirs,
-/// nothing is settled, and the channel is over.
+/// Commits the transaction. Returns false if a queue has no capacity for its messages. Then the other queues have
+/// theirs, nothing is settled, and the channel is over.
 async fn commit(channel: &Channel, books: &mut [QueueModel], open: OpenTransaction) -> Result<bool, Stop> {
     let mut is_accepted = true;
     for (place, book) in books.iter_mut().enumerate() {

@@ -1,6 +1,6 @@
 //! A client that checks random combinations of queue features: deduplication, TTL, a length limit, priorities, a
 //! delivery limit, dead-lettering, and transient queues. It publishes along every kind of route, with confirms,
-//! without, and in transactions. `outlook` judges the answers.
+//! without, and in transactions. `possible_states` checks the responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -140,7 +140,7 @@ impl Setup {
             limit,
             max_priority: if amqp.chance(30) { amqp.range(1, 4) as u8 } else { 0 },
             delivery_limit: amqp.chance(25).then(|| amqp.range(0, 3) as u32),
-            // No client can know how many dead letters still take room in a queue that refuses publishes.
+            // No client can know how many dead letters still take up capacity in a queue that refuses publishes.
             has_dead_letters: amqp.chance(40) && !limit.is_some_and(|limit| limit.refuses),
         };
         Self { second: format!("{queue}-second"), queue, is_exclusive: amqp.chance(15), features }

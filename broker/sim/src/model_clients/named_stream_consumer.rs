@@ -49,7 +49,7 @@ pub(super) async fn work(client: &StreamClient, last: Option<MessageId>) -> Resu
         let mut book = client.history();
         (book.next_channel(), book.owed.stored, book.is_partition)
     };
-    // Where it begins is checked by `Book::record_epoch_delivery`.
+    // Where it begins is checked by `StreamHistory::record_epoch_delivery`.
     let mut cursor = Cursor { stream: Stream::Kept, filter: None, next: stored, since_us: u64::MAX };
     let consume = Method::BasicConsume {
         queue: ShortStr::truncated(Stream::Kept.name()),

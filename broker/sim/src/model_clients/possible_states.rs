@@ -141,7 +141,7 @@ impl PossibleStates {
     }
 
     /// Stores messages that arrive together. Returns false if the queue refuses any. A queue that refuses publishes
-    /// needs room for all of them, duplicates too, but never refuses a duplicate.
+    /// needs capacity for all of them, duplicates too, but never refuses a duplicate.
     fn store(&self, state: &mut State, together: &[Sent]) -> bool {
         let (most, refuses) =
             self.features.limit.map_or((usize::MAX, false), |limit| (limit.messages as usize, limit.refuses));
@@ -234,7 +234,8 @@ mod tests {
         TimeRange { from_us: from_ms * MS_US, until_us: until_ms * MS_US }
     }
 
-    /// A queue with room for one message gets a message that expires after 100 ms, and then one with the same value.
+    /// A queue with capacity for one message gets a message that expires after 100 ms, and then one with the same
+    /// value.
     fn after_a_repetition(when: TimeRange) -> PossibleStates {
         let limit = Some(Limit { messages: 1, refuses: true });
         let mut outlook = PossibleStates::new(Features { deduplicates: true, limit, ..Features::default() });

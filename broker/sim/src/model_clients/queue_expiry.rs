@@ -2,8 +2,8 @@
 //! time, and go once nobody uses it any more. Before it goes, its messages that are due must be in their dead-letter
 //! queue.
 //!
-//! The time of `x-expires` does not run while the queue has no leader, and begins anew with its next leader. The module
-//! [`super::shared_model`] knows when no queue could have a leader.
+//! The time of `x-expires` does not run while the queue has no leader, and begins again with its next leader. The
+//! module [`super::shared_model`] knows when no queue could have a leader.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -88,7 +88,7 @@ impl SharedModel {
     }
 
     /// Returns when a queue that was last used at `from_us` may expire, if it expires after `lasts_us` without use. The
-    /// time begins anew after an outage.
+    /// time begins again after an outage.
     pub fn earliest_end(&self, from_us: u64, lasts_us: u64) -> u64 {
         self.outages.iter().fold(from_us + lasts_us, |end_us, (lost_us, back_us)| {
             let is_interrupted = from_us < *back_us && end_us > *lost_us;

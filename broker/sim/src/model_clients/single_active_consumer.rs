@@ -140,8 +140,8 @@ impl ConsumerSet {
         self.consumers.iter().find(|consumer| Some(consumer.number) == self.active)
     }
 
-    /// Returns the consumer that must receive the next message as soon as it has room. `None` if another one is about
-    /// to take over, and must wait until the present one holds nothing.
+    /// Returns the consumer that must receive the next message as soon as it has prefetch capacity. `None` if another
+    /// one is about to take over, and must wait until the present one holds nothing.
     fn choose(&self, book: &QueueModel) -> Option<&Consumer> {
         let with_room = self.consumers.iter().filter(|consumer| consumer.has_credit(book));
         let first = with_room.min_by_key(|consumer| Reverse(consumer.priority));

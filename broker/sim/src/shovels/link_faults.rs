@@ -11,7 +11,7 @@ use crate::Violation;
 use crate::fault_injection::{self, Fault, FaultTarget};
 use crate::world::Event;
 
-/// The part that a member has in a link. It is looked up when the strike begins.
+/// The part that a member has in a link. It is looked up when the fault begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkRole {
     Runner,

@@ -6,7 +6,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `message_flows` | the ways that messages can take, and how each is set up |
-//! | `run_plan` | which flows and strikes a seed has |
+//! | `run_plan` | which flows and faults a seed has |
 //! | `link_faults` | the faults of links, and of the members that have a part in them |
 //! | `cluster_pair` | both clusters in one virtual time; tells the ledgers of destinations what sources have confirmed |
 //! | `backlog` | the end of a run: a shovel from an exchange is interrupted while it is blocked |

@@ -1,5 +1,5 @@
-//! Generates the message flows and the faults of a seed. Its last digit selects one flow, and chance adds up to two
-//! others.
+//! Generates the message flows and the faults of a seed. The seed's last digit selects one flow, and chance adds up to
+//! two others.
 
 use super::link_faults::{LinkFault, LinkRole, MemberFault, NO_LIMIT};
 use super::message_flows::{FLOWS, Flow, Link, Region};
@@ -59,7 +59,7 @@ pub fn plan(seed: u64, rng: &mut Rng) -> Plan {
     }
 }
 
-/// Strikes that belong together, each with its time after the first.
+/// Faults that belong together, each with its time after the first.
 fn link_faults(rng: &mut Rng, flow: &'static Flow) -> Vec<(u64, LinkFault)> {
     let link = &flow.links[rng.index(flow.links.len())];
     let queue = flow.destinations[rng.index(flow.destinations.len())];
@@ -94,7 +94,7 @@ fn link_faults(rng: &mut Rng, flow: &'static Flow) -> Vec<(u64, LinkFault)> {
     vec![(0, strike)]
 }
 
-/// A strike that ends the present run of a link.
+/// A fault that ends the present run of a link.
 fn interruption(rng: &mut Rng, link: &'static Link, for_us: u64) -> LinkFault {
     match rng.range(0, 100) {
         0..60 => LinkFault::Member { link, part: LinkRole::Runner, blow: member_fault(rng), for_us },

@@ -4,7 +4,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `fault_plan` | the kinds of runs, and their strikes |
+//! | `fault_plan` | the kinds of runs, and their faults |
 //! | `history_checker` | what clients were told, and the promises that follow from it |
 //! | `backups` | backups under load, and what each must have |
 //!
@@ -178,7 +178,7 @@ fn run_successor(
     Ok(std::mem::take(&mut world.shared_model.borrow_mut().streams))
 }
 
-/// The streams that the founder's metadata lack.
+/// The streams that the bootstrap member's metadata lack.
 fn undeclared(world: &World) -> Option<Vec<Stream>> {
     let meta = world.processes[0].running.as_ref()?.member.host()?.machine(RaftGroupId::META)?.meta()?;
     let is_declared = |stream: &Stream| meta.queues().any(|(_, queue)| queue.name == stream.name());

@@ -217,7 +217,7 @@ impl World {
         Err(Violation(format!("m{member}: {error}")))
     }
 
-    /// Does the background work of an idle journal, which then notices new space on the disk and finished chores.
+    /// Does the background work of an idle journal, which then notices new space on the disk and finished tasks.
     pub(super) fn idle_journal(&mut self, member: usize, life: u64) -> Result<(), Violation> {
         let now = self.now_us;
         let process = &mut self.processes[member];
@@ -254,7 +254,7 @@ impl World {
             Some(Mutation::SyncSkipped) => true,
             Some(Mutation::LeaderCountsItselfEarly) => writes_what_it_leads(),
             Some(Mutation::SnapshotCountedEarly) => {
-                // A reset at index 1 belongs to the birth of a group, and not to a Raft snapshot.
+                // A reset at index 1 belongs to the creation of a Raft group, and not to a Raft snapshot.
                 let installs = |op: &Op| matches!(op, Op::Reset { index: 2.., .. });
                 running.writing.iter().flat_map(|batch| &batch.ops).any(installs)
             }

@@ -84,7 +84,7 @@ impl World {
         }
     }
 
-    /// Called right after a strike, to measure how long clients then wait for a confirm. Lists them in
+    /// Called right after a fault, to measure how long clients then wait for a confirm. Lists them in
     /// `unanswered_faults`, except those whose member is down, paused or cut off.
     pub fn fault_injected(&mut self) {
         for client in 0..self.clients.len() {

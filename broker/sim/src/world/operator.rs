@@ -9,7 +9,7 @@ use crate::broker_process::Process;
 use crate::mutants::Mutation;
 
 impl World {
-    /// Asks one member to found the cluster. [`World::is_bootstrapped`] has the answer later.
+    /// Asks one member to bootstrap the cluster. [`World::is_bootstrapped`] has the answer later.
     ///
     /// # Errors
     /// An output of the member cannot be carried out.
@@ -75,7 +75,7 @@ impl World {
         self.admin_answers.get(&request)
     }
 
-    /// Whether a member has accepted the request to found the cluster.
+    /// Whether a member has accepted the request to bootstrap the cluster.
     #[must_use]
     pub fn is_bootstrapped(&self) -> bool {
         self.admin_answers.values().any(Result::is_ok)

@@ -63,7 +63,7 @@ fn a_background_checkpoint_counts_only_with_its_mark_in_the_log() {
                 journal.task_done(done).expect("done");
             }
             if told_of {
-                // Without another batch, the second call of `upkeep` writes the checkpoint's mark by itself.
+                // Without another batch, the second maintenance step writes the checkpoint's mark by itself.
                 let told: Vec<_> = (0..2).flat_map(|_| told(&mut journal)).collect();
                 assert_eq!(told, [CheckpointStored { key: test_key(1), id: 77, stored: true }]);
             }

@@ -131,7 +131,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Like the journal's thread: one chore for each batch, and a few more while relocation is behind.
+    /// Like the journal's thread: one task for each batch, and a few more while relocation is behind.
     fn keep_up(&mut self) -> Result<(), JournalError> {
         for _ in 0..8 {
             if let Some(task) = self.journal.next_task() {

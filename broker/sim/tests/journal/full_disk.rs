@@ -120,7 +120,7 @@ fn started_on_a_full_disk(states: Vec<Op>) -> (SimDisk, Journal<SimDisk>) {
     }
     let filler = |index, bytes| Op::Entry { key: test_key(2), index, term: 1, payload: vec![1; bytes].into() };
     write(&mut journal, vec![filler(1, 13_000)]);
-    // After this batch, the open segment has no room for the records that must be moved out of the oldest segment. So
+    // After this batch, the open segment has no space for the records that must be moved out of the oldest segment. So
     // the oldest segment remains.
     write(&mut journal, vec![Op::Destroy { key: test_key(1) }, filler(2, 1_500)]);
     journal.close().expect("close");
@@ -197,7 +197,7 @@ fn a_checkpoint_counts_although_moved_messages_wait_for_space() {
     ];
     write(&mut journal, compacted.into());
     disk.set_capacity(Some(disk.used_bytes() + 500));
-    // The first chores read messages to move. The later ones write the checkpoint's file.
+    // The first tasks read messages to move. The later ones write the checkpoint's file.
     (0..20).for_each(|_| _ = run_task(&mut journal));
     let aside =
         Op::BackgroundCheckpoint { key, id: 7, index: last + 1, term: 1, conf: Bytes::new(), machine: Bytes::new() };

@@ -79,7 +79,7 @@ fn run(kept: u64, low_space_bytes: u64) -> Outcome {
     Outcome { moved: f64::from(moved) / BATCHES as f64, out_of_order: jumps_back as f64 / places.len() as f64, used }
 }
 
-/// Without space for a cold segment, bodies trickle into the open one, which gives the figure to compare with.
+/// Without space for a cold segment, bodies trickle into the open one, which gives the value to compare with.
 #[test]
 fn a_stream_with_a_tenth_of_the_writes_is_moved_about_once() {
     let (trickled, growing, limited) = (run(u64::MAX, 2 * FREE_BYTES), run(u64::MAX, 0), run(700, 0));

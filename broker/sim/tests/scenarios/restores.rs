@@ -174,8 +174,8 @@ fn a_restored_cluster_and_the_original_refuse_each_other() {
     let BackedUp { mut rng, plan, mut world, manifest, copies } = backed_up(7);
     let new = new_cluster(&mut rng);
     let (disk, _) = bootstrap_disk(&manifest, &copies, &new, plan.segment_bytes).expect("a restore");
-    // The founder of the new cluster starts with the name and address of m0. The original m1 still runs, and m2 is
-    // blank.
+    // The bootstrap member of the new cluster starts with the name and address of m0. The original m1 still runs, and
+    // m2 is blank.
     world.crash(1, false);
     let original = world.processes[1].disk.clone();
     let mut mixed = World::on(&mut rng, &plan, None, vec![disk, original]).expect("they start");

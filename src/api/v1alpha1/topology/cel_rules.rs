@@ -4,11 +4,13 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{CustomR
 use schemars::Schema;
 use serde_json::{Value, json};
 
-/// The cluster drops line ends from a name, such as the last one of a YAML block, and would never list the thing.
+/// The cluster drops line ends from a name, such as the last one of a YAML block, and would never list the broker
+/// object.
 pub const ONE_LINE: &str = r"^[^\r\n]*$";
 
 const REPLACE: &str = "make another object. In Git, commit the change together with a new metadata.name";
-/// The fields of any kind that name what its thing needs. A permission's user may change, since the status records it.
+/// The fields of any kind that name what its broker object needs. A permission's user may change, since the status
+/// records it.
 const REFERENCES: [&str; 5] = ["cluster", "vhost", "source", "destination", "destinationType"];
 
 fn add(schema: &mut Schema, rule: &str, message: &str) {
@@ -22,7 +24,7 @@ pub fn immutable(schema: &mut Schema) {
     add(schema, "self == oldSelf", &format!("cannot change: {REPLACE}"));
 }
 
-/// The name of the object's own thing.
+/// The name of the resource's own broker object.
 pub fn name(schema: &mut Schema) {
     reference(schema);
     immutable(schema);
@@ -35,7 +37,8 @@ pub fn topic_name(schema: &mut Schema) {
     immutable(schema);
 }
 
-/// The name of a thing. It is a segment of a path in the management API, where `.` and `..` mean something else.
+/// The name of a broker object. It is a segment of a path in the management API, where `.` and `..` mean something
+/// else.
 pub fn reference(schema: &mut Schema) {
     schema.insert("minLength".into(), json!(1));
     schema.insert("maxLength".into(), json!(255));

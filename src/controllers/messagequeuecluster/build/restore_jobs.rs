@@ -21,11 +21,12 @@ pub fn objects(cluster: &ValidatedCluster, restore: &Restore, bootstrap_member: 
 }
 
 fn object(cluster: &ValidatedCluster, source: &Source, loader: &Loader, bootstrap_member: u32) -> Object {
-    // Sends only the data that the founder lacks.
+    // Sends only the data that the bootstrap member lacks.
     let mut args = vec!["restore".to_owned(), "push".to_owned()];
     args.extend(backup_args(source));
     args.extend(admin_args(&cluster.names, &[bootstrap_member]));
-    // A verification first checks the whole snapshot, because `push` reads only the data that the founder lacks.
+    // A verification first checks the whole snapshot, because `push` reads only the data that the bootstrap member
+    // lacks.
     let verify = || vec!["journal".into(), "verify".into(), "--manifest".into(), manifest(source), data()];
     job(
         cluster,

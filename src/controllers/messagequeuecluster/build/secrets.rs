@@ -32,7 +32,7 @@ const PASSWORD_LENGTH: usize = 24;
 /// The contents of a cluster's Secrets, with new values for missing ones.
 #[derive(Clone, Debug)]
 pub struct Secrets {
-    /// None if the authority is lost but running brokers still trust it.
+    /// None if the CA is lost but running brokers still trust it.
     pub ca: Option<KeyedCertificate>,
     /// None while the Secret of `spec.defaultUser` has never given one.
     pub user: Option<Credentials>,
@@ -50,7 +50,7 @@ pub fn keep_or_generate(
 ) -> Result<Secrets, Error> {
     let is_taken = observed.is_taken("Secret", &cluster.names.ca_secret());
     let authority = match observed.secrets.usable_ca() {
-        // There is no new authority while running brokers trust the lost one, or while its Secret cannot be stored.
+        // There is no new CA while running brokers trust the lost one, or while its Secret cannot be stored.
         _ if observed.ca_lost().is_some() || is_taken => None,
         Some(authority) => Some(authority),
         None => Some(certificates::new_ca(&cluster.ca_name, now)?),

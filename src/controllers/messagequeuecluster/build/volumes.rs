@@ -18,7 +18,7 @@ use crate::api::v1alpha1::{
 };
 
 /// One object for each volume whose annotations or owner may have to change. With `deletionPolicy: Delete`, the cluster
-/// owns its volumes. A cluster that was never founded also owns the claims that still wait for a volume.
+/// owns its volumes. A cluster that was never bootstrapped also owns the claims that still wait for a volume.
 ///
 /// A changed policy takes effect even while no broker answers, and in a cluster that never ran.
 pub fn objects(cluster: &ValidatedCluster, observed: &ObservedCluster, plan: &ClusterPlan) -> Vec<Object> {

@@ -17,8 +17,8 @@ pub struct ArchiveRestore {
     pub step: Option<SourceStep>,
     /// The progress, or why there is none.
     pub state: Blocker,
-    /// The archive that the founder is about to read. The status has it before the founder is told, since the founder
-    /// does not say from where its data is.
+    /// The archive that the bootstrap member is about to read. The status has it before the bootstrap member is told,
+    /// since the bootstrap member does not say from where its data is.
     pub begins: Option<String>,
 }
 
@@ -64,7 +64,7 @@ pub fn restore(
 
 const DISCARDING: &str = "discarding what was read of an archive, which the spec no longer names";
 
-/// Discards what the founder has read, once the spec names no archive. None if it has read nothing.
+/// Discards what the bootstrap member has read, once the spec names no archive. None if it has read nothing.
 pub fn given_up(observed: &ObservedCluster) -> Option<ArchiveRestore> {
     // A backup that cannot be looked at may still be the one that was read.
     let is_unknown = observed.restore.as_ref().is_some_and(|facts| matches!(facts.source, Some(Err(_))));

@@ -21,7 +21,7 @@ pub enum SourceStep {
     },
     /// Delete what was read. This is never a standby's data.
     Discard,
-    /// Found the cluster with what was read.
+    /// Bootstrap the cluster with what was read.
     Apply {
         promotion: Option<Promotion>,
         allow_partial: bool,

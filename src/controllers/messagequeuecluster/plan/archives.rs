@@ -25,7 +25,7 @@ pub struct ArchivePlan {
     pub demotion: Demotion,
     /// Why no running member is restarted now.
     pub blocks_restart: Option<&'static str>,
-    /// The founder is not asked to found the cluster empty or with snapshots.
+    /// The bootstrap member is not asked to bootstrap the cluster empty or with snapshots.
     pub blocks_bootstrap: bool,
 }
 
@@ -42,7 +42,8 @@ impl ArchivePlan {
     }
 }
 
-/// Also returns the guard, which a standby changes. `has_snapshots`: the founder has, or is to get, data of snapshots.
+/// Also returns the guard, which a standby changes. `has_snapshots`: the bootstrap member has, or is to get, data of
+/// snapshots.
 pub fn plan(
     mqc: &MessageQueueCluster,
     cluster: &ValidatedCluster,
@@ -66,7 +67,7 @@ pub fn plan(
     match &cluster.archives.beginning {
         _ if !is_blank || bootstrap_guard::leftovers(&status, observed).is_some() => {}
         BootstrapMode::Other => plan.restore = archive_restore::given_up(observed),
-        // What the founder has of snapshots is discarded first.
+        // What the bootstrap member has of snapshots is discarded first.
         _ if has_snapshots => {}
         BootstrapMode::Restore { until, allow_partial } => {
             plan.restore = Some(archive_restore::restore(cluster, &status, observed, until, *allow_partial));
@@ -91,8 +92,8 @@ pub fn plan(
     (plan, guard)
 }
 
-/// May the founder found the cluster, empty or with snapshots? It must first run with the spec's archive, since it is
-/// the one that refuses a URL with pages.
+/// May the bootstrap member bootstrap the cluster, empty or with snapshots? It must first run with the spec's archive,
+/// since it is the one that refuses a URL with pages.
 pub fn may_bootstrap(
     cluster: &ValidatedCluster,
     observed: &ObservedCluster,

@@ -2,14 +2,15 @@
 //!
 //! ```text
 //! nothing known, all disks blank ──► Record: PVC annotations and Secret, then status.clusterID
-//! recorded, founder's disk as it was ──► Found: ask that one member (idempotent by id)
+//! recorded, bootstrap member's disk as it was ──► Bootstrap: ask that one member (idempotent by id)
 //! a disk says an id, nothing known ──► Record that id: adopt (CR deleted with Retain, applied again)
-//! id known, most joined disks now blank, founder's disk replaced ──► DataLost: nothing is founded
+//! id known, most joined disks now blank, bootstrap member's disk replaced ──► DataLost: nothing is bootstrapped
 //! a disk says another id ──► Foreign
 //! ```
 //!
-//! The founder's disk is recorded with the cluster's id. The founder is asked again only while it still has the same,
-//! blank disk. Such a member has not founded the cluster, and so no other member can have any data.
+//! The bootstrap member's disk is recorded with the cluster's id. The bootstrap member is asked again only while it
+//! still has the same, blank disk. Such a member has not bootstrapped the cluster, and so no other member can have any
+//! data.
 //!
 //! A blank disk counts as lost only if its member had joined before, because new members are blank too. A member has
 //! joined once it has reported the cluster's id. This is recorded in two places: on the member's volume, which may
@@ -33,11 +34,11 @@ pub enum BootstrapGuard {
     Wait(String),
     /// Record the identity in all places, before any broker is told.
     Record { cluster_id: String, bootstrap_member: Option<BootstrapMember>, adopted: bool },
-    /// Ask this member to found the cluster.
+    /// Ask this member to bootstrap the cluster.
     Bootstrap { cluster_id: String, member: u32 },
-    /// A standby is not founded until it is promoted.
+    /// A standby is not bootstrapped until it is promoted.
     Standby,
-    /// The cluster is founded.
+    /// The cluster is bootstrapped.
     Bootstrapped { cluster_id: String },
     /// The cluster is known, but most of its disks are blank.
     DataLost(String),
@@ -114,7 +115,7 @@ fn claims(observed: &ObservedCluster) -> BTreeSet<&str> {
     observed.health().filter_map(|(_, h)| h.cluster_id.as_deref()).collect()
 }
 
-/// Says which members have not answered. Nothing is founded before all have.
+/// Says which members have not answered. Nothing is bootstrapped before all have.
 fn missing(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<String> {
     let silent: Vec<String> = cluster
         .members
@@ -160,7 +161,7 @@ fn claimed_by_a_disk(
     }
 }
 
-/// An id is recorded, but no disk has it. Founding was interrupted, pods are not ready, or the data is lost.
+/// An id is recorded, but no disk has it. The bootstrap was interrupted, pods are not ready, or the data is lost.
 fn all_blank_so_far(
     cluster: &ValidatedCluster,
     status: &MessageQueueClusterStatus,
@@ -191,7 +192,7 @@ fn is_blank(health: &Health) -> bool {
 }
 
 /// Members whose disks have joined the cluster, according to the status, the volumes or other members. If there are
-/// none, only the founder.
+/// none, only the bootstrap member.
 fn joined(cluster: &ValidatedCluster, status: &MessageQueueClusterStatus, observed: &ObservedCluster) -> BTreeSet<u32> {
     let known = |name: &str| observed.health().any(|(_, h)| h.members.iter().any(|m| m.name == name && m.id.is_some()));
     let recorded = |n: &u32, name: &str| {
@@ -249,7 +250,7 @@ fn is_recorded(status: &MessageQueueClusterStatus, observed: &ObservedCluster, i
             .all(|volume| volume.cluster_id.as_deref() == Some(id))
 }
 
-/// The founder in the status or on a volume. The volumes may outlive the status.
+/// The bootstrap member in the status or on a volume. The volumes may outlive the status.
 fn recorded_bootstrap_member(
     status: &MessageQueueClusterStatus,
     observed: &ObservedCluster,

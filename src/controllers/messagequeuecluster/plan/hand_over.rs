@@ -1,6 +1,6 @@
 //! Plans `archive.handOver`, the primary's half of a switchover to a standby.
 //!
-//! It acts only if the operator has seen it false on this object, with this store, after the founding. The status then
+//! It acts only if the operator has seen it false on this object, with this store, after the bootstrap. The status then
 //! has the id of the next attempt. Brokers make one attempt for each id, so a manifest that is applied again repeats
 //! nothing, and neither does one that comes with the field set.
 

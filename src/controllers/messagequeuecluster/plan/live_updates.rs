@@ -1,5 +1,5 @@
-//! Plans the updates that running members get without a restart. All get it at once, and no window or canary holds it
-//! back.
+//! Plans the updates that running members get without a restart. All get an update at once, and no window or canary
+//! holds it back.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -174,7 +174,7 @@ fn next_step(
             lacks_space(&name, cluster, observed).or_else(|| said(moving(&name, observed))),
         ),
         (MembershipState::Member, Some(_)) if cluster.surplus == 0 => (step(&name, RemovalStep::Forget), None),
-        // The storage class has changed again. The successor leaves, and then the replacement begins anew.
+        // The storage class has changed again. The successor leaves, and then the replacement begins again.
         (MembershipState::Member, Some(_)) if status.successor().is_some_and(is_abandoned) => {
             (step(&name, RemovalStep::Forget), None)
         }

@@ -24,17 +24,18 @@ pub struct Restore {
     pub source: Option<Source>,
     /// Jobs to create.
     pub loaders: Vec<Loader>,
-    /// All data has arrived, so the founder is asked to found the cluster.
+    /// All data has arrived, so the bootstrap member is asked to bootstrap the cluster.
     pub apply: bool,
-    /// The barrier of another backup, which the spec named before. The founder still has its data, which is discarded.
+    /// The barrier of another backup, which the spec named before. The bootstrap member still has its data, which is
+    /// discarded.
     pub discard: Option<String>,
     /// The spec no longer names a backup, and its data is gone. The status then drops the restore.
     pub forgotten: bool,
     pub progress: RestoreProgress,
     /// Messages about damaged and unreadable snapshots.
     pub damaged: Vec<String>,
-    /// Jobs that are no longer needed. They are deleted before the founder is asked to found the cluster or to discard
-    /// data.
+    /// Jobs that are no longer needed. They are deleted before the bootstrap member is asked to bootstrap the cluster
+    /// or to discard data.
     pub idle: Vec<String>,
     /// The progress, or why there is none.
     pub state: Blocker,
@@ -72,7 +73,7 @@ pub fn restore(
     let not_read = loaders.iter().filter_map(|loader| not_read(facts, told, loader, is_enough));
     let damaged = source.left_out.iter().cloned().chain(damage.into_iter().flatten()).chain(not_read);
     let damaged: Vec<String> = damaged.collect();
-    // Nobody checks the loaders after the founding, so the status must have all damage before.
+    // Nobody checks the loaders after the bootstrap, so the status must have all damage before.
     let is_told = damaged.iter().all(|what| before.is_some_and(|before| before.damaged.contains(what)));
     let apply = of_this && progress.state == RestoreState::Complete && unread.is_empty() && is_told;
     let waits = |f: &LoaderFacts| !f.began && !f.succeeded && !f.failed;
@@ -125,10 +126,10 @@ impl Restore {
     }
 }
 
-/// The next step if the spec no longer names a backup. None once the founder has no data of the backup and the status
-/// does not mention the backup. The founder may then found an empty cluster.
+/// The next step if the spec no longer names a backup. None once the bootstrap member has no data of the backup and the
+/// status does not mention the backup. The bootstrap member may then bootstrap an empty cluster.
 fn given_up(facts: &RestoreFacts, before: Option<&RestoreStatus>) -> Option<Restore> {
-    // While the founder is silent, for example during a restart, it is unknown whether it still has data.
+    // While the bootstrap member is silent, for example during a restart, it is unknown whether it still has data.
     let is_silent = matches!(facts.progress, None | Some(Err(AdminError::NoAnswer { .. })));
     let progress = facts.progress.clone().and_then(Result::ok).unwrap_or_default();
     let idle: Vec<String> = facts.loaders.keys().cloned().collect();
@@ -138,7 +139,7 @@ fn given_up(facts: &RestoreFacts, before: Option<&RestoreStatus>) -> Option<Rest
     }
     let state = |message: String| Blocker { reason: Reason::Restoring, message };
     let barrier = progress.backup.clone().or_else(|| before.map(|before| before.barrier.clone())).unwrap_or_default();
-    // The founder is already building its journal, which cannot be stopped.
+    // The bootstrap member is already building its journal, which cannot be stopped.
     if matches!(progress.state, RestoreState::Building | RestoreState::Done) {
         return Some(Restore::without_source(state(format!("bootstrapping the cluster from barrier {barrier}"))));
     }
@@ -151,8 +152,8 @@ fn given_up(facts: &RestoreFacts, before: Option<&RestoreStatus>) -> Option<Rest
     })
 }
 
-/// The loaders that have to end before the cluster is founded, even if all data has arrived. Their snapshots may be
-/// damaged, which should be reported. A verification waits for every snapshot.
+/// The loaders that have to end before the cluster is bootstrapped, even if all data has arrived. Their snapshots may
+/// be damaged, which should be reported. A verification waits for every snapshot.
 fn unread<'a>(facts: &RestoreFacts, loaders: &'a [Loader], proves_backup: bool) -> Vec<&'a Loader> {
     let has_read = |f: &LoaderFacts| f.succeeded || f.damage.is_some();
     let is_waited_for = |loader: &&Loader| match facts.loaders.get(&loader.name) {

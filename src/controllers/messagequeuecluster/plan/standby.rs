@@ -81,7 +81,7 @@ pub fn standby(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed: 
             (step, said(Reason::WaitingForHandOver, message.into()))
         }
         (promotion, _) => {
-            // Before the member is asked, a trouble is about following. A lost primary is silent, of course.
+            // Before the member is asked, a problem is about following. A lost primary is silent, of course.
             let hinders = |it: &Blocker| match it.reason {
                 Reason::SourceSilent | Reason::OwnArchiveUnusable => false,
                 Reason::StoreUnreachable | Reason::StoreRefuses => promote != Promote::ForcedFailover,

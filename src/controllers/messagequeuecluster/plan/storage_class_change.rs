@@ -34,8 +34,8 @@ pub fn abandoned(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Opti
     candidates(cluster, observed).find(|number| is_abandoned(cluster, observed, *number))
 }
 
-/// In a cluster that was never founded, a member that waits for a volume of another class. Members that have a volume
-/// are replaced after the founding.
+/// In a cluster that was never bootstrapped, a member that waits for a volume of another class. Members that have a
+/// volume are replaced after the bootstrap.
 pub fn unprovisioned(
     cluster: &ValidatedCluster,
     status: &MessageQueueClusterStatus,

@@ -293,7 +293,7 @@ fn a_lost_authority_is_replaced_only_when_no_pods_are_left() {
         let plan = decide(&mqc, &observed);
         assert_eq!(plan.leaf, LeafPlan::Keep { id: "leaf-1".into() }, "{what}");
         assert!(plan.write.is_empty() && plan.removal.is_none() && plan.outdated.is_empty(), "{what}: {plan:?}");
-        // Without pods, no broker trusts the lost authority.
+        // Without pods, no broker trusts the lost CA.
         observed.members.values_mut().for_each(|m| (m.pod, m.answer) = (None, None));
         assert!(matches!(decide(&mqc, &observed).leaf, LeafPlan::Issue { .. }), "{what}");
     }

@@ -115,7 +115,7 @@ pub fn standby(
             let fencing_record = source.point.map(ArchivePoint::fencing_record);
             StandbyStatus { promoted_at, promotion, fencing_record, unfenced: source.unfenced, ..has(source) }
         }
-        // Only the founder knows.
+        // Only the bootstrap member knows.
         None => {
             let unfenced = before.unfenced && observed.health().count() < cluster.members.len();
             StandbyStatus { promoted_at, unfenced, lag_seconds: None, armed: None, ..before }

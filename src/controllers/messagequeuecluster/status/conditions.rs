@@ -174,7 +174,7 @@ fn refused(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reaso
         // These problems may end without a change of the spec, because somebody may still add a storage class or a
         // node.
         Reason::StorageClassMissing | Reason::Unschedulable => false,
-        // Brokers continue with the authority that they know, so only a change of the spec is refused.
+        // Brokers continue with the CA that they know, so only a change of the spec is refused.
         Reason::CertificatesInvalid => cluster.frozen && p.changed && p.was_bootstrapped,
         // Members that run do not need it until they restart.
         Reason::SecretMissing => p.changed || !p.was_bootstrapped,
@@ -560,9 +560,9 @@ fn catching_up(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     (behind > 0).then(|| (Reason::ReplicasCatchingUp, message()))
 }
 
-/// What a founded cluster has lost: its quorum, replicas or members.
+/// What a bootstrapped cluster has lost: its quorum, replicas or members.
 fn lost(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
-    // Without the authority, the operator cannot ask the brokers, and so does not know what is lost.
+    // Without the CA, the operator cannot ask the brokers, and so does not know what is lost.
     let cannot_ask = p.blockers.iter().any(|b| b.reason == Reason::CertificatesInvalid);
     if cluster.hibernate || !p.was_bootstrapped || cannot_ask {
         return None;

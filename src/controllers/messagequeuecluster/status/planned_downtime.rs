@@ -55,7 +55,7 @@ pub fn planned(
         let is_joining = |since| is_recent(since, now) && !was_ready_after(status, since);
         let created = member.stateful_set.as_ref().map(|set| set.created);
         let is_new = created.is_none_or(|at| at.is_some_and(is_joining));
-        // The other members join only after the founder has read its archive.
+        // The other members join only after the bootstrap member has read its archive.
         let promoted = status.standby.as_ref().and_then(|standby| standby.promoted_at.as_ref());
         let bootstrapped =
             promoted.or(status.restore.as_ref().and_then(|it| it.archive.as_ref().and(it.completed_at.as_ref())));

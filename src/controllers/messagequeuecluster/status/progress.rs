@@ -44,7 +44,7 @@ fn without(given: Value, default: &Value) -> Value {
 }
 
 /// The digest of the last spec that was in effect. Earlier versions of the operator recorded none. The present spec
-/// then counts as in effect if the cluster was Ready or founded.
+/// then counts as in effect if the cluster was Ready or bootstrapped.
 pub fn in_effect(mqc: &MessageQueueCluster, before: &MessageQueueClusterStatus) -> Option<String> {
     let known = before.applied_spec.clone();
     known.or_else(|| (before.is(ConditionType::Ready) || before.was_bootstrapped()).then(|| digest(&mqc.spec)))

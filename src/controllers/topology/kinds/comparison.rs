@@ -7,19 +7,21 @@ use super::{Key, Request};
 #[derive(Clone, Debug, PartialEq)]
 pub enum Comparison {
     Same,
-    /// The requests declare the thing, in this order.
+    /// The requests declare the broker object, in this order.
     Missing(Vec<Request>),
     /// `what` names the fields or parts that differ, without their values.
     Differs {
         what: String,
         requests: Vec<Request>,
     },
-    /// Only a deletion would make the thing what the spec says. The text names the argument, and says what to do.
+    /// Only a deletion would make the broker object what the spec says. The text names the argument, and says what to
+    /// do.
     CannotChange(String),
 }
 
 impl Comparison {
-    /// For a thing that `request` declares and also changes. `wanted` has the fields that its `row` should have.
+    /// For a broker object that `request` declares and also changes. `wanted` has the fields that its `row` should
+    /// have.
     pub(super) fn of_mutable(row: Option<&Value>, wanted: &Value, request: Request) -> Self {
         let Some(row) = row else { return Self::Missing(vec![request]) };
         let differing = fields(wanted).filter(|(name, value)| row[name] != **value);
@@ -30,7 +32,7 @@ impl Comparison {
         if names.is_empty() { Self::Same } else { Self::Differs { what: names.join(", "), requests } }
     }
 
-    /// For a thing that exists and cannot change. Both values are objects with the names that the spec has.
+    /// For a broker object that exists and cannot change. Both values are objects with the names that the spec has.
     pub(super) fn of_immutable(key: &Key, present: &Value, wanted: &Value) -> Self {
         let Some(name) = differing(present, wanted).first().copied() else { return Self::Same };
         let shown = |value: &Value| match value {

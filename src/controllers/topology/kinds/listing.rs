@@ -4,7 +4,7 @@ use std::{collections::HashMap, fmt};
 
 use serde_json::{Value, value::RawValue};
 
-/// In an order in which things can be declared.
+/// In an order in which broker objects can be declared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Listing {
     Vhosts,
@@ -69,11 +69,11 @@ impl Listing {
     }
 }
 
-/// Identifies a thing within its cluster.
+/// Identifies a broker object within its cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Key {
     pub listing: Listing,
-    /// The virtual host that the thing is, or is in. Users have none.
+    /// The virtual host that the broker object is, or is in. Users have none.
     pub vhost: Option<String>,
     names: Vec<String>,
 }

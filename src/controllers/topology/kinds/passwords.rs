@@ -16,7 +16,7 @@ const SALT_BYTES: usize = 4;
 #[derive(Clone, PartialEq, Eq)]
 pub enum Password {
     Plain(String),
-    /// Salted SHA-512 or SHA-256 in base64, or argon2id. An empty one allows no log-in with a password.
+    /// Salted SHA-512 or SHA-256 in base64, or argon2id. An empty one allows no login with a password.
     Hash(String),
 }
 

@@ -28,8 +28,8 @@ fn uris(inputs: &Inputs, secret: &NameReference, key: &'static str) -> Result<Va
     }
 }
 
-/// Such an end is local, but logs in by itself, as `guest` by default. So the rights of the link's author do not limit it.
-/// A port without a host is one of `localhost`.
+/// Such an end is local, but logs in by itself, as `guest` by default. So the permissions of the link's author do not
+/// limit it. A port without a host is one of `localhost`.
 fn is_localhost(uri: &str) -> bool {
     let authority = uri.split_once("://").and_then(|(_, rest)| rest.split(['/', '?']).next()).unwrap_or_default();
     let address = authority.rsplit('@').next().unwrap_or_default();

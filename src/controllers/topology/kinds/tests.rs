@@ -82,7 +82,8 @@ fn in_short(comparison: Comparison) -> String {
     }
 }
 
-/// Checks the request for a thing that is missing, that `row` satisfies it, and what each change of `row` leads to.
+/// Checks the request for a broker object that is missing, that `row` satisfies it, and what each change of `row` leads
+/// to.
 #[track_caller]
 fn check(thing: Box<dyn BrokerObject>, request: &str, row: Value, changes: &[(Value, &str)]) -> Value {
     let Comparison::Missing(mut requests) = compare(&*thing, &[]) else { panic!("it is not missing") };

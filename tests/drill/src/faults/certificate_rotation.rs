@@ -51,7 +51,7 @@ async fn all_refuse(run: &mut Run, caller: TlsFiles) -> Result<()> {
     Ok(())
 }
 
-/// Trusts the new authority too, then replaces the certificates, and then removes the old authority. Files are
+/// Trusts the new CA too, then replaces the certificates, and then removes the old CA. Files are
 /// overwritten one by one.
 async fn rotate(run: &mut Run, client: &Client) -> Result<()> {
     let old = run.cluster.admin.clone();

@@ -15,7 +15,7 @@ use crate::workload::LIVE;
 /// The path of libfaketime in Debian, below a directory named after the architecture.
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
 const HOUR_S: i64 = 3600;
-/// The offsets of the clocks. At each strike, every member takes the next member's offset, and so jumps by an hour or
+/// The offsets of the clocks. At each fault, every member takes the next member's offset, and so jumps by an hour or
 /// two.
 const OFF_S: [i64; 3] = [HOUR_S, -HOUR_S, 0];
 /// How long the effect of a jump is watched. Members load new certificate files in this time.

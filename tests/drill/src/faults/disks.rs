@@ -156,7 +156,7 @@ pub async fn full_disk(run: &mut Run) -> Result<()> {
         let fillers: Vec<Filler> =
             run.cluster.members.iter().map(|m| Filler::leaving(&m.volume, left_mib)).collect::<Result<_>>()?;
         tokio::time::sleep(Duration::from_secs(5)).await;
-        // Do everything except publishing. The new connection also tests the log-in.
+        // Do everything except publishing. The new connection also tests the login.
         let began = Instant::now();
         let mut client = Client::connect(&endpoints, 1).await.context("log in while disks are full")?;
         let acked = client

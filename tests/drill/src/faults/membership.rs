@@ -176,7 +176,7 @@ async fn network_is_up(member: &Member) -> Result<()> {
     .await
 }
 
-/// A leader's machine is lost, and its name has another address when it returns. The next struck member gets the old
+/// A leader's machine is lost, and its name has another address when it returns. The next targeted member gets the old
 /// address. Whoever still uses that address reaches the wrong member, whose certificate is equally valid.
 pub async fn return_elsewhere(run: &mut Run) -> Result<()> {
     Client::connect(&run.cluster.endpoints(), 0).await?.declare(VISITED).await?;
@@ -209,8 +209,8 @@ pub async fn return_elsewhere(run: &mut Run) -> Result<()> {
             run.late(format!("drill-{struck} took {took:.1?} to catch up at its new address"));
         }
         run.fully_recovered().await?;
-        // Wait for the struck member's own clients, which need some seconds to notice its end. Otherwise they would
-        // count as undisturbed clients at the next strike.
+        // Wait for the targeted member's own clients, which need some seconds to notice its end. Otherwise they would
+        // count as undisturbed clients at the next fault.
         run.workload.confirmed_after(Instant::now(), Producers::All, SERVED).await?;
     }
     Ok(())

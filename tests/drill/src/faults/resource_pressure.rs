@@ -82,8 +82,8 @@ async fn stall_follower(run: &mut Run) -> Result<()> {
 }
 
 /// Measures the latency of confirms during the next phase, for the producers in `spared`. The caller has selected them
-/// before the fault. A selection after it could include producers that have just left the struck member, whose confirms
-/// have waited.
+/// before the fault. A selection after it could include producers that have just left the targeted member, whose
+/// confirms have waited.
 pub(super) async fn latency(run: &Run, spared: &Watch) -> Result<Duration> {
     let watch = spared.again();
     tokio::time::sleep(PHASE).await;

@@ -95,7 +95,7 @@ const RIGHTS: &[(&str, &str, bool, bool)] = &[
     ("admin", "users.holdfast.dev", true, true),
 ];
 
-/// Binds a user to each of the roles of Kubernetes, and asks the API server for that user's rights.
+/// Binds a user to each of the roles of Kubernetes, and asks the API server for that user's permissions.
 async fn aggregated_roles(kubernetes: &Kubernetes, namespace: &str) -> Result<()> {
     let values = "--set=rbac.aggregate=true,topology.enabled=true";
     let args =

@@ -57,7 +57,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     ensure!(status["drainedZones"].is_null(), "drained zones: {}", status["drainedZones"]);
     let returned = members_in(&status, &zone);
     ensure!(returned.len() == 1, "{returned:?} are in {zone}, where one should be");
-    // When a member leaves, the voters of the metadata are chosen anew. They must again be spread over all zones.
+    // When a member leaves, the voters of the metadata are chosen again. They must again be spread over all zones.
     busy.scale(MEMBERS).await?;
     busy.ready(LIMIT).await?;
     kubernetes.wait_for_condition(CLUSTER, "ZoneFaultTolerant", "True", LIMIT).await?;

@@ -31,7 +31,7 @@ pub(super) async fn leader_kill(context: &Context) -> Result<()> {
     let brokers = context.brokers().await?;
     let queue = "leader-kill";
     declare_durable_queue(&brokers.endpoints(), queue, Duration::from_secs(20)).await?;
-    // The load must last longer than all strikes. After each one, the test watches the confirms for some seconds, and
+    // The load must last longer than all faults. After each one, the test watches the confirms for some seconds, and
     // waits until the pod is back.
     let seconds = 10 + 14 * u64::from(context.strikes);
     let load = Load::start(&brokers, queue, 3, RATE * seconds, RATE, Duration::from_secs(seconds * 3));

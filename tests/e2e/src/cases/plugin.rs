@@ -15,7 +15,7 @@ use crate::kubernetes::{self, Kubernetes};
 use crate::{install, pika, plugin};
 
 /// A cluster with all that makes the plugin's work hard: only TLS, with a certificate for other names and of another
-/// authority, a Secret of the user's own, and secrets where they do not belong.
+/// CA, a Secret of the user's own, and secrets where they do not belong.
 const GUARDED: &str = "guarded";
 const OWN_SECRET: &str = "guarded-default-user";
 /// A part of every secret of that cluster.

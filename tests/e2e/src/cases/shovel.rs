@@ -17,7 +17,7 @@ use crate::{install, pika};
 const FAR: &str = "far";
 const NEAR: &str = "near";
 const AGAIN: &str = "near-again";
-/// The connection Secret of the far cluster, which has its authority and a password.
+/// The connection Secret of the far cluster, which has its CA and a password.
 const SECRET: &str = "far-default-user";
 /// The name of the ConfigMap with the definitions, and of the backup.
 const OBJECT: &str = "shovels";

@@ -19,7 +19,7 @@ fn a_cluster_is_bootstrapped_only_after_its_identity_is_recorded() {
     // Only the volumes have an id, as after a crash. That id is used, not a new one.
     let observed = seen(&new, blank);
     assert!(matches!(decide(&new, &observed).guard, BootstrapGuard::Record { cluster_id, .. } if cluster_id == ID));
-    // Recorded everywhere: ask the founder.
+    // Recorded everywhere: ask the bootstrap member.
     let mqc = bootstrapped();
     assert_eq!(decide(&mqc, &seen(&mqc, blank)).guard, BootstrapGuard::Bootstrap { cluster_id: ID.into(), member: 0 });
 }
@@ -61,7 +61,7 @@ fn disks_of_the_cluster_are_adopted_and_foreign_ones_refused() {
     assert!(matches!(decide(&mqc, &observed).guard, BootstrapGuard::Foreign(why) if why.contains("stranger")));
 }
 
-/// A founded cluster of `joined` members that grows or shrinks to `wanted`. New members run and are blank.
+/// A bootstrapped cluster of `joined` members that grows or shrinks to `wanted`. New members run and are blank.
 fn scaling(joined: u32, wanted: u32) -> (MessageQueueCluster, ObservedCluster) {
     let mut mqc = bootstrapped();
     mqc.spec.members = wanted as i32;

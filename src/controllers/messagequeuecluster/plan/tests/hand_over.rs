@@ -12,7 +12,7 @@ use crate::{
 
 const URL: &str = "s3://dr/a";
 
-/// A founded cluster that the operator has seen without `handOver`, and the id of its next attempt.
+/// A bootstrapped cluster that the operator has seen without `handOver`, and the id of its next attempt.
 fn armed() -> (MessageQueueCluster, String) {
     let mut mqc = bootstrapped();
     let archive = json!({ "store": { "url": URL, "region": "r", "secretName": "s3" } });

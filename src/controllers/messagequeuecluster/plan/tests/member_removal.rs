@@ -5,8 +5,8 @@ use crate::broker_admin::{Move, MoveState, Rebalance};
 
 type Change = fn(&mut ObservedCluster);
 
-/// A founded cluster of three members whose spec asks for `wanted`. If `noted` is set, the status records the removal
-/// of member 2, and `noted` says whether the member has left.
+/// A bootstrapped cluster of three members whose spec asks for `wanted`. If `noted` is set, the status records the
+/// removal of member 2, and `noted` says whether the member has left.
 fn shrinking(wanted: i32, noted: Option<bool>, change: Change) -> (MessageQueueCluster, ObservedCluster) {
     let mut mqc = bootstrapped();
     mqc.spec.members = wanted;
@@ -233,7 +233,7 @@ fn an_unbootstrapped_cluster_shrinks_without_asking_the_brokers() {
     assert_eq!(decide(&new, &observed).leave, None);
 }
 
-/// A founded cluster with one member in each of these zones, whose spec asks for `wanted` members.
+/// A bootstrapped cluster with one member in each of these zones, whose spec asks for `wanted` members.
 fn in_zones(zones: &[&str], wanted: i32) -> (MessageQueueCluster, ObservedCluster) {
     let mut mqc = bootstrapped();
     mqc.spec.members = wanted;

@@ -4,8 +4,8 @@ use super::*;
 
 type Change = fn(&mut ObservedCluster);
 
-/// A founded cluster of five members in three zones. Members 3 and 4 are lost: their brokers are silent, and no node
-/// can use their volumes. `noted` is the member that the status records as being replaced.
+/// A bootstrapped cluster of five members in three zones. Members 3 and 4 are lost: their brokers are silent, and no
+/// node can use their volumes. `noted` is the member that the status records as being replaced.
 fn two_lost(noted: Option<u32>, change: Change) -> (MessageQueueCluster, ObservedCluster) {
     let mut mqc = bootstrapped();
     (mqc.spec.members, mqc.spec.health.replace_members) = (5, true);

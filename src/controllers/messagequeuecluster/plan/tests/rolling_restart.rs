@@ -238,7 +238,7 @@ fn the_budget_allows_an_eviction_only_while_all_members_are_healthy() {
     assert_eq!((plan.removal, plan.allows_eviction), (None, false));
 }
 
-/// A founded cluster whose members have joined.
+/// A bootstrapped cluster whose members have joined.
 fn joined() -> MessageQueueCluster {
     let mut mqc = bootstrapped();
     let members = json!([{ "name": "demo-0-0", "uuid": "disk-0" }]);

@@ -37,7 +37,7 @@ struct Scene {
 }
 
 impl Scene {
-    /// Three founded, ready members in three zones.
+    /// Three bootstrapped, ready members in three zones.
     fn healthy() -> Self {
         Self::of(json!({}))
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::broker_admin::{Health, MemberState, ZoneFault};
 
-/// The longest message of a condition, with some room.
+/// The longest message of a condition, with some margin.
 const MAX_MESSAGE: usize = 30_000;
 /// At most this many queues are named for the same zones and the same reason.
 const NAMED: usize = 5;

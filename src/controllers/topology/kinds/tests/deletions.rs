@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Gives the thing `found` only if it asks.
+/// Gives the broker object `found` only if it asks.
 fn deletion(thing: Box<dyn BrokerObject>, found: Value) -> String {
     match thing.deletion("u", &thing.before_deletion().map_or(Value::Null, |_| found)) {
         Deletion::By(requests) => requests.iter().map(|it| it.path.as_str()).collect::<Vec<_>>().join(" "),
