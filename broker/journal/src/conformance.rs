@@ -108,7 +108,7 @@ pub fn check_power_loss<F: FileSystem>(blank: impl Fn() -> F, lose_power: impl F
     a_journal_keeps_reported_writes_after_a_power_loss(&blank(), &lose_power);
 }
 
-/// The file system must be empty, with room for a few MiB.
+/// The file system must be empty, with space for a few MiB.
 pub fn check_full_disk<F: FileSystem>(fs: &F) {
     let segment_bytes = 64 << 10;
     let config = JournalConfig {
@@ -500,7 +500,7 @@ fn a_journal_keeps_reported_writes_after_a_power_loss<F: FileSystem>(fs: &F, los
     }
 }
 
-/// Writes an entry of 3,000 bytes that replaces the previous one, and does all chores. Segments die soon after they are
+/// Writes an entry of 3,000 bytes that replaces the previous one, and does all tasks. Segments die soon after they are
 /// full. Returns the entry's location.
 ///
 /// # Errors

@@ -32,18 +32,19 @@
 //! - A batch starts on a block of its own, so a torn write cannot damage an older batch ([`writer`](Journal)).
 //! - A write is synced before the next one starts. So damage in the last batch of the log is a torn write, and damage
 //!   in an earlier batch is corruption (`recovery`). When nothing is written for a while, an empty batch becomes the
-//!   last one (`idle_proof`).
+//!   last one (`durability_marker`).
 //! - At a start, the last batch may be in the page cache only. The start writes it again to a new file, and syncs it,
 //!   before it reports anything (`recovery`).
 //! - A full segment is never written to again, except for its footer. The footer lists the records, so that a start
 //!   need not read them. It also has a checksum of the segment for scrubbing (`footer`, `scrub`).
 //! - A body that was moved to another segment stays readable at its old place until the caller uses the new one
-//!   (`moves`).
-//! - A segment of relocated bodies is complete and durable before it gets a segment's name (`attach`).
+//!   (`relocation_reports`).
+//! - A segment of relocated bodies is complete and durable before it gets a segment's name (`attach_segment`).
 //! - After a failed write or sync the journal refuses everything. It retries nothing (`writer`).
 //! - A segment is removed only when no later replay can need a record in it (`accounting`).
-//! - Old records in a file that is used again are never taken for new ones, and nobody else reads that file (`reuse`).
-//! - The files of a hold stay readable as they were, even if the journal changes or removes its own (`hold`).
+//! - Old records in a file that is used again are never taken for new ones, and nobody else reads that file
+//!   (`segment_reuse`).
+//! - The files of a hold stay readable as they were, even if the journal changes or removes its own (`backup_hold`).
 
 pub mod conformance;
 mod disk;

@@ -36,7 +36,7 @@ pub enum Error {
     /// A [`crate::Reader`] cannot go on. A new one can begin from nothing.
     #[error("the source cluster was recovered by force, and its archive begins anew in epoch {epoch}")]
     NewEpoch { epoch: u64 },
-    /// The caller has broken a rule of this crate, or one of [`crate::Standing`].
+    /// The caller has broken a rule of this crate, or one of [`crate::ArchiveOwnership`].
     #[error("{0}")]
     NotAllowed(String),
 }

@@ -221,7 +221,8 @@ impl Head {
 
     fn complete_base(&mut self, mark: PointRef) {
         let Some(base) = self.begun else { return };
-        // A shipment that came after its group was deleted leaves a track whose debt nobody would pay.
+        // A shipment that came after its group was deleted leaves a log coverage whose base requirement nobody would
+        // meet.
         self.tracks.retain(|(group, incarnation), track| {
             let is_placed = self.places.get(group).is_some_and(|place| place.incarnation == *incarnation);
             track.base_requirement == BaseRequirement::Nothing || is_placed || self.behind.contains(group)

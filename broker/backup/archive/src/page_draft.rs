@@ -56,7 +56,7 @@ pub struct MissingRange {
 
 impl Head {
     /// What the archive lacks to list `cut`. For each, a replica ships entries, or a [`crate::Kind::State`] if its log
-    /// does not have them. Where `after` is 0, a state comes first: the birth if the log still begins there.
+    /// does not have them. Where `after` is 0, a state comes first: the initial one if the log still begins there.
     pub fn missing_ranges<'a>(&'a self, cut: &'a Cut) -> impl Iterator<Item = MissingRange> + 'a {
         differences(&self.places, &cut.places).filter_map(|(group, place)| {
             let LogPosition { incarnation, index } = place?;

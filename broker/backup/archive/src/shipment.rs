@@ -50,7 +50,7 @@ pub enum Kind {
     /// The machine at `to`, and its live payloads above `after`. It is *whole* if `after` is 0. The archive goes on
     /// from `to`, and cannot rebuild the group at the indexes that it skips.
     ///
-    /// Each incarnation of a group begins with a whole state. For a new group, that is its machine at birth, with
+    /// Each incarnation of a group begins with a whole state. For a new group, that is its initial machine, with
     /// index 1 and term 1.
     State,
     /// A whole state for a base, beside the entries: those up to `to` are still shipped, so that no point is lost.

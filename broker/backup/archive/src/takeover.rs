@@ -55,7 +55,7 @@ pub enum OwnershipTransition {
     },
 }
 
-/// Why the archive's standing does not allow a page's turn.
+/// Why the archive's ownership does not allow a page's transition.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum IllegalTransition {
     #[error("a hand-over needs an exact point as the newest")]

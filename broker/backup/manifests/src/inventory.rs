@@ -6,7 +6,7 @@ use holdfast_machines::ids::Incarnation;
 use holdfast_machines::queue::QueueSettings;
 use serde::{Deserialize, Serialize};
 
-/// A group's incarnation, in the format of surveys and plans.
+/// A group's incarnation, in the format of inventories and plans.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct GroupIncarnation {
     pub counter: u32,

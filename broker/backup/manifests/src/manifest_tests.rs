@@ -1,3 +1,5 @@
+//! Tests of backup manifests.
+
 use super::*;
 
 fn place(group: u64) -> RaftGroupCut {

@@ -36,7 +36,7 @@ pub struct ReadRetry {
 
 pub(crate) struct Bucket {
     read_retry: Option<ReadRetry>,
-    /// An address that has never accepted a connection is probably wrong, and gets no patience.
+    /// An address that has never accepted a connection is probably wrong, and is not waited for.
     was_reached: AtomicBool,
     client: Box<dyn Client>,
     service: Service,

@@ -1,8 +1,8 @@
 //! Stores checkpoints, reads them back and removes files in the background, so that commits do not wait.
 //!
-//! Creating and syncing a checkpoint file takes as long as hundreds of commits, so a chore ([`crate::maintenance::task`]) does it
-//! in the background. Afterwards the journal writes a `CheckpointMark` record, which makes the checkpoint valid. The mark goes
-//! into the next batch, or into one of its own if none comes.
+//! Creating and syncing a checkpoint file takes as long as hundreds of commits, so a task
+//! ([`crate::maintenance::task`]) does it in the background. Afterwards the journal writes a `CheckpointMark` record,
+//! which makes the checkpoint valid. The mark goes into the next batch, or into one of its own if none comes.
 //!
 //! If the group writes another checkpoint, is reset or is destroyed in the meantime, the unfinished checkpoint is
 //! dropped. It would restore an older state.
@@ -17,8 +17,8 @@ use crate::types::{Batch, Checkpoint, CheckpointStored, JournalError, Op, RaftGr
 use crate::writing::writer::{Journal, added_bytes};
 use std::collections::{BTreeSet, VecDeque};
 
-/// One chore stores up to this many checkpoints, and takes no further one from this size on. The journal hands out only
-/// one chore for each write, and thousands of busy groups need several checkpoints for each.
+/// One task stores up to this many checkpoints, and takes no further one from this size on. The journal hands out only
+/// one task for each write, and thousands of busy groups need several checkpoints for each.
 const MAX_FILES_AT_ONCE: usize = 64;
 const MAX_BYTES_AT_ONCE: usize = 1 << 20;
 /// The caller should not write more than this while a checkpoint waits, since a start would have to replay it.
@@ -43,13 +43,14 @@ pub(crate) struct Pending {
 pub(crate) struct BackgroundCheckpoints {
     /// Checkpoints to store, oldest first.
     waiting: VecDeque<(Pending, String, Checkpoint)>,
-    /// The checkpoints that a chore is storing.
+    /// The checkpoints that a task is storing.
     storing: Vec<(Pending, String)>,
     /// What the caller has written since the journal was opened.
     pub written_bytes: u64,
     /// Stored checkpoints whose marks are written with the next batch.
     stored: Vec<Pending>,
-    /// True if `stored` was not empty at the last call of `upkeep`, and no batch has been written since then.
+    /// True if `stored` was not empty at the last call of `maintenance_report`, and no batch has been written since
+    /// then.
     seen_by_maintenance: bool,
     /// Checkpoints whose marks are in the batch that is being written.
     leaving: Vec<Pending>,
@@ -74,7 +75,7 @@ impl BackgroundCheckpoints {
             }
             stays
         });
-        // A chore is still writing this checkpoint's file. The file is removed when the chore is done.
+        // A task is still writing this checkpoint's file. The file is removed when the task is done.
         self.storing.retain(|(pending, _)| pending.key != key);
     }
 
@@ -100,8 +101,8 @@ impl BackgroundCheckpoints {
         (self.unnamed, self.unread) = (unnamed, unread);
     }
 
-    /// Lets the next chore remove the file of a segment that has no readable live records. If a part of the segment is
-    /// unreadable and the disk has room for it (`is_room`), the chore renames the file instead.
+    /// Lets the next task remove the file of a segment that has no readable live records. If a part of the segment is
+    /// unreadable and the disk has space for it, the task renames the file instead.
     pub(crate) fn schedule_segment_removal(&mut self, number: u32, is_room: bool) {
         let is_doubtful = self.unread.remove(&number) && is_room;
         let files = if is_doubtful { &mut self.doubtful } else { &mut self.gone };
@@ -155,7 +156,7 @@ impl<F: FileSystem> Journal<F> {
         aside.waiting.front().is_some_and(|(oldest, ..)| aside.written_bytes - oldest.requested_at > MAX_LAG_BYTES)
     }
 
-    /// Before [`Journal::close`], stores pending checkpoints on this thread for as long as `has_time` allows. No chore
+    /// Before [`Journal::close`], stores pending checkpoints on this thread for as long as `has_time` allows. No task
     /// may be under way.
     pub fn finish_checkpoints(&mut self, mut has_time: impl FnMut() -> bool) -> Result<(), JournalError> {
         if self.scheduler.background.waiting.len() > MAX_FILES_AT_ONCE {
@@ -236,7 +237,7 @@ impl<F: FileSystem> Journal<F> {
         (!files.is_empty()).then_some(TaskKind::Store(files))
     }
 
-    /// Called when a chore has stored a checkpoint, or found the disk full. On a full disk, the previous checkpoint
+    /// Called when a task has stored a checkpoint, or found the disk full. On a full disk, the previous checkpoint
     /// stays valid.
     pub(crate) fn background_checkpoint_stored(
         &mut self,
@@ -287,7 +288,7 @@ impl<F: FileSystem> Journal<F> {
             self.accounting_mut().apply(&record, active, record.payload.len() as u32);
             records.push(record);
             self.scheduler.background.leaving.push(pending);
-            // No chore runs before this batch is durable, so the file is not removed too early.
+            // No task runs before this batch is durable, so the file is not removed too early.
             self.scheduler.background.gone.extend(superseded);
         }
     }
@@ -299,7 +300,7 @@ impl<F: FileSystem> Journal<F> {
         }
     }
 
-    /// Removes the files in `gone` immediately, without waiting for a chore, to free space.
+    /// Removes the files in `gone` immediately, without waiting for a task, to free space.
     pub(crate) fn remove_gone(&mut self) {
         let gone = std::mem::take(&mut self.scheduler.background.gone);
         gone.iter().for_each(|name| self.remove(name));

@@ -1,7 +1,8 @@
 //! Builds a *cold segment*, which holds only relocated bodies, in a temporary file beside the log.
 //!
-//! Chores write the records, so commits do not wait for them. The segment's number and its place in the log are not known
-//! yet, so gaps are left for all headers until it is [attached](crate::writing::attach_segment). A start removes the file unread.
+//! Tasks write the records, so commits do not wait for them. The segment's number and its place in the log are not
+//! known yet, so gaps are left for all headers until it is [attached](crate::writing::attach_segment). A start removes
+//! the file unread.
 //!
 //! ```text
 //! ┌────────────────────────────┬──────┬────────────┬──────┬────────────┐
@@ -25,7 +26,7 @@ pub(crate) struct ColdSegment {
     pub batches: Vec<ColdBatch>,
 }
 
-/// What a chore needs to append a batch.
+/// What a task needs to append a batch.
 #[derive(Clone)]
 pub(crate) struct ColdFile {
     pub name: String,

@@ -24,7 +24,7 @@ const MAX_BODIES: usize = 1 << 16;
 /// No segment is freed before its pass ends. So a pass that has enough bodies takes no more than this many segments, and
 /// no more than all live records would fill.
 const MAX_SOURCES: u64 = 16;
-/// The header of a cold segment has room to list this many segments that begin during the pass.
+/// The header of a cold segment has space to list this many segments that begin during the pass.
 const NEW_SEGMENTS: usize = 32;
 
 /// Why segments are emptied.
@@ -198,7 +198,7 @@ impl<F: FileSystem> Journal<F> {
         self.scheduler.pass = Some(GcPass { reason, cold, sources: Vec::new(), is_complete: false });
     }
 
-    /// Called when a chore has written to the cold segment.
+    /// Called when a task has written to the cold segment.
     pub(crate) fn pass_copied(&mut self, batch: Result<ColdBatch, JournalError>) -> Result<(), JournalError> {
         match (batch, &mut self.scheduler.pass) {
             (Ok(batch), Some(pass)) => pass.cold.push(batch),
@@ -209,7 +209,7 @@ impl<F: FileSystem> Journal<F> {
         Ok(())
     }
 
-    /// Drops the copies. The originals are still in use. No chore of the pass may be under way.
+    /// Drops the copies. The originals are still in use. No task of the pass may be under way.
     pub(crate) fn abandon_pass(&mut self) {
         if let Some(pass) = self.take_pass() {
             self.scheduler.relocation.cancel();

@@ -2,7 +2,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `scheduler` | chooses the next chore, and takes its outcome |
+//! | `scheduler` | chooses the next task, and takes its outcome |
 //! | `task` | one piece of work for another thread |
 //! | `background_checkpoints` | stores checkpoints and removes files |
 //! | `accounting` | which segments are still needed |

@@ -1,8 +1,9 @@
 //! Moves live message bodies out of old segments, so that the segments can be removed.
 //!
 //! One segment, the *source*, is emptied at a time. Its footer lists the records, and the accounting says which are live.
-//! During a [pass](crate::maintenance::gc_pass), chores copy the live bodies to a cold segment. Otherwise they only read them, and
-//! the next batch includes them. The source stays until the caller confirms the [moves](crate::maintenance::relocation_reports).
+//! During a [pass](crate::maintenance::gc_pass), tasks copy the live bodies to a cold segment. Otherwise they only read
+//! them, and the next batch includes them. The source stays until the caller confirms the
+//! [moves](crate::maintenance::relocation_reports).
 //!
 //! Only bodies below their group's prefix are moved. Entries above the prefix stay until the group compacts its log.
 
@@ -21,8 +22,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The bytes that are moved with one batch of the caller.
 const STEP_BYTES: u64 = 256 << 10;
-/// The bytes that one chore copies to a cold segment. It takes more if the caller has earned more since the last one,
-/// because the journal hands out only one chore for each write.
+/// The bytes that one task copies to a cold segment. It takes more if the caller has earned more since the last one,
+/// because the journal hands out only one task for each write.
 const PASS_STEP_BYTES: u64 = 1 << 20;
 const MAX_STEP_BYTES: u64 = 4 << 20;
 /// The writing thread examines this many footer records at a time, which takes about a millisecond.
@@ -59,7 +60,7 @@ impl LiveBody {
 enum Step {
     #[default]
     Idle,
-    /// A chore reads the footer.
+    /// A task reads the footer.
     Opening,
     /// The live records of the footer are collected. The last record of an index counts.
     Picking {
@@ -69,7 +70,7 @@ enum Step {
     Moving {
         todo: VecDeque<LiveBody>,
     },
-    /// A chore reads or copies payloads.
+    /// A task reads or copies payloads.
     Reading {
         todo: VecDeque<LiveBody>,
     },
@@ -144,7 +145,7 @@ impl Relocation {
 }
 
 impl<F: FileSystem> Journal<F> {
-    /// Whether space is running out, and relocation has not kept pace with the writes. The caller should then run chores
+    /// Whether space is running out, and relocation has not kept pace with the writes. The caller should then run tasks
     /// and [`Journal::maintenance_report`] for a moment before it writes again. That delays publishers less than the disk alarm would.
     pub fn is_relocation_behind(&self) -> bool {
         let scheduler = &self.scheduler;
@@ -178,7 +179,7 @@ impl<F: FileSystem> Journal<F> {
         *credit = credit.saturating_sub(bytes);
     }
 
-    /// Continues relocation until a chore is needed, and returns that chore's task.
+    /// Continues relocation until a task is needed, and returns its kind.
     pub(crate) fn relocation_task(&mut self) -> Option<TaskKind<F>> {
         match std::mem::take(&mut self.scheduler.relocation.step) {
             Step::Idle => self.begin_relocation(),
@@ -201,7 +202,7 @@ impl<F: FileSystem> Journal<F> {
         Some(TaskKind::Open { segment, sealed })
     }
 
-    /// Called when a chore has read the footer.
+    /// Called when a task has read the footer.
     pub(crate) fn relocation_opened(&mut self, footer: Option<Footer>) {
         let relocation = &mut self.scheduler.relocation;
         if !matches!(relocation.step, Step::Opening) {
@@ -296,7 +297,7 @@ impl<F: FileSystem> Journal<F> {
         self.scheduler.locality.credit = self.scheduler.locality.credit.saturating_sub(disk_bytes);
     }
 
-    /// Called when a chore has copied payloads to the cold segment.
+    /// Called when a task has copied payloads to the cold segment.
     pub(crate) fn relocation_copied(&mut self, Copied { batch, unreadable }: Copied) -> Result<(), JournalError> {
         if let Step::Reading { todo } = std::mem::take(&mut self.scheduler.relocation.step) {
             self.scheduler.relocation.step = Step::Moving { todo };
@@ -305,7 +306,7 @@ impl<F: FileSystem> Journal<F> {
         self.pass_copied(batch)
     }
 
-    /// Called when a chore has read payloads. Unreadable payloads stay where they are, and are reported.
+    /// Called when a task has read payloads. Unreadable payloads stay where they are, and are reported.
     pub(crate) fn relocation_read(&mut self, read: Vec<(LiveBody, Result<Bytes, ReadError>)>) {
         let relocation = &mut self.scheduler.relocation;
         let Step::Reading { todo } = std::mem::replace(&mut relocation.step, Step::Idle) else { return };

@@ -34,7 +34,7 @@ const GRANTS_BETWEEN_CALLS: u32 = 30;
 const GRANTS_DURING_ALARM: u64 = 4;
 
 pub(crate) struct Scheduler<F: FileSystem> {
-    /// A chore is running.
+    /// A task is running.
     busy: bool,
     /// The next segment, created ahead of time.
     spare: Option<SpareSegment<F>>,
@@ -131,7 +131,7 @@ impl<F: FileSystem> Scheduler<F> {
 }
 
 impl<F: FileSystem> Journal<F> {
-    /// Returns the next piece of background work, unless a chore is running. Any thread may run it, preferably not the
+    /// Returns the next piece of background work, unless a task is running. Any thread may run it, preferably not the
     /// one that writes. Pass the outcome to [`Journal::task_done`].
     pub fn next_task(&mut self) -> Option<MaintenanceTask<F>> {
         if self.is_poisoned() || self.scheduler.busy {
@@ -220,7 +220,7 @@ impl<F: FileSystem> Journal<F> {
             || scheduler.reuse.has_work()
     }
 
-    /// Takes the outcome of a chore. Errors are final, like those of [`Journal::write_many`].
+    /// Takes the outcome of a task. Errors are final, like those of [`Journal::write_many`].
     pub fn task_done(&mut self, done: CompletedTask<F>) -> Result<(), JournalError> {
         self.scheduler.busy = false;
         if done.0.lacked_space() {

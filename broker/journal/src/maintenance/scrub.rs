@@ -13,7 +13,7 @@ use crate::types::{Damage, Finding, Location, RaftGroupKey};
 use crate::writing::writer::Journal;
 use std::collections::BTreeMap;
 
-/// Bytes read by one chore ([`crate::maintenance::task`]).
+/// Bytes read by one task ([`crate::maintenance::task`]).
 pub(crate) const STEP_BYTES: u64 = 1 << 20;
 
 /// How far a segment was read.

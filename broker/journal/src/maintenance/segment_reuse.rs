@@ -35,7 +35,7 @@ pub(crate) struct Reuse<F: FileSystem> {
     pub is_allowed: bool,
     /// Segments with lower numbers are not used again. They have no stamp, were in a hold, or were damaged.
     pub first: AtomicU32,
-    /// Dead segments that a chore is to turn into spare files.
+    /// Dead segments that a task is to turn into spare files.
     dead: Vec<(u32, Arc<ReadableSegment<F::File>>)>,
     /// A piece of the [surplus](crate::maintenance::spare_file_cleanup) may be freed.
     pub may_shrink: bool,
@@ -159,7 +159,7 @@ impl<F: FileSystem> Journal<F> {
         Some(NewFile { number: self.scheduler.new_number(), file, spare_name: Some(name), cold_epoch: None })
     }
 
-    /// Lets a chore remove all files that wait to be used again.
+    /// Lets a task remove all files that wait to be used again.
     pub(crate) fn give_up_spare_files(&mut self) {
         let scheduler = &mut self.scheduler;
         let dead = scheduler.reuse.dead.drain(..).map(|(number, _)| segment_name(number));

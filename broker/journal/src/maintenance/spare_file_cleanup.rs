@@ -33,7 +33,7 @@ impl<F: FileSystem> Journal<F> {
         self.take_surplus_file().map(|name| TaskKind::Shrink { name })
     }
 
-    /// Lets a chore remove all surplus files at once.
+    /// Lets a task remove all surplus files at once.
     pub(crate) fn give_up_surplus(&mut self) {
         while let Some(name) = self.take_surplus_file() {
             self.scheduler.background.schedule_removal(name);

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use std::io;
 use std::sync::Arc;
 
-/// One piece of background work. It must be run: if it is dropped, the journal never returns another chore. This costs
+/// One piece of background work. It must be run: if it is dropped, the journal never returns another task. This costs
 /// speed and disk space, but no data.
 pub struct MaintenanceTask<F: FileSystem> {
     pub(crate) fs: F,
@@ -137,7 +137,7 @@ impl<F: FileSystem> Outcome<F> {
 }
 
 impl<F: FileSystem> MaintenanceTask<F> {
-    /// Runs the chore. This may take as long as writing a whole segment.
+    /// Runs the task. This may take as long as writing a whole segment.
     pub fn run(self) -> CompletedTask<F> {
         let fs = self.fs;
         CompletedTask(match self.task {

@@ -22,7 +22,7 @@ pub struct Inspection {
     pub segments: Vec<SegmentReport>,
     /// Ascending by key. `corruption` says what a group has lost.
     pub groups: Vec<RecoveredGroup>,
-    /// Damage, and unusual but harmless things.
+    /// Damage, and unusual but harmless findings.
     pub findings: Vec<Finding>,
     /// Durable data is unreadable.
     pub is_damaged: bool,

@@ -38,7 +38,7 @@ impl<F: FileSystem> Journal<F> {
         let marks_bytes = self.scheduler.background.stored_bytes();
         let bytes = self.scheduler.relocation.ready_bytes() + marks_bytes + carried_bytes;
         // Removals free space, and checkpoints make removals possible. Write these two kinds of records even if the
-        // segment has no room for the others.
+        // segment has no space for the others.
         let goes_alone = |journal: &Self| {
             let has_room = |bytes| bytes <= journal.active_free_bytes();
             let marks_fit = journal.scheduler.background.has_stored() && has_room(batch_bytes(&[]) + marks_bytes);

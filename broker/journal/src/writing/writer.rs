@@ -357,7 +357,7 @@ impl<F: FileSystem> Journal<F> {
         locations
     }
 
-    /// Begins a new segment for a batch of this size. The old segment is completely synced, and a chore writes its
+    /// Begins a new segment for a batch of this size. The old segment is completely synced, and a task writes its
     /// footer. An old segment without a batch is removed.
     pub(crate) fn roll(&mut self, batch_bytes: u64) -> Result<(), JournalError> {
         let file = match self.scheduler.take_spare().or_else(|| self.take_spare_file()) {

@@ -1,7 +1,7 @@
 //! Delegates permission checks to the HTTP auth back end, and caches its decisions for each connection.
 //!
-//! The gate never waits. It denies what is not decided, and notes the question. So a request is first *rehearsed*: its
-//! checks run without any effect, and it is held back while they leave an [`AuthorizationRequest`].
+//! The gate never waits. It denies what is not decided, and notes the question. So a request first has a *preflight*:
+//! its checks run without any effect, and it is held back while they leave an [`AuthorizationRequest`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -111,7 +111,7 @@ struct State {
     open: BTreeSet<AccessQuery>,
     /// What the open questions add to `known_bytes`.
     new_bytes: usize,
-    /// When the present request was first rehearsed. What was valid then stays so for it, or it might never go on.
+    /// When the present request had its first preflight. What was valid then stays so for it, or it might never go on.
     began: Instant,
     stage: Stage,
     last_was_undecided: bool,
@@ -199,13 +199,13 @@ impl Delegation {
         self.state().stage == Stage::Asking
     }
 
-    /// Whether the next rehearsal forgets all decisions. It must then wait for the requests that still need them.
+    /// Whether the next preflight forgets all decisions. It must then wait for the requests that still need them.
     pub fn is_about_to_forget(&self) -> bool {
         let state = self.state();
         state.stage == Stage::BetweenRequests && state.known_bytes > KEPT_BYTES
     }
 
-    /// Called before each rehearsal of a request.
+    /// Called before each preflight of a request.
     pub fn begin_preflight(&self, now: Instant) {
         if self.is_about_to_forget() {
             let mut state = self.state();

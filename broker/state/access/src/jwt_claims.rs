@@ -103,7 +103,7 @@ fn entries(value: &Value) -> impl Iterator<Item = &str> {
     value.as_str().unwrap_or_default().split_ascii_whitespace().chain(listed)
 }
 
-/// A stranger's value for the log: short, and on one line.
+/// An untrusted value for the log: short, and on one line.
 pub fn excerpt(value: &Value) -> String {
     let text = value.to_string().replace(char::is_control, "?");
     match text.char_indices().nth(200) {

@@ -40,7 +40,7 @@ number!(
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaId {
     pub member: MemberId,
-    /// 0 for the founding replicas of a group; increases with each replica that is added later.
+    /// 0 for the initial replicas of a group; increases with each replica that is added later.
     pub generation: u32,
 }
 

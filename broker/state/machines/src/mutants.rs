@@ -71,7 +71,7 @@ pub enum Mutant {
     LimitExceeded,
     /// A message that returned to its queue has lost its priority.
     PriorityLost,
-    /// While the single active consumer has no room, another consumer gets messages.
+    /// While the single active consumer has no capacity, another consumer gets messages.
     SecondActive,
     /// Later messages of a message group overtake one that was requeued.
     GroupOvertaken,

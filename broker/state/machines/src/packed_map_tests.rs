@@ -1,3 +1,5 @@
+//! Tests of the packed map.
+
 use super::*;
 use proptest::prelude::*;
 use std::collections::BTreeMap;

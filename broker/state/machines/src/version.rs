@@ -37,7 +37,7 @@ impl MachineVersion {
     pub const REPLIES_WITHIN_VHOST: MachineVersion = MachineVersion(11);
     /// Exchanges that send each message to one of their queues: `x-consistent-hash`, `x-modulus-hash`, `x-random`.
     pub const HASH_EXCHANGES: MachineVersion = MachineVersion(8);
-    /// Members ask each other for the figures of the management API, and users may have password hashes of RabbitMQ.
+    /// Members ask each other for the stats of the management API, and users may have password hashes of RabbitMQ.
     /// Adds topic permissions, limits, global parameters and message tracing.
     pub const MANAGEMENT: MachineVersion = MachineVersion(8);
     /// Limits may have [`crate::meta::Quotas`], and members tell each other what is used of them.
@@ -59,7 +59,8 @@ impl MachineVersion {
     pub const DETAILED_REPORTS: MachineVersion = MachineVersion(9);
     /// Dead letters and delayed messages wait while their target queue refuses messages
     /// ([`crate::queue::QueueCommand::OfferDeadLetter`]). Dead letters that wait make their queue not empty, and count
-    /// when it decides whether to refuse a client's message. Members ask each other for room, and report these letters.
+    /// when it decides whether to refuse a client's message. Members ask each other for capacity, and report these
+    /// letters.
     pub const WAITING_DEAD_LETTERS: MachineVersion = MachineVersion(9);
     /// A member tells the sender of a direct reply whether it has kept the reply.
     pub const CONFIRMED_REPLIES: MachineVersion = MachineVersion(9);

@@ -12,13 +12,13 @@ pub fn group_key(group: RaftGroupId, incarnation: Incarnation) -> RaftGroupKey {
     RaftGroupKey { group: group.0, incarnation }
 }
 
-/// A new group, as the metadata describe it. All founding voters and learners create their replicas from the same
+/// A new group, as the metadata describe it. All initial voters and learners create their replicas from the same
 /// value. The value names the first leader, so that declaring a queue needs no election (docs/internals/decisions.md, "One Raft
 /// group for each queue").
 #[derive(Clone, Debug)]
 pub struct RaftGroupSpec<M> {
     pub key: RaftGroupKey,
-    /// The founding voters, never those of a later membership. Replicas that are added later join by
+    /// The initial voters, never those of a later membership. Replicas that are added later join by
     /// [`crate::Host::join_group`].
     pub voters: Vec<MemberId>,
     pub learners: Vec<MemberId>,
@@ -48,7 +48,7 @@ pub enum CreateError {
     /// This member already has a group of this number, under this or another incarnation.
     #[error("group {} is already here under incarnation {}", .present.group, .present.incarnation.counter)]
     Exists { present: RaftGroupKey },
-    /// This member is neither among the founding voters nor the learners.
+    /// This member is neither among the initial voters nor the learners.
     #[error("this member is not in the new group")]
     NotAMember,
     #[error("the chosen leader {leader} is not among the voters")]
@@ -70,7 +70,7 @@ pub enum ProposeError {
     Busy,
     #[error("this member has no such group")]
     UnknownGroup,
-    /// The replica takes no part in the group until it is repaired or copied anew.
+    /// The replica takes no part in the group until it is repaired or copied again.
     #[error("this member's replica is quarantined")]
     Quarantined,
     /// The payload is empty, or begins with byte 255. This byte is reserved for the replica host's own entries.
@@ -248,7 +248,7 @@ pub struct RaftGroupStatus {
     pub voters: Vec<ReplicaId>,
     pub learners: Vec<ReplicaId>,
     pub joint: bool,
-    /// The index of the last membership change that was applied; 0 for the founding membership.
+    /// The index of the last membership change that was applied; 0 for the initial membership.
     pub changed_at: u64,
     /// Whether it is safe to act on the change at `changed_at`, for example to destroy a removed replica. While this is
     /// false, the group may still need a removed replica, for its vote or for an entry that no other replica has.

@@ -9,7 +9,7 @@
 //! - A payload is *live* as long as a queue still holds the message, and *dead* after that.
 //! - The *prefix* of a log ends at the last compacted entry. Indexes are *below*, *at* or *above* that entry.
 //! - A *body* is the payload of a compacted entry.
-//! - The *generation* is the number of a replica in its group: 0 for all founding replicas, and the next number for
+//! - The *generation* is the number of a replica in its group: 0 for all initial replicas, and the next number for
 //!   each replica that is added later, on whichever member.
 //!
 //! `api` and `config` hold what callers see, and `envelope` what members send each other.
@@ -19,7 +19,7 @@
 //! | `host` | All replicas of a member, and the calls that drive them. |
 //! | `group` | One running replica: the path of an entry from its proposal to the machine. |
 //! | `log` | A group's log, its checkpoints and its compaction. |
-//! | `load` | Bounds the work under way, so that overload ends. |
+//! | `load` | Bounds the work in flight, so that overload ends. |
 //! | `elections` | Who leads a group, and when that changes. |
 //! | `membership` | The voters and learners of a group. |
 //! | `snapshot` | Raft snapshots, which copy a group to a follower. They bypass raft-rs' messages. |

@@ -98,7 +98,7 @@ impl Source {
         shipment
     }
 
-    /// The births and entries that the waiting cuts lack.
+    /// The initial states and entries that the waiting cuts lack.
     pub fn entries(&self) -> Vec<(Kind, MissingRange)> {
         let lacks = self.cuts.iter().flat_map(|cut| self.head.missing_ranges(cut));
         let lacks: BTreeMap<_, _> = lacks.map(|lack| ((lack.group, lack.incarnation), lack)).collect();

@@ -17,7 +17,7 @@ fn keys(active: &str) -> Keys {
     Keys::parse(format!("k1: {KEY}\nplain: none").as_bytes(), Some(active)).unwrap()
 }
 
-/// Has each kind of range, debt, turn and standing.
+/// Has each kind of range, base requirement, transition and ownership.
 fn history() -> Source {
     let mut source = Source::new(keys("plain"));
     source.run(1);

@@ -25,7 +25,7 @@ impl From<ReplicaId> for Replica {
     }
 }
 
-/// The same disk contents always give the same survey.
+/// The same disk contents always give the same inventory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DiskInventory {
@@ -68,7 +68,7 @@ pub struct CopyInventory {
     /// What is wrong with the copy; `None` if it is whole. If nothing of it can be used, the only other known fields
     /// are `group`, `incarnation` and perhaps `commit`.
     pub damage: Option<String>,
-    /// True if `damage` only says that the replica waits to be synchronised. Not part of the survey's format.
+    /// True if `damage` only says that the replica waits to be synchronised. Not part of the inventory's format.
     #[serde(skip)]
     pub is_partial: bool,
     /// Whether its member keeps it out of service, because its history differs from another copy's.
@@ -121,13 +121,13 @@ pub struct PlacedGroup {
     #[serde(rename = "life")]
     pub incarnation: GroupIncarnation,
     pub voters: Vec<Replica>,
-    /// The index of the last recorded membership change; 0 for the founding membership.
+    /// The index of the last recorded membership change; 0 for the initial membership.
     pub changed_at: u64,
     pub preferred_leader: u64,
     pub queues: Vec<QueueInventory>,
 }
 
-/// Why a disk cannot be surveyed.
+/// Why a disk cannot be inventoried.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InventoryError {
     /// The disk is empty, or its member has not joined any cluster.
@@ -137,7 +137,7 @@ pub enum InventoryError {
     Identity(#[from] IdentityError),
 }
 
-/// Surveys all copies on a disk. Reads every entry after the last checkpoint.
+/// Takes the inventory of all copies on a disk. Reads every entry after the last checkpoint.
 ///
 /// # Errors
 /// Fails if the disk has no identity of a cluster member.

@@ -1,9 +1,9 @@
 //! Reassesses an interrupted forced recovery: finds the messages that were confirmed since, which finishing it would
 //! lose.
 //!
-//! An interrupted recovery is finished with the surveys with which it was begun, so that all its parts belong to one
-//! plan. Members on which it was not carried out yet may have been started. They may have formed a majority of the old
-//! incarnation, and confirmed messages that the plan does not have. The plan must name this loss, and a person must
+//! An interrupted recovery is finished with the inventories with which it was begun, so that all its parts belong to
+//! one plan. Members on which it was not carried out yet may have been started. They may have formed a majority of the
+//! old incarnation, and confirmed messages that the plan does not have. The plan must name this loss, and a person must
 //! approve it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,8 +26,8 @@ pub fn has_rejoined(uuid: &str, epoch: u64, found: &[&DiskInventory]) -> bool {
 }
 
 impl Plan {
-    /// Adds the losses that this interrupted plan would now cause if it were finished. `made_from` are the surveys from
-    /// which the plan was made, and `found` are the present ones. Returns true if there are such losses.
+    /// Adds the losses that this interrupted plan would now cause if it were finished. `made_from` are the inventories
+    /// from which the plan was made, and `found` are the present ones. Returns true if there are such losses.
     pub fn reassess(&mut self, made_from: &[DiskInventory], found: &[&DiskInventory]) -> bool {
         self.leave_old_copies_out(found);
         let incarnation = self.metadata().incarnation;
@@ -105,9 +105,9 @@ impl Plan {
 
 struct Since<'a> {
     made_from: &'a [DiskInventory],
-    /// For disks to which the plan is already applied: the surveys from which it was made.
+    /// For disks to which the plan is already applied: the inventories from which it was made.
     done: Vec<&'a DiskInventory>,
-    /// For the other disks: their present surveys.
+    /// For the other disks: their present inventories.
     waiting: Vec<&'a DiskInventory>,
 }
 
@@ -141,7 +141,7 @@ impl<'a> Since<'a> {
         let of_group = || self.copies().filter(|(_, copy)| copy.group == group.group);
         let planned = group.position.map_or((group.incarnation, 0, 0), |at| (group.incarnation, at.term, at.index));
         let goes_on_from = self.own_copy(group).map_or(planned, |own| end_of(own).max(planned));
-        // These replicas have acknowledged nothing since the surveys from which the plan was made.
+        // These replicas have acknowledged nothing since the inventories from which the plan was made.
         let done: BTreeSet<Replica> = intact_replicas(&copies_of(&self.done, group.group, group.incarnation));
         let is_beyond = |(survey, copy): &(&DiskInventory, &CopyInventory)| {
             let counts = copy.incarnation == group.incarnation || copy.incarnation.counter > group.incarnation.counter;

@@ -4,13 +4,14 @@
 //! | module | holds |
 //! |---|---|
 //! | `disk_inventory` | reads what one stopped member's disk has of each group |
-//! | `plan` | decides from all surveys which copy each group continues from, and what would be lost |
+//! | `plan` | decides from all inventories which copy each group continues from, and what would be lost |
+//! | `replica_selection`, `plan_error` | chooses one group's copy; why there is no plan |
 //! | `interrupted_plan` | finds what was confirmed since a recovery was interrupted, and would be lost by finishing it |
 //! | `rebuild_journal` | carries out one disk's part of the plan: writes a new journal beside the old one |
 //!
 //! The cluster is always recovered as a whole, because nothing is served without a majority of group 0. The recovery
 //! begins a new epoch of the cluster, and a new incarnation of every group. Each group starts with one voter: the
-//! member with the best copy, which is the one that would win an election. All other replicas are copied anew from it.
+//! member with the best copy, which is the one that would win an election. All other replicas are copied again from it.
 //! Disks that the plan does not name, or names as stale, do not belong to the new epoch.
 //!
 //! # Which losses can be ruled out
@@ -35,7 +36,7 @@
 //!    members have confirmed meanwhile, the plan is refused. A new one, with another hash, names this loss, and a
 //!    person must approve it.
 //! 5. *A vote or acknowledgement of the old incarnation counts in the new one.* Envelopes carry the incarnation, and
-//!    the new journal has no records of an old one. New replicas also have later generations than founding replicas.
+//!    the new journal has no records of an old one. New replicas also have later generations than initial replicas.
 //! 6. *Old metadata give a new group, queue or member the number of a lost one.* New numbers begin above the highest
 //!    number on any disk, and old replicas have another incarnation.
 //! 7. *The old journal comes back under the new identity*, or the reverse. This cannot happen, because both are in one

@@ -13,7 +13,7 @@ use super::disk_inventory::{CopyInventory, DiskInventory, MetadataInventory, Pla
 use super::plan_error::PlanError;
 use super::replica_selection::{Copies, best_copy, intact_replicas, intersects_every_quorum};
 
-/// The same surveys give the same plan.
+/// The same inventories give the same plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Plan {
@@ -50,7 +50,7 @@ pub struct DiskPart {
 #[serde(rename_all = "camelCase")]
 pub enum Role {
     /// The member continues in the new epoch, with the groups that continue from its copies. Its other replicas are
-    /// copied anew.
+    /// copied again.
     GoesOn,
     /// An earlier recovery continued without the disk. The disk is left unchanged, and other members refuse it.
     Stale,
@@ -337,7 +337,7 @@ impl Plan {
     }
 }
 
-/// Checks that the surveys can belong to one cluster with one history. Returns one of the newest epoch.
+/// Checks that the inventories can belong to one cluster with one history. Returns one of the newest epoch.
 fn check_together(surveys: &[DiskInventory]) -> Result<&DiskInventory, PlanError> {
     let newest = surveys.iter().max_by_key(|survey| (survey.epoch, Reverse(survey.member))).ok_or(PlanError::NoDisk)?;
     let mut members = BTreeSet::new();
@@ -378,7 +378,7 @@ fn is_majority(memberships: &[Vec<Vec<Replica>>], here: &BTreeSet<Replica>) -> b
 
 struct Planner<'a> {
     inventories: &'a [&'a DiskInventory],
-    /// All surveys of this epoch. Members that the metadata do not know are included: no group continues from their
+    /// All inventories of this epoch. Members that the metadata do not know are included: no group continues from their
     /// copies, but the copies show what was confirmed.
     here: &'a [&'a DiskInventory],
     metadata: &'a MetadataInventory,
@@ -418,8 +418,8 @@ impl Planner<'_> {
         let mut here = intact_replicas(&copies);
         let never_made = copies.is_empty() && placed.changed_at == 0 && metadata_is_whole;
         if never_made {
-            // A founder without a replica of the group has not created it yet, and has acknowledged nothing. It counts
-            // as if its replica were intact.
+            // An initial voter without a replica of the group has not created it yet, and has acknowledged nothing. It
+            // counts as if its replica were intact.
             let surveyed =
                 |replica: &&Replica| self.inventories.iter().any(|it| it.member == replica.member && !it.forgetful);
             here.extend(placed.voters.iter().filter(surveyed));

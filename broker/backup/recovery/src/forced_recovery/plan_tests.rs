@@ -1,3 +1,5 @@
+//! Tests of forced recovery plans.
+
 use super::*;
 
 const META: GroupIncarnation = GroupIncarnation { counter: 0, nonce: 0 };
@@ -30,7 +32,7 @@ fn copy(group: u64, (last_term, last_index): (u64, u64), memberships: &[&[&[u64]
     }
 }
 
-/// Metadata of three members, and of group 1 with founders on all of them.
+/// Metadata of three members, and of group 1 with initial voters on all of them.
 fn metadata() -> MetadataInventory {
     let placed = |incarnation, queues| PlacedGroup {
         incarnation,

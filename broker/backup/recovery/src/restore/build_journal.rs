@@ -52,7 +52,7 @@ impl Restored {
     }
 }
 
-/// Writes the founder of a new cluster into the new `journal`. Uses only copies whose files are all intact.
+/// Writes the bootstrap member of a new cluster into the new `journal`. Uses only copies whose files are all intact.
 /// [`super::verify_journal`] must succeed before the journal is used.
 ///
 /// # Errors
@@ -83,7 +83,7 @@ pub fn build<T: FileSystem, F: FileSystem>(
         restored: Restored { damaged, ..Restored::default() },
     };
     builder.refuse_gaps(&whole)?;
-    // Group 0 contains the founder's number, so a copy with group 0 is read first.
+    // Group 0 contains the bootstrap member's number, so a copy with group 0 is read first.
     let mut order = Coverage::of(manifest).chosen(&whole);
     order.sort_by_key(|member| !manifest.groups[0].holders.contains(&member.name));
     // Other intact copies are read only if a chosen one turns out to be unusable.
@@ -105,7 +105,7 @@ struct Builder<'a, T: FileSystem> {
     /// The records that are written together next.
     batch: Vec<Op>,
     bytes: usize,
-    /// The founder's member number; 0 until group 0 is restored.
+    /// The bootstrap member's member number; 0 until group 0 is restored.
     bootstrap_member: MemberId,
     done: BTreeSet<u64>,
     /// Why groups could not be read from copies whose files are intact.
@@ -138,7 +138,7 @@ impl<T: FileSystem> Builder<'_, T> {
     /// Restores, from the copy of one member's files, the groups that are not restored yet.
     fn take_from<F: FileSystem>(&mut self, member: &MemberEntry, copy: &HoldCopy<F>) -> Result<(), RestoreError> {
         let wanted: Vec<GroupEntry> = self.open().filter(|it| it.holders.contains(&member.name)).cloned().collect();
-        // Group 0 must be restored first, because it contains the founder's number.
+        // Group 0 must be restored first, because it contains the bootstrap member's number.
         if wanted.is_empty() || (self.bootstrap_member == MemberId(0) && wanted[0].place.group != 0) {
             return Ok(());
         }
@@ -235,7 +235,7 @@ impl<T: FileSystem> Builder<'_, T> {
         Ok(())
     }
 
-    /// Changes the metadata into those of the new cluster, and writes the founder's identity.
+    /// Changes the metadata into those of the new cluster, and writes the bootstrap member's identity.
     fn rebootstrap(&mut self, copy: &mut RaftGroupCopy<AnyMachine>) -> Result<(), RestoreError> {
         let AnyMachine::Meta(machine) = &mut copy.machine else { return Ok(()) };
         let new = self.new;
@@ -285,7 +285,7 @@ impl<T: FileSystem> Builder<'_, T> {
 }
 
 impl NewCluster {
-    /// The members that should be in the cluster, including the founder.
+    /// The members that should be in the cluster, including the bootstrap member.
     pub(super) fn expected(&self) -> Vec<holdfast_machines::meta::ExpectedMember> {
         let mut expected = self.expected.clone();
         if !expected.iter().any(|member| member.name == self.name) {

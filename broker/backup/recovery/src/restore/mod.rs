@@ -4,7 +4,7 @@
 //! | module | holds |
 //! |---|---|
 //! | `backup_coverage` | which members' copies have which groups, and what is wrong with a copy |
-//! | `build_journal` | the founder's journal, with each group at its place, from intact copies |
+//! | `build_journal` | the bootstrap member's journal, with each group at its place, from intact copies |
 //! | `in_place` | what a restore into a running cluster reads: the metadata, and one queue at a time |
 //! | `from_archive` | the same from an archive: a restore to a point, a standby, some groups for a restore in place, and a failover's lost messages |
 //! | `verify_journal` | reads the new journal again, and compares it with the manifest |
@@ -48,16 +48,16 @@ pub use verify_journal::check;
 pub struct NewCluster {
     /// No other cluster may have this id.
     pub cluster_id: String,
-    /// The founder's name.
+    /// The bootstrap member's name.
     pub name: String,
     pub zone: String,
-    /// The `host:port` at which its peers reach the founder; empty if it has none.
+    /// The `host:port` at which its peers reach the bootstrap member; empty if it has none.
     pub address: String,
-    /// A random UUID for the founder.
+    /// A random UUID for the bootstrap member.
     pub uuid: MemberUuid,
-    /// The highest `X-Holdfast-Token` that the founder has seen.
+    /// The highest `X-Holdfast-Token` that the bootstrap member has seen.
     pub admin_token: u64,
-    /// The members that should be in the cluster. The founder is added if it is missing.
+    /// The members that should be in the cluster. The bootstrap member is added if it is missing.
     pub expected: Vec<ExpectedMember>,
     /// For queues without a policy: the number of replicas, and the copies that a confirm requires. If `None`, both are
     /// as in the backup.

@@ -50,7 +50,7 @@ impl<'a> Gate<'a> {
     }
 
     /// # Errors
-    /// Names the first thing that the identity lacks. The audit log has got it.
+    /// Names the first permission that the identity lacks. The audit log has got it.
     #[inline]
     pub fn admit<'r>(&self, operation: Operation, resource: Resource<'r>) -> Result<Permit<'r>, Box<Denial>> {
         let Err(lack) = self.check(operation, resource) else { return Ok(Permit { operation, resource }) };

@@ -1,3 +1,5 @@
+//! Tests of the authorization gate.
+
 use std::cell::RefCell;
 
 use holdfast_access::Operation::{

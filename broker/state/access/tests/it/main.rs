@@ -1,3 +1,5 @@
+//! Tests of authentication and authorization.
+
 mod gate;
 mod http_authorization;
 mod names;

@@ -1,3 +1,5 @@
+//! The names and permissions of external users.
+
 use holdfast_access::{Identity, LdapGroups, PermissionSource, Scopes, Source, belongs_to_provider};
 use holdfast_machines::meta::UserInfo;
 

@@ -1,3 +1,5 @@
+//! Permissions in RabbitMQ's scope syntax.
+
 use holdfast_access::Scopes;
 use holdfast_machines::meta::Permission::{Read, Write};
 use holdfast_machines::meta::Spelling::{Mqtt, Unchanged};

@@ -1,4 +1,4 @@
-//! The keys and proofs here were computed with Python's `hashlib`. `tests/clients` has real clients.
+//! SCRAM logins. The keys and proofs here were computed with Python's `hashlib`. `tests/clients` has real clients.
 
 use holdfast_access::scram::Algorithm::Sha256;
 use holdfast_access::scram::{ClientFirst, ScramError, Verifier};

@@ -1,4 +1,4 @@
-//! `tests/authentication` has tokens of an independent library, with every algorithm.
+//! JWT verification. `tests/authentication` has tokens of an independent library, with every algorithm.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;

@@ -246,7 +246,7 @@ pub enum MetaCommand {
         arguments: Arguments,
         session: SessionId,
     },
-    /// Runs a declaration if its user has room for it. Used from [`MachineVersion::OWNED_TOPOLOGY`] on.
+    /// Runs a declaration if its user has capacity for it. Used from [`MachineVersion::OWNED_TOPOLOGY`] on.
     Charged { charged: Box<ChargedCommand> },
     /// Deletes what a user holds in a virtual host, or without one, what all do. It needs the same version.
     Free { kind: MetaMemoryKind, vhost: String, user: Option<String> },

@@ -9,6 +9,7 @@
 //! | `access` | Users, and what they may do. |
 //! | `topology` | Virtual hosts, exchanges, queues and bindings. |
 //! | `settings` | Policies, and the settings that follow from them and from arguments. |
+//! | `pattern` | Regular expressions for permissions and policies. |
 //! | `placement` | Where the replicas and leaders of Raft groups are, and where they should be. |
 //! | `links` | Shovels and federation. |
 //! | `protocols` | What single protocols keep in the metadata. |

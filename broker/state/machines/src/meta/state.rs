@@ -217,8 +217,8 @@ pub struct Owner {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RaftGroupMetadata {
     pub incarnation: Incarnation,
-    /// The voter that leads the first term without an election. It never changes, because founders that create their
-    /// replicas late must start from the same state as the others.
+    /// The voter that leads the first term without an election. It never changes, because initial voters that create
+    /// their replicas late must start from the same state as the others.
     pub first_leader: MemberId,
     /// Voters in ascending order, as last recorded by the group's leader. During a joint change, those of the old and
     /// the new configuration.
@@ -291,7 +291,7 @@ impl Target {
 }
 
 impl RaftGroupMetadata {
-    /// A new group whose replicas are on the members `founders` and should stay there.
+    /// A new group whose replicas are on the members `initial_voters` and should stay there.
     pub(super) fn bootstrapped(
         incarnation: Incarnation,
         initial_voters: &[MemberId],

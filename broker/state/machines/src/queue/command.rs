@@ -224,7 +224,7 @@ pub enum QueueCommand {
     /// ([`super::Overflow::Reject`]). The reply says whether the message was stored.
     Offer { queue: QueueId, message: Message },
     /// Announces a transaction: the next `messages` offers to the queue, in the same batch. `bytes` is the size of
-    /// their bodies. If the queue has no room for all of them, it refuses each, so that it stores all or none.
+    /// their bodies. If the queue has no capacity for all of them, it refuses each, so that it stores all or none.
     CheckCapacity { queue: QueueId, messages: u64, bytes: u64 },
     /// Applies the time limits that have passed, even if no other command arrives. Messages that are due leave their
     /// queues. Queues that were unused for the time of `x-expires` are deleted. The group's leader proposes it, without
@@ -253,7 +253,7 @@ pub enum QueueCommand {
     /// Replaces the payloads of one chunk of a stream. The group's leader proposes it, without a command number. It is
     /// ignored unless it has exactly the messages of a chunk that is not packed yet.
     Pack { queue: QueueId, pack: Box<Pack> },
-    /// Appends a message that a failover has lost, if it is the next one of its source and the queue has room. This
+    /// Appends a message that a failover has lost, if it is the next one of its source and the queue has capacity. This
     /// command and the next need [`MachineVersion::LOST_MESSAGES`].
     AppendLost { queue: QueueId, source: u64, record: Box<super::LostRecord>, message: Message },
     /// Request. The reply is `LostProgress`.
@@ -269,14 +269,14 @@ pub enum QueueCommand {
         /// The offset that is stored if the name is new.
         start: u64,
     },
-    /// Stores the offset of a name, unless the consumer's turn is over.
+    /// Stores the offset of a name, unless the consumer's epoch is over.
     StoreOffset {
         queue: QueueId,
         consumer: ConsumerId,
         turn: u64,
         /// The lowest offset that is not settled.
         offset: u64,
-        /// Ends the turn. The consumer waits for another one.
+        /// Ends the epoch. The consumer waits for another one.
         release: bool,
     },
     /// Request. As `JoinStream`, but the reply is `NoCapacityForName` unless the name has a stored offset. From
@@ -285,8 +285,9 @@ pub enum QueueCommand {
     /// Request. Moves the stored offset of a name, or deletes it if `to` is `None`. The reply is `OffsetReset` or
     /// `NoSuchName`. It is `InUse` if the name is to be deleted and has consumers.
     ResetOffset { queue: QueueId, name: String, to: Option<StreamStart> },
-    /// The time by the leader's own clock, in an entry that is stamped adrift. It counts only for the jump of offsets,
-    /// which must differ between two restores of one backup. The group's leader proposes it, without a command number.
+    /// The time by the leader's own clock, in an entry that is stamped without cluster time. It counts only for the
+    /// jump of offsets, which must differ between two restores of one backup. The group's leader proposes it, without a
+    /// command number.
     LeadersClock { now_ms: u64 },
     /// Request. Adds a Kafka batch to a stream. The reply is `Produced`, `StaleEpoch` or `OutOfSequence`. This command
     /// and those below need [`MachineVersion::KAFKA`].
@@ -317,7 +318,7 @@ pub enum QueueCommand {
     EndTransaction { queue: QueueId, from: Box<TransactionalSender>, decision: Decision, marker: Message },
 }
 
-/// What becomes of a dead letter for which its target queue has no room.
+/// What becomes of a dead letter for which its target queue has no capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IfFull {
     /// The reply is `Full`, and the letter waits in its own group.

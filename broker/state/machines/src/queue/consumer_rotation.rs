@@ -6,7 +6,7 @@ use crate::{impossible, invariant};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Consumers that may have room for a message, by descending priority, and in turn within a priority.
+/// Consumers that may have capacity for a message, by descending priority, and in turn within a priority.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rotation {
     classes: BTreeMap<Reverse<i32>, PriorityClass>,

@@ -31,7 +31,7 @@ impl Amount {
 /// The dead letters of one queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct DeadLetterCount {
-    /// Those for which the queue had no room.
+    /// Those for which the queue had no capacity.
     overflowed: Amount,
     pub(super) others: Amount,
 }

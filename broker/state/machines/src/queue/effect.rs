@@ -89,7 +89,7 @@ pub enum QueueEffect {
         turn: u64,
         /// The stored offset of its name.
         stored: u64,
-        /// Another consumer is due. This one takes no more messages, and releases the turn once it has settled all.
+        /// Another consumer is due. This one takes no more messages, and releases the epoch once it has settled all.
         ends: bool,
     },
     /// A chunk of the stream was closed or packed. The group's leader looks for one to pack.

@@ -103,7 +103,7 @@ impl QueueMachine {
         }
     }
 
-    /// Adds a message if it is the next one. Its time to live begins anew, but it does not expire before the restore
+    /// Adds a message if it is the next one. Its time to live begins again, but it does not expire before the restore
     /// has ended.
     pub(super) fn restore_message(
         &mut self,

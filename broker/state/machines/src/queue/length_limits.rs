@@ -28,7 +28,7 @@ impl QueueCapacity {
     pub const NONE: QueueCapacity = QueueCapacity { messages: 0, bytes: 0 };
     pub const UNLIMITED: QueueCapacity = QueueCapacity { messages: u64::MAX, bytes: u64::MAX };
 
-    /// The room of a queue with these limits while it is empty.
+    /// The capacity of a queue with these limits while it is empty.
     pub fn within(limits: &QueueLimits) -> QueueCapacity {
         let most = |limit: Option<u64>| limit.filter(|_| limits.refuses_publishes()).unwrap_or(u64::MAX);
         QueueCapacity { messages: most(limits.max_length), bytes: most(limits.max_bytes) }
@@ -72,7 +72,7 @@ impl Queue {
 }
 
 impl QueueMachine {
-    /// The room that a queue has for dead letters; `None` if the queue does not exist.
+    /// The capacity that a queue has for dead letters; `None` if the queue does not exist.
     pub fn capacity(&self, id: QueueId) -> Option<QueueCapacity> {
         let queue = self.queues.get(&id)?;
         let (most, used) = (QueueCapacity::within(&queue.limits), queue.counted());
@@ -133,8 +133,8 @@ impl QueueMachine {
         self.handle_removed(id, departed);
     }
 
-    /// Makes the queue refuse all messages of the present transaction if it has no room for them together. Before that,
-    /// the queue delivers as many messages as its consumers can take.
+    /// Makes the queue refuse all messages of the present transaction if it has no capacity for them together. Before
+    /// that, the queue delivers as many messages as its consumers can take.
     pub(super) fn check_capacity(&mut self, id: QueueId, messages: u64, bytes: u64, effects: &mut Vec<QueueEffect>) {
         planted_bug!(PartlyCommitted => let messages = 0);
         let (now_ms, has_gap) = (self.time_ms(), self.has_gap);

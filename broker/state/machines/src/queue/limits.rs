@@ -2,7 +2,7 @@
 
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
 
-/// What happens to a message that a full queue has no room for.
+/// What happens to a message that a full queue has no capacity for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Overflow {
     /// The queue takes it, and drops its oldest messages of the lowest priority: `drop-head`.

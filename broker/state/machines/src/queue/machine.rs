@@ -60,14 +60,14 @@ const MANY: usize = 1024;
 #[derive(Clone, Debug, Default)]
 pub struct QueueMachine {
     pub(super) version: MachineVersion,
-    /// Boxed, because a node of the map has room for eleven values, and most groups have only one queue.
+    /// Boxed, because a node of the map has capacity for eleven values, and most groups have only one queue.
     pub(super) queues: BTreeMap<QueueId, Box<Queue>>,
     /// Deleted queues. A late `CreateQueue` does not create them again, and other commands for them are confirmed
     /// without an effect.
     pub(super) deleted: DeletedQueues,
     pub(super) sequences: Sequences<QueueReply>,
     pub(super) time_ms: u64,
-    /// While the group is adrift: the index of the first entry without an agreed stamp.
+    /// While the group is without cluster time: the index of the first entry without an agreed stamp.
     pub(super) no_cluster_time_since: Option<u64>,
     pub(super) live: LiveIndexes,
     pub(super) repacked: Repacked,
@@ -88,7 +88,7 @@ pub struct QueueMachine {
     /// Not in snapshots: queues that may have messages to deliver at the end of the entry.
     touched: BTreeSet<QueueId>,
     /// Not in snapshots: how many of the next offers in the current batch a queue refuses. They belong to a transaction
-    /// for which the queue has no room ([`QueueCommand::CheckCapacity`]).
+    /// for which the queue has no capacity ([`QueueCommand::CheckCapacity`]).
     pub(super) turns_away: BTreeMap<QueueId, u64>,
     /// Not in snapshots: an earlier log entry is lost ([`QueueMachine::continue_after_loss`]).
     pub(super) has_gap: bool,

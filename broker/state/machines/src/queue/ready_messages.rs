@@ -79,7 +79,7 @@ pub(super) struct ReadyMessages {
     pub(super) grouped: Option<Box<GroupedMessages>>,
     /// Index of the expiring messages of all lines, ordered by the time at which they are due.
     due: PackedMap<ExpiryEntry>,
-    /// Resting messages, ordered by the time at which they return to their line.
+    /// Delayed messages, ordered by the time at which they return to their line.
     delayed: PackedMap<DelayedRetry>,
     /// Size of all messages, in bytes.
     bytes: u64,
@@ -201,7 +201,7 @@ impl ReadyMessages {
         });
     }
 
-    /// Gives the delayed messages, and the expiring ones that arrived adrift, their times after the jump.
+    /// Gives the delayed messages, and the expiring ones that arrived without cluster time, their times after the jump.
     pub(super) fn postpone(&mut self, jump: TimeJump) {
         if let Some(grouped) = &mut self.grouped {
             let expiring = grouped.messages().from(jump.first).filter(|it| it.due_ms > 0 && it.ready_ms == 0);
@@ -410,7 +410,7 @@ impl ReadyMessages {
         self.line.len() + self.higher.values().chain(self.grouped_messages()).map(PackedMap::len).sum::<usize>()
     }
 
-    /// Whether a consumer with room would get a message.
+    /// Whether a consumer with capacity would get a message.
     pub(super) fn has_next(&self) -> bool {
         !self.is_empty() || self.grouped.as_ref().is_some_and(|grouped| grouped.has_next())
     }

@@ -1,8 +1,9 @@
 //! The replicated clock of a Raft group, which advances with the timestamps of its log entries (docs/internals/decisions.md,
 //! "Group time").
 //!
-//! A group is *adrift* while its leader knows no agreed time. Its time then lags, and jumps forward with the next agreed
-//! stamp. That jump did not pass for the time limits that began adrift, so these are postponed by it.
+//! A group is *without cluster time* while its leader knows no agreed time. Its time then lags, and jumps forward with
+//! the next agreed stamp. That jump did not pass for the time limits that began without cluster time, so these are
+//! postponed by it.
 
 use super::consumer::Unsettled;
 use super::machine::QueueMachine;
@@ -15,7 +16,7 @@ use crate::time::Stamp;
 /// A jump of the group's time that ends its drift.
 #[derive(Clone, Copy)]
 pub(super) struct TimeJump {
-    /// Messages from this place on arrived adrift.
+    /// Messages from this place on arrived without cluster time.
     pub(super) first: MessageRef,
     by_ms: u64,
 }
@@ -65,8 +66,8 @@ impl QueueMachine {
         }
     }
 
-    /// Writes the group's time into a snapshot. An index follows only if the group is adrift, so the snapshots of older
-    /// versions stay as they are.
+    /// Writes the group's time into a snapshot. An index follows only if the group is without cluster time, so the
+    /// snapshots of older versions stay as they are.
     pub(super) fn encode_time(&self, out: &mut Writer) {
         match self.no_cluster_time_since {
             None => Stamp::Agreed(self.time_ms).to_bits().encode(out),
@@ -78,7 +79,8 @@ impl QueueMachine {
     }
 }
 
-/// Reads what [`QueueMachine::encode_time`] has written: the time, and since which entry the group is adrift.
+/// Reads what [`QueueMachine::encode_time`] has written: the time, and since which entry the group is without cluster
+/// time.
 pub(super) fn decode_time(input: &mut Reader) -> Result<(u64, Option<u64>), DecodeError> {
     Ok(match Stamp::from_bits(Codec::decode(input)?) {
         Stamp::Agreed(time_ms) => (time_ms, None),

@@ -6,7 +6,7 @@ use crate::ids::ConsumerId;
 use crate::planted_bug;
 
 impl Queue {
-    /// Delivers ready messages to the active consumer, as far as it has room.
+    /// Delivers ready messages to the active consumer, as far as it has capacity.
     pub(super) fn dispatch_to_active(&mut self, now_ms: u64, effects: &mut Vec<QueueEffect>) {
         let delivered_ms = self.time_to_record(now_ms);
         while !self.ready.is_empty()
@@ -24,7 +24,7 @@ impl Queue {
     }
 
     /// The active consumer, for reports. It is chosen only when a message waits, so this finds the one that would be
-    /// chosen now. If none has room for a message yet, that is the first one with the highest priority.
+    /// chosen now. If none has capacity for a message yet, that is the first one with the highest priority.
     pub(super) fn single_active(&self) -> Option<ConsumerId> {
         let present = self.active_consumer.and_then(|id| self.consumers.get_key_value(&id));
         match (present.filter(|(_, consumer)| !consumer.cancelled), self.rotation.first()) {
@@ -38,8 +38,8 @@ impl Queue {
         }
     }
 
-    /// The active consumer stays the same until it ends, or until a consumer with a higher priority has room. Before
-    /// such a change, the active consumer must settle all its deliveries. Nobody gets a message in the meantime.
+    /// The active consumer stays the same until it ends, or until a consumer with a higher priority has capacity.
+    /// Before such a change, the active consumer must settle all its deliveries. Nobody gets a message in the meantime.
     fn choose_active(&mut self) -> Option<ConsumerId> {
         let present =
             self.active_consumer.and_then(|id| self.consumers.get(&id)).filter(|consumer| !consumer.cancelled);

@@ -457,7 +457,7 @@ impl Queue {
         }
     }
 
-    /// Delivers ready messages to the consumers that have room, in turn.
+    /// Delivers ready messages to the consumers that have capacity, in turn.
     pub(super) fn dispatch(&mut self, now_ms: u64, effects: &mut Vec<QueueEffect>) {
         if self.ready.has_overdue(now_ms) {
             return; // Overdue messages must leave first, and one entry removes only a limited number.
@@ -517,7 +517,7 @@ impl Queue {
         }
     }
 
-    /// Delivers a message to a consumer with room, whether or not it is that one's turn.
+    /// Delivers a message to a consumer with capacity, whether or not it is that one's turn.
     pub(super) fn deliver_to(&mut self, id: ConsumerId, message: MessageRecord, now_ms: u64) -> Option<QueueEffect> {
         let delivered_ms = self.time_to_record(now_ms);
         let consumer = self.consumers.get_mut(&id)?;
@@ -593,7 +593,7 @@ impl Queue {
         self.consumers.range(range).map(|(id, _)| *id).collect()
     }
 
-    /// Adds a consumer to the rotation if it has room and no place there yet.
+    /// Adds a consumer to the rotation if it has capacity and no place there yet.
     fn offer(&mut self, id: ConsumerId) {
         let waits = |consumer: &&mut Consumer| !consumer.place.is_taken() && consumer.has_capacity();
         if let Some(consumer) = self.consumers.get_mut(&id).filter(waits) {

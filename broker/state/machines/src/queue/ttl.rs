@@ -115,7 +115,7 @@ impl QueueMachine {
         self.queues.get(&queue).map(|queue| queue.limits)
     }
 
-    /// Updates the index of deadlines after a change of this queue, and the figures of its usage.
+    /// Updates the index of deadlines after a change of this queue, and the stats of its usage.
     pub(super) fn update_deadline(&mut self, id: QueueId) {
         let now_ms = self.time_ms();
         let Some(queue) = self.queues.get_mut(&id) else { return };

@@ -1,5 +1,5 @@
-//! Queue stats for monitoring: the size of its bodies, its first message, how fast it grows, and how well its consumers
-//! keep up. No command depends on them.
+//! A queue's stats for monitoring: the size of its bodies, its first message, how fast it grows, and how well its
+//! consumers keep up. No command depends on them.
 
 use super::machine::QueueMachine;
 use super::message_rates::Meter;
@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 /// In the share of time with a backlog, what was this long ago counts half as much as the present, as in RabbitMQ.
 const HALF_LIFE_MS: f64 = 1000.0;
 
-/// The share of the recent time in which messages waited, because no consumer had room for them.
+/// The share of the recent time in which messages waited, because no consumer had capacity for them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Backlog {
     is_there: bool,
@@ -93,8 +93,8 @@ impl QueueMachine {
         1.0 - queue.usage.backlog.share_at(now_ms)
     }
 
-    /// True if the queue is empty, and a consumer of priority 0 or more has room. Only then does a federated queue take
-    /// messages from its upstream. Federation links themselves consume with priority -1.
+    /// True if the queue is empty, and a consumer of priority 0 or more has capacity. Only then does a federated queue
+    /// take messages from its upstream. Federation links themselves consume with priority -1.
     pub fn wants_messages(&self, queue: QueueId) -> bool {
         let is_idle = |queue: &Queue| !queue.ready.has_next() && queue.paused_since_ms.is_none();
         let Some(queue) = self.queues.get(&queue).filter(|queue| is_idle(queue)) else { return false };

@@ -140,7 +140,7 @@ impl Run {
         let ready = self.group.machine.stats(QUEUE).expect("a queue").ready;
         let most =
             self.limits.max_length.unwrap_or(u64::MAX).min(self.limits.max_bytes.map_or(u64::MAX, |bytes| bytes / 5));
-        // Requeued messages may exceed the limit, but then a publish must not add another one. Resting messages count
+        // Requeued messages may exceed the limit, but then a publish must not add another one. Delayed messages count
         // as ready here, but not for the limit.
         let is_within = ready <= if refuses { most.max(before) } else { most };
         assert!(is_within || self.limits.retry.is_some(), "{ready} are ready, {most} may be");

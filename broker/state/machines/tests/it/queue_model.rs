@@ -224,7 +224,8 @@ impl Model {
         }
     }
 
-    /// Checks after an entry that the counts agree, and that no consumer with room is idle while messages are ready.
+    /// Checks after an entry that the counts agree, and that no consumer with capacity is idle while messages are
+    /// ready.
     fn check(&mut self, machine: &QueueMachine) {
         self.letters = machine.dead_letters().map(|letter| (letter.number, letter.message)).collect();
         let dead = self.messages.iter().filter(|(_, place, _)| *place == MessageState::Dead).map(|(at, ..)| *at);

@@ -316,7 +316,7 @@ fn lost_payloads_leave_holes() {
     assert_eq!((log.stream().locate(StreamStart::Offset { offset: 1 }), log.stream().messages_from(1)), (2, 2));
 }
 
-/// Regression: a founder is adrift, so both restores had the time of the backup.
+/// Regression: a bootstrap member has no cluster time, so both restores had the time of the backup.
 #[test]
 fn two_restores_that_are_adrift_jump_by_the_clocks_of_their_leaders() {
     let [earlier, later] = [1, 2].map(|hours| {

@@ -147,7 +147,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         Some(LogExtent { log_after: group.log().entries_after(), applied: group.applied, archived })
     }
 
-    /// Returns the encoded machine at the group's birth, with its index and term, if the log still begins there.
+    /// Returns the encoded machine at the group's creation, with its index and term, if the log still begins there.
     pub fn initial_machine(&self, key: RaftGroupKey) -> Option<MachineAt<Bytes>> {
         let group = self.source(key).filter(|group| group.log().entries_after() == INITIAL_INDEX)?;
         Some(MachineAt { index: INITIAL_INDEX, term: INITIAL_TERM, machine: group.birth.clone()? })

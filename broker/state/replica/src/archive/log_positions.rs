@@ -24,10 +24,10 @@ pub struct ReplicaPosition {
 }
 
 impl ReplicaPosition {
-    /// The index that a founding replica has applied when it is created.
+    /// The index that an initial replica has applied when it is created.
     pub const INITIAL: u64 = INITIAL_INDEX;
 
-    /// Whether the replica knows of no leader but the one that was chosen at the group's birth.
+    /// Whether the replica knows of no leader but the one that was chosen at the group's creation.
     pub fn is_in_first_term(&self) -> bool {
         self.term <= INITIAL_TERM
     }

@@ -66,7 +66,7 @@ pub struct RetainedForArchive {
 }
 
 impl RetainedForArchive {
-    /// The room on the disk for logs and for deleted groups. All that lies between two entries in a segment counts,
+    /// The space on the disk for logs and for deleted groups. All that lies between two entries in a segment counts,
     /// since the journal cannot free it.
     pub fn log_bytes(&self) -> u64 {
         self.entry_bytes.max(self.spans.values().map(|(from, to)| to - from).sum()) + self.body_bytes

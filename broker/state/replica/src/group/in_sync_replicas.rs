@@ -8,7 +8,7 @@ use raft::{Progress, ProgressState};
 use crate::group::Group;
 use crate::host::context::Context;
 
-/// A replica that lacks at most this many entries counts as in sync, as in the member's health figures. Under load, a
+/// A replica that lacks at most this many entries counts as in sync, as in the member's health stats. Under load, a
 /// healthy follower is always a little behind.
 const IN_SYNC_LAG: u64 = 1_000;
 

@@ -81,7 +81,7 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     pub echo: Option<(ReplicaId, u64, Instant)>,
     /// For a joint membership, one list for each half.
     pub voter_halves: Vec<Vec<u64>>,
-    /// The index of the last membership change that was applied; 0 for the founding membership.
+    /// The index of the last membership change that was applied; 0 for the initial membership.
     pub changed_at: u64,
     pub change_known: ChangeDurability,
     /// On the leader: when it sent the newest envelope that each peer has echoed.
@@ -142,7 +142,7 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     /// The last durable checkpoint is damaged.
     pub checkpoint_lost: bool,
     /// Take a checkpoint even if few entries were applied since the last one. Set if the log keeps old segments, if the
-    /// machine's version was raised, or if the last checkpoint was lost or found no room.
+    /// machine's version was raised, or if the last checkpoint was lost or found no space.
     pub checkpoint_wanted: bool,
     /// The earliest time for a checkpoint that is taken only because of `checkpoint_wanted`.
     pub forced_after: Instant,
@@ -155,7 +155,7 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     pub dead_but_needed: BTreeSet<u64>,
 
     pub archived: Floor,
-    /// The encoded machine at the group's birth, while the archive may need it.
+    /// The encoded machine at the group's creation, while the archive may need it.
     pub birth: Option<Bytes>,
     /// The states that are being shipped to the archive.
     pub pins: Vec<Pin<M>>,
@@ -341,8 +341,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Tells whether this replica leads, and its machine has applied everything that earlier terms committed (Raft §8).
     pub fn is_leading(&self) -> bool {
-        // Applying the birth record, the log's first entry, is not enough. It has term 1 too, but the leader of term 1
-        // did not propose it.
+        // Applying the creation record, the log's first entry, is not enough. It has term 1 too, but the leader of term
+        // 1 did not propose it.
         self.is_leader() && self.applied > INITIAL_INDEX && self.raw.raft.apply_to_current_term()
     }
 

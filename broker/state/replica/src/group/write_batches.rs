@@ -140,7 +140,7 @@ impl WriteBatches {
         self.lazy_since.get_or_insert(now);
     }
 
-    /// Puts lazy operations that have waited for `patience` into a batch of their own.
+    /// Puts lazy operations that have waited for `timeout` into a batch of their own.
     pub fn flush_lazy(&mut self, now: Instant, timeout: Duration) {
         if self.lazy_since.is_some_and(|since| now.since(since) >= timeout) {
             self.push_lazy_ones();

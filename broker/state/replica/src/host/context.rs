@@ -51,8 +51,8 @@ pub(crate) struct Context<E> {
     /// Scheduled campaigns, by time. Of campaigns with the same time, those of groups that were not quiesced come
     /// first.
     pub campaigns: BTreeSet<(Instant, bool, RaftGroupId)>,
-    /// Groups whose last checkpoint found no room on the disk, with the time of the retry. They are listed here because
-    /// a quiesced group gets no ticks.
+    /// Groups whose last checkpoint found no space on the disk, with the time of the retry. They are listed here
+    /// because a quiesced group gets no ticks.
     pub checkpoint_retries: BTreeSet<(Instant, RaftGroupId)>,
     /// How much the tails of all groups have grown since they were last added up.
     pub unchecked_tail_bytes: u64,

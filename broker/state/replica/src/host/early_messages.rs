@@ -9,7 +9,7 @@ use holdfast_machines::time::{Duration, Instant};
 
 use crate::envelope::Envelope;
 
-/// The number and age of parked envelopes are limited. An envelope that finds no room is dropped, since Raft sends
+/// The number and age of parked envelopes are limited. An envelope that finds no space is dropped, since Raft sends
 /// again.
 pub(crate) struct ParkedEnvelopes {
     groups: BTreeMap<RaftGroupId, Vec<(Instant, MemberId, Envelope)>>,

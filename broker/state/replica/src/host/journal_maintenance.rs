@@ -108,7 +108,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
     }
 
-    /// Retries checkpoints that found no room on the disk, once they are due.
+    /// Retries checkpoints that found no space on the disk, once they are due.
     pub(crate) fn retry_checkpoints(&mut self) {
         while let Some(first @ (due, id)) = self.cx.checkpoint_retries.first().copied()
             && due <= self.cx.now

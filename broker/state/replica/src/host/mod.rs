@@ -66,7 +66,7 @@ pub struct Host<M: Machine, R: EntryReader> {
     pub(crate) cx: Context<M::Effect>,
     pub(crate) reader: R,
     pub(crate) parking: ParkedEnvelopes,
-    /// Replicas that wait for lost records, for their restart after a panic, or for room on the disk.
+    /// Replicas that wait for lost records, for their restart after a panic, or for space on the disk.
     pub(crate) start_repairs: BTreeSet<RaftGroupId>,
     /// Notices about replicas that ran and then went out of service. This member repeats them to the peers.
     pub(crate) resigned: BTreeMap<RaftGroupId, Resignation>,

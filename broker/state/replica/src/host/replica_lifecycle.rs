@@ -1,12 +1,12 @@
 //! Creates the replicas of new groups, adds replicas to existing groups, starts replicas from their disk, and destroys
 //! replicas.
 //!
-//! All founding replicas start in term 1, with their vote given to the chosen leader. Their log begins at index 1,
-//! which stands for the birth itself. The chosen leader first makes this birth record durable. Then it becomes leader
-//! of term 1 without an election.
+//! All initial replicas start in term 1, with their vote given to the chosen leader. Their log begins at index 1,
+//! which stands for the creation itself. The chosen leader first makes this creation record durable. Then it becomes
+//! leader of term 1 without an election.
 //!
-//! A replica that finds a birth record on disk starts as a follower, and never leads term 1 again. It may have led this
-//! term before a crash, with entries that the crash lost.
+//! A replica that finds a creation record on disk starts as a follower, and never leads term 1 again. It may have led
+//! this term before a crash, with entries that the crash lost.
 //!
 //! No log begins at index 0. A replica that is added later therefore always gets a Raft snapshot with the machine's
 //! state.
@@ -32,7 +32,7 @@ use holdfast_machines::time::Instant;
 pub(crate) const INITIAL_INDEX: u64 = 1;
 pub(crate) const INITIAL_TERM: u64 = 1;
 
-/// The chosen leader's replica. It waits until its birth record is durable.
+/// The chosen leader's replica. It waits until its creation record is durable.
 pub(crate) struct Forming<M> {
     spec: RaftGroupSpec<M>,
 }
@@ -77,14 +77,14 @@ fn hard_state(term: u64, vote: u64, commit: u64) -> HardState {
     HardState { term, vote, commit, ..HardState::default() }
 }
 
-/// Returns the founding membership. Founders have generation 0.
+/// Returns the initial membership. Initial voters have generation 0.
 fn conf_state(voters: &[MemberId], learners: &[MemberId]) -> ConfState {
     let ids = |members: &[MemberId]| members.iter().map(|member| ReplicaId::initial_voter(*member).raft_id()).collect();
     ConfState { voters: ids(voters), learners: ids(learners), ..ConfState::default() }
 }
 
 impl<M: Machine, R: EntryReader> Host<M, R> {
-    /// Creates a founding replica of a new group. The disk must not hold anything of the group.
+    /// Creates an initial replica of a new group. The disk must not hold anything of the group.
     pub fn create_group(&mut self, birth: RaftGroupSpec<M>, now: Instant) -> Result<(), CreateError> {
         self.cx.now = now;
         self.check_absent(birth.key)?;
@@ -113,7 +113,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.cx.writes.push(Op::Reset { key, index: INITIAL_INDEX, term: INITIAL_TERM });
         let state = hard_state(INITIAL_TERM, vote, INITIAL_INDEX);
         let log = GroupLog::new(self.reader.clone(), state, conf, EntryId { index: INITIAL_INDEX, term: INITIAL_TERM });
-        // The replica need not wait for its birth record: messages that rely on the record leave only after a later
+        // The replica need not wait for its creation record: messages that rely on the record leave only after a later
         // batch is durable, and then the record is durable too.
         let start = Start {
             key,
@@ -136,7 +136,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// it to the group and sends it a Raft snapshot.
     ///
     /// Each generation is used at most once on a member, since a destroyed replica may have voted and acknowledged
-    /// entries. Generation 0 is for a founder that was away when the group was created.
+    /// entries. Generation 0 is for an initial voter that was away when the group was created.
     pub fn join_group(
         &mut self,
         key: RaftGroupKey,
@@ -216,7 +216,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.cx.writes.push(Op::Checkpoint { key, index, term, conf, machine });
     }
 
-    /// Called when the birth record of the chosen leader's replica is durable. The replica now leads term 1.
+    /// Called when the creation record of the chosen leader's replica is durable. The replica now leads term 1.
     pub(crate) fn begin_to_lead(&mut self, id: RaftGroupId) {
         let Some(Replica::Forming(forming)) = self.replicas.remove(&id) else { return };
         let birth = forming.spec;

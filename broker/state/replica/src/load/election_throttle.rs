@@ -15,7 +15,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.leader().is_some() && !self.is_leader_lost(cx)
     }
 
-    /// Not during a birth or a transfer, when a replica knows no leader for a moment.
+    /// Not during a group's creation or a transfer, when a replica knows no leader for a moment.
     pub fn needs_election(&self, cx: &Context<M::Effect>) -> bool {
         let is_overdue = cx.now.since(self.announced_at) >= cx.config.election_timeout();
         self.is_leader_lost(cx) || (self.leader().is_none() && is_overdue)

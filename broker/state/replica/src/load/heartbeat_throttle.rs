@@ -2,9 +2,9 @@
 //! work. If thousands are awake, their heartbeats alone can take longer than a leader's lease. No group could then
 //! finish its work or quiesce, so the load would never fall.
 //!
-//! A host with many awake groups is *crowded*. Its groups trust the heartbeats of members, as quiesced ones do. If its
-//! ticks or its peers are late too, it is *strained*: groups quiesce early, and take turns at getting a tick. None of
-//! this extends a lease, which is measured in time and not in ticks.
+//! A host with many awake groups is *overloaded*. Its groups trust the heartbeats of members, as quiesced ones do. If
+//! its ticks or its peers are late too, it is *strained*: groups quiesce early, and take turns at getting a tick. None
+//! of this extends a lease, which is measured in time and not in ticks.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,8 @@ use crate::group::Group;
 use crate::host::context::Context;
 use crate::load::concurrency_window::TOO_LATE;
 
-/// A host counts as crowded or late for this long after it last was. Its peers may still be working off the same load.
+/// A host counts as overloaded or late for this long after it last was. Its peers may still be working off the same
+/// load.
 const REMEMBERED_FOR: Duration = Duration::from_secs(3);
 /// A heartbeat that is answered this late has waited behind too many others.
 const SLOW_ANSWER: Duration = Duration::from_millis(350);
@@ -26,7 +27,7 @@ const SLOW_ANSWER: Duration = Duration::from_millis(350);
 const GROWTH: usize = 16;
 /// The ration after a quiet time is this many times [`HostConfig::overload_threshold`], and the least one is this part of it.
 const RANGE: usize = 8;
-/// In a crowded host, a follower waits this many times longer for a leader whose member is alive.
+/// In an overloaded host, a follower waits this many times longer for a leader whose member is alive.
 const TIMEOUT_FACTOR: u64 = 16;
 
 #[derive(Debug)]

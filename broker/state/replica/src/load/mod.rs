@@ -3,10 +3,10 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `concurrency_window` | how much may be under way, judged by how late the ticks are |
+//! | `concurrency_window` | how much may be in flight, judged by how late the ticks are |
 //! | `work_queue` | groups that wait for a place in such a window |
 //! | `heartbeat_throttle` | the ticks of a host with many awake groups |
-//! | `election_throttle` | wakes groups in turns after a member has died or returned |
+//! | `election_throttle` | wakes a few groups at a time after a member has died or returned |
 
 pub(crate) mod concurrency_window;
 pub(crate) mod election_throttle;

@@ -24,7 +24,7 @@ pub(crate) const ENTRY_OVERHEAD_BYTES: u64 = 64;
 /// [`crate::HostConfig::max_log_bytes`] allows by default.
 const MAX_PINNED_WHILE_SENDING: u32 = 8;
 
-/// The delay before a checkpoint that found no room is retried. A user who frees a full disk, for example by a purge,
+/// The delay before a checkpoint that found no space is retried. A user who frees a full disk, for example by a purge,
 /// waits for this retry. New entries cannot cause an earlier checkpoint, because publishers are blocked.
 const NO_SPACE_RETRY: Duration = Duration::from_secs(10);
 
@@ -97,8 +97,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.last_write = Some(cx.writes.push(op));
     }
 
-    /// Called when the journal has stored the checkpoint with this id, or had no room for it. Ignores an id that is not
-    /// pending: it may be from an earlier replica under the same key.
+    /// Called when the journal has stored the checkpoint with this id, or had no space for it. Ignores an id that is
+    /// not pending: it may be from an earlier replica under the same key.
     pub fn checkpoint_stored(&mut self, id: u64, stored: bool, cx: &mut Context<M::Effect>) {
         let Some((_, index)) = self.checkpoint_pending.take_if(|(pending, _)| *pending == id) else { return };
         invariant!(index <= self.applied, "a stored checkpoint covers only applied entries");

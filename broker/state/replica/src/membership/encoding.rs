@@ -20,7 +20,7 @@ const HISTORY_CONF_VERSION: u8 = 4;
 pub(crate) struct StoredConf {
     /// By Raft id.
     pub conf: ConfState,
-    /// The index of the change that led to this membership; 0 for the founding membership.
+    /// The index of the change that led to this membership; 0 for the initial membership.
     pub changed_at: u64,
     /// The generation of the replica that stores this. Ignored in a snapshot that is being sent.
     pub generation: u32,

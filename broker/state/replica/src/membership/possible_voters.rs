@@ -16,7 +16,7 @@ const LONGEST_CHANGE: u32 = 256;
 /// The voters of a group since one membership change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
-    /// The index of the change; 0 for the founding membership.
+    /// The index of the change; 0 for the initial membership.
     pub since: u64,
     pub halves: VoterHalves,
 }

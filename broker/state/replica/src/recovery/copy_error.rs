@@ -40,7 +40,7 @@ pub enum CopyError {
     Unsynchronised,
     #[error("the contents of entry {index} are not on disk")]
     MissingPayload { index: u64 },
-    /// `damage` is why the copy is not whole, and `obstacle` why no part of it can be used either.
+    /// `damage` is why the copy is not whole, and the other field why no part of it can be used either.
     #[error("{damage}; {obstacle}")]
     BeyondSalvage { damage: String, obstacle: Box<CopyError> },
 }

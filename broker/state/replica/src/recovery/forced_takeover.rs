@@ -7,7 +7,7 @@
 //!    (for the reason, see [`crate::RaftGroupCopy`]). Nothing is written, so a crash leaves the copy unchanged.
 //! 2. The contents of live messages are written under the new incarnation, in pieces, so that other groups need not
 //!    wait long. After a crash, the disk has the old copy and some of these contents. [`Host::restore_group`] drops
-//!    them, since they have no checkpoint. If the disk has too little room, this step waits. Otherwise it would fill
+//!    them, since they have no checkpoint. If the disk has too little space, this step waits. Otherwise it would fill
 //!    the disk and end the member, again and again.
 //! 3. One batch creates the new incarnation's first replica, and destroys the old replica. After a crash, the disk has
 //!    one of the two.
@@ -77,7 +77,7 @@ pub(crate) struct Takeover<M: Machine, R: EntryReader> {
     copied: usize,
     /// The bytes that all these payloads take on disk.
     bytes: u64,
-    /// The reservation of room on the disk. `None` while the copy waits for room.
+    /// The reservation of space on the disk. `None` while the copy waits for space.
     reservation: Option<DiskReservation>,
     out_of_space: bool,
     /// The places of the payloads under the new incarnation.
@@ -90,8 +90,8 @@ impl<M: Machine, R: EntryReader> Takeover<M, R> {
         RaftGroupStatus { role: Role::Forming, quarantined: None, ..status }
     }
 
-    /// Tells whether the copying can go on. The disk must have room for the rest of the payloads. If all payloads are
-    /// written already, no room is needed: the next step destroys the old copy, which frees room.
+    /// Tells whether the copying can go on. The disk must have space for the rest of the payloads. If all payloads are
+    /// written already, no space is needed: the next step destroys the old copy, which frees space.
     fn has_space(&self, room: &DiskBudget) -> bool {
         let is_enough = match self.reservation {
             None => room.has(self.bytes) || room.fits_small(self.bytes),
@@ -251,7 +251,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let key = succession.incarnation.key;
         if !succession.has_space(&self.cx.disk_budget) {
             succession.reservation = None;
-            // Retry at each tick too. Another copy may be using the room, and no report of the journal says when that
+            // Retry at each tick too. Another copy may be using the space, and no report of the journal says when that
             // copy ends.
             self.start_repairs.insert(id);
             if !std::mem::replace(&mut succession.out_of_space, true) {
@@ -293,7 +293,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
     }
 
-    /// Called when the journal has reported the free room. Resumes copies that waited for room.
+    /// Called when the journal has reported the free space. Resumes copies that waited for space.
     pub(crate) fn resume_takeovers_with_space(&mut self) {
         let waits =
             |replica: &Replica<M, R>| matches!(replica, Replica::Succeeding(succession) if succession.out_of_space);

@@ -46,7 +46,7 @@ pub struct RaftGroupCopy<M> {
     /// The memberships that may be in force: the one at the commit index, and those that later entries lead to. It
     /// is unknown whether these entries are committed.
     pub memberships: Vec<VoterHalves>,
-    /// The index of the change that led to the first of these memberships; 0 for the founding membership.
+    /// The index of the change that led to the first of these memberships; 0 for the initial membership.
     pub changed_at: u64,
     /// The machine after the last entry.
     pub machine: M,

@@ -113,7 +113,7 @@ impl<M: Machine, R: EntryReader> OnlineRepair<M, R> {
     }
 
     /// Handles the journal's report on a checkpoint as a running group does, but compacts nothing. A checkpoint that
-    /// found no room is retried once the group runs.
+    /// found no space is retried once the group runs.
     pub fn checkpoint_stored(&mut self, id: u64, stored: bool) {
         match self.group.checkpoint_pending.take_if(|(pending, _)| *pending == id) {
             Some((_, index)) if stored => self.group.checkpoint = self.group.checkpoint.max(index),

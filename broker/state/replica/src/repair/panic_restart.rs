@@ -3,7 +3,7 @@
 //!
 //! This helps if the cause of the panic does not recur. If the cause is an entry of the log, the replica panics again
 //! as soon as it applies that entry again. After a second panic in one run of the member, the replica is quarantined
-//! and copied anew from its peers.
+//! and copied again from its peers.
 //!
 //! This is as safe as a crash of the process. The replica stops, as in [`crate::repair::online_repair`], until everything that
 //! it wrote is durable. Only then is its checkpoint read back. From then on, only durable records count.

@@ -1,5 +1,5 @@
-//! Detects, on the leader, replicas that lack entries and make no progress although their members are up. They count as
-//! no copies, however few entries they lack.
+//! Detects, on the leader, replicas that lack entries and make no progress although their members are up. They do not
+//! count as copies, however few entries they lack.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

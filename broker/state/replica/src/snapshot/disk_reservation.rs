@@ -118,7 +118,7 @@ impl DiskBudget {
     }
 }
 
-/// The longest pause between snapshots that find no room, as a multiple of the first pause. The pauses grow because
+/// The longest pause between snapshots that find no space, as a multiple of the first pause. The pauses grow because
 /// each attempt fills the disk, and blocks all publishers until it is undone.
 const LONGEST_PAUSE: u32 = 64;
 /// The longest pause while publishers are blocked already, as a multiple of the first pause. Another attempt then does
@@ -185,7 +185,7 @@ mod tests {
         assert!(other.allows_more(0, 400));
     }
 
-    /// The pauses grow because each snapshot that finds no room blocks all publishers for a while. If they are blocked
+    /// The pauses grow because each snapshot that finds no space blocks all publishers for a while. If they are blocked
     /// already, another snapshot does no harm, and the pauses stay short.
     #[test]
     fn pauses_between_snapshots_grow_less_while_publishers_are_blocked() {

@@ -79,13 +79,13 @@ pub(crate) struct Incoming<M> {
     pub(crate) bodies: Bodies,
     /// The size of the payloads that have arrived.
     bytes: u64,
-    /// If an earlier snapshot of this group found no room, disk space is reserved for this one, so that no copy of
+    /// If an earlier snapshot of this group found no space, disk space is reserved for this one, so that no copy of
     /// another group takes it. The reservation is as large as the part of the earlier snapshot that had arrived.
     _reservation: Option<DiskReservation>,
     /// Everything up to this position is durable.
     written: u64,
-    /// The disk has too little room for the rest. The snapshot is given up once all payloads that are being written are
-    /// durable.
+    /// The disk has too little space for the rest. The snapshot is given up once all payloads that are being written
+    /// are durable.
     out_of_space: bool,
     last_heard: Instant,
     /// The position of the last missing chunk that the sender was asked to repeat.
@@ -331,7 +331,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
     }
 
-    /// Gives up a snapshot for which the disk has too little room, and drops its payloads. Another snapshot may be
+    /// Gives up a snapshot for which the disk has too little space, and drops its payloads. Another snapshot may be
     /// accepted after a pause.
     fn abort_if_out_of_space(&mut self, cx: &mut Context<M::Effect>) {
         let is_over = |incoming: &mut Box<Incoming<M>>| incoming.out_of_space && incoming.written == incoming.position;

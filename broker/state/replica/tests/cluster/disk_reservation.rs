@@ -140,7 +140,7 @@ fn a_snapshot_may_use_half_of_the_space_that_must_stay_free() {
 }
 
 /// Returns a cluster in which member 3 receives its second snapshot. The first snapshot was too large for the free
-/// room. The second has fewer messages.
+/// space. The second has fewer messages.
 fn at_the_second_try(seed: u64) -> Cluster {
     let mut cluster = far_behind_with(seed, config());
     tell_room(&mut cluster, 3, LIMIT - 1);
@@ -156,7 +156,7 @@ fn at_the_second_try(seed: u64) -> Cluster {
     cluster
 }
 
-/// Regression: the room that the first snapshot had taken counted as used for ever. The journal does not report free
+/// Regression: the space that the first snapshot had taken counted as used for ever. The journal does not report free
 /// space again when it hardly changes.
 #[test]
 fn a_snapshot_that_was_given_up_frees_its_reserved_space() {
@@ -165,7 +165,7 @@ fn a_snapshot_that_was_given_up_frees_its_reserved_space() {
     assert_caught_up(&mut cluster);
 }
 
-/// Regression: the snapshot waited for a minute, until the room that was reserved for the old leader's snapshot was
+/// Regression: the snapshot waited for a minute, until the space that was reserved for the old leader's snapshot was
 /// released.
 #[test]
 fn a_new_leaders_snapshot_reuses_the_old_leaders_reserved_space() {

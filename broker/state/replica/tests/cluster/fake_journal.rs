@@ -116,7 +116,7 @@ impl Disk {
         if let Some(journal) = self.mirror.as_mut().and_then(|mirror| mirror.journal.as_mut()) {
             let mirrored = journal.write(&batch).unwrap();
             assert_eq!(mirrored.batch, written.batch);
-            // One call of `upkeep` may leave work for the next one.
+            // One call of `maintenance_report` may leave work for the next one.
             for _ in 0..2 {
                 while run_task(journal) {}
                 journal.maintenance_report().unwrap();

@@ -133,7 +133,7 @@ fn an_incarnation_starts_empty_only_where_no_replica_exists() {
     assert_eq!(numbers(&mut cluster, 2), (0..5).collect::<Vec<_>>());
 }
 
-/// The copy was destroyed after the survey had found it. The new replica in its place has no entries yet.
+/// The copy was destroyed after the inventory had found it. The new replica in its place has no entries yet.
 #[test]
 fn a_forced_recovery_refuses_an_empty_replica() {
     let mut cluster = half_of_two(4);

@@ -92,7 +92,7 @@ pub struct Cluster {
     pub rejections: Option<Vec<(u64, u64, Bytes)>>,
     /// Changes each envelope on its way.
     pub alters: Option<Box<dyn FnMut(Bytes) -> Bytes>>,
-    /// The generation of each member's present replica; 0 for a founder's replica.
+    /// The generation of each member's present replica; 0 for an initial voter's replica.
     pub generations: BTreeMap<u64, u32>,
     /// A checksum of everything that was sent.
     pub transcript: u32,

@@ -135,7 +135,7 @@ fn a_replica_starts_without_a_lost_message_consumed_meanwhile() {
 }
 
 /// Nothing is compacted while a backup is about to hold the files. Damaged entries stay in the log until the backup has
-/// the files. The replica must not be copied anew because of this delay.
+/// the files. The replica must not be copied again because of this delay.
 #[test]
 fn a_backup_does_not_quarantine_a_replica_under_repair() {
     let mut cluster = running(3, 55, 30, 100_000);

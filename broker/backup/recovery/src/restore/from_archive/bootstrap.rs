@@ -53,8 +53,9 @@ impl<F: FileSystem> ArchiveRestore<F> {
         Ok((meta, rebootstrapped))
     }
 
-    /// Makes the journal that of the founder of `new`, at [`Self::point`], then closes and checks it. `new.nonce` is not
-    /// used. Messages that were delivered and not acknowledged return to their queues as redelivered.
+    /// Makes the journal that of the bootstrap member of `new`, at [`Self::point`], then closes and checks it.
+    /// `new.nonce` is not used. Messages that were delivered and not acknowledged return to their queues as
+    /// redelivered.
     ///
     /// # Errors
     /// The journal must not be used by a member. Opened again, it is as before, or it [is finished](is_finished).
@@ -114,8 +115,8 @@ impl<F: FileSystem> ArchiveRestore<F> {
     }
 }
 
-/// Reads a finished journal as its founder will. Each group must be the one that the metadata name, with all payloads
-/// that its machine needs.
+/// Reads a finished journal as its bootstrap member will. Each group must be the one that the metadata name, with all
+/// payloads that its machine needs.
 ///
 /// # Errors
 /// The journal must not be used.

@@ -178,7 +178,7 @@ impl Follower {
         let Some(Applied { machine, at: ApplyMeta { index, term } }) = &self.applied else { return };
         let (index, term, live, machine) = (*index, *term, machine.live_indexes(), machine.snapshot());
         (self.prefix, self.checkpoint_bytes, self.bytes_since_checkpoint) = (index, machine.len() as u64, 0);
-        // In place of a membership, which only the founding writes.
+        // In place of a membership, which only the bootstrap writes.
         let conf = self.incarnation.to_bytes();
         ops.push(Op::Checkpoint { key, index, term, conf, machine });
         ops.push(Op::Compact { key, above: 0, up_to: index, live });

@@ -8,7 +8,7 @@ use super::{Groups, SourceError};
 const GRANT_BYTES: u64 = 256 << 10;
 /// One call moves at most twice as much as a batch brings.
 const MAX_ROUNDS: usize = 64;
-/// The journal needs a few rounds without a chore to choose what it moves.
+/// The journal needs a few rounds without a task to choose what it moves.
 const IDLE_ROUNDS: usize = 8;
 
 impl<F: FileSystem> Groups<F> {

@@ -159,8 +159,8 @@ impl<R: EntryReader> LostQueue<R> {
         self.unsent(progress).first().map_or(0, |next| next.remaining)
     }
 
-    /// The next messages for which the target has room, up to about `max_bytes`. The default progress has no room, and
-    /// so gives the batch that only asks.
+    /// The next messages for which the target has capacity, up to about `max_bytes`. The default progress has no
+    /// capacity, and so gives the batch that only asks.
     ///
     /// # Errors
     /// A message cannot be read.

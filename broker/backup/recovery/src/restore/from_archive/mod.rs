@@ -9,6 +9,7 @@
 //! | `journal_maintenance` | the journal's background work, which frees the space of consumed messages |
 //! | `bootstrap` | the last step, and its check |
 //! | `standby` | a reader that follows the archive, and its claim |
+//! | `lost_messages`, `lost_message_batches` | finds what a failover has lost; batches it for one queue |
 //! | `selective_read` | the metadata, or some groups, for a restore into a running cluster |
 //!
 //! Invariants:

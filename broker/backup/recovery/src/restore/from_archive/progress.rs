@@ -14,8 +14,8 @@ use super::SourceError;
 pub(super) const PROGRESS_KEY: RaftGroupKey =
     RaftGroupKey { group: u64::MAX - 1, incarnation: Incarnation { counter: 0, nonce: 0 } };
 
-/// Changes with the encoding of the note, of a bookmark, or of a follower's checkpoint. A build reads the archive anew
-/// if it finds another format.
+/// Changes with the encoding of the note, of a bookmark, or of a follower's checkpoint. A build reads the archive from
+/// scratch if it finds another format.
 const FORMAT: &[u8] = &[1];
 
 #[derive(Clone, Debug, Default)]

@@ -5,7 +5,7 @@ use holdfast_journal::FileSystem;
 
 use super::{ArchiveRestore, SourceError};
 
-/// A standby that is behind goes on in steps of about this size. Its disk needs room for one besides the queues.
+/// A standby that is behind goes on in steps of about this size. Its disk needs space for one besides the queues.
 const STEP_BYTES: u64 = 64 << 20;
 
 pub struct Standby<F: FileSystem> {

@@ -12,7 +12,7 @@ use crate::queue::QueueSettings;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Generation of the replica that holds the copy from which a group is recovered. It is not 0, the generation of
-/// founders, so that no member takes the group for a new one.
+/// initial voters, so that no member takes the group for a new one.
 pub const SOURCE_GENERATION: u32 = 1;
 /// Generation of the replicas that are copied from the one with [`SOURCE_GENERATION`].
 pub const SEEDED_GENERATION: u32 = 2;

@@ -7,8 +7,8 @@
 //! At the time of the backup, the old cluster may have been restoring queues or virtual hosts in place (`in_place_restore.rs`).
 //! Those that were incomplete are removed too, because nobody would complete them in the new cluster.
 //!
-//! Every group begins a new incarnation with the founder as its only voter, and gets more replicas as members join. New
-//! members, groups and queues get higher numbers than any old one, so that no number ever has two meanings.
+//! Every group begins a new incarnation with the bootstrap member as its only voter, and gets more replicas as members
+//! join. New members, groups and queues get higher numbers than any old one, so that no number ever has two meanings.
 
 use crate::command_sequences::Sequences;
 use crate::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId};
@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const KEPT_ANCESTORS: usize = 32;
 
-/// The parameters of a cluster that is founded from a backup.
+/// The parameters of a cluster that is bootstrapped from a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restoration {
     /// The new cluster's id, which must differ from the old one's.

@@ -17,8 +17,8 @@ use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::state::{MemberLifecycle, RaftGroupMetadata};
 
-/// Value of [`RaftGroupMetadata::changed_at`] for an incarnation that begins empty. Not 0, because 0 tells founders to create
-/// their replicas. Any later membership change has a higher index.
+/// Value of [`RaftGroupMetadata::changed_at`] for an incarnation that begins empty. Not 0, because 0 tells initial
+/// voters to create their replicas. Any later membership change has a higher index.
 pub const FROM_NOTHING: u64 = 1;
 /// Value of [`RaftGroupMetadata::changed_at`] for an incarnation that continues from a copy.
 pub const FROM_A_COPY: u64 = 2;

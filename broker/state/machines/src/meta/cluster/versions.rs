@@ -16,7 +16,7 @@ impl MetaMachine {
     }
 
     /// The machine version with which a group begins: the one that applied when the group was created. It never
-    /// changes, because founders that create their replicas late must start from the same state as the others.
+    /// changes, because initial voters that create their replicas late must start from the same state as the others.
     pub fn initial_version(&self, group: RaftGroupId) -> MachineVersion {
         let born_in = self.outgrown.iter().find(|(_, last_group)| group.0 <= **last_group);
         born_in.map_or(self.version, |(version, _)| *version)

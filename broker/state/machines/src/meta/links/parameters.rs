@@ -46,11 +46,11 @@ impl Component {
     }
 }
 
-/// Who has set a parameter. Its links have the present rights of the author.
+/// Who has set a parameter. Its links have the present permissions of the author.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Author {
     User(String),
-    /// A file of definitions, or an administrator with a certificate. It has all rights.
+    /// A file of definitions, or an administrator with a certificate. It has all permissions.
     System,
 }
 
@@ -131,7 +131,7 @@ pub enum LinkCommand {
     Put { name: ParameterName, parameter: LinkParameter },
     /// Has no effect if the parameter does not exist, or has another revision than `only_revision`.
     Delete { name: ParameterName, only_revision: Option<u64> },
-    /// Gives the parameter a new revision, so that its links begin anew.
+    /// Gives the parameter a new revision, so that its links begin again.
     Restart { name: ParameterName },
     /// Pauses one parameter by hand, or all.
     Pause { only: Option<ParameterName> },

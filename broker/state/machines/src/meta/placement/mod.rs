@@ -9,6 +9,7 @@
 //! | `replica_balance` | which replicas should move |
 //! | `leader_balance` | which leaders should move |
 //! | `disk_usage` | what the members report about their volumes and replicas |
+//! | `drained_backlogs` | consumed backlogs that may come back |
 //! | `disk_capacity`, `full_members` | which new replicas fit on their members; which members they avoid |
 //! | `disk_balance`, `partition_spread` | the moves that even out volumes, and spread topics |
 

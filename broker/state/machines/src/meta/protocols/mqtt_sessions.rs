@@ -411,10 +411,10 @@ impl MetaMachine {
         Ok(())
     }
 
-    /// Returns how many bytes the session adds that need room.
+    /// Returns how many bytes the session adds that need capacity.
     ///
     /// # Errors
-    /// There is no room for them.
+    /// There is no capacity for them.
     pub fn check_session_budget(&self, id: &ClientId, new: &MqttSession) -> Result<u64, Refusal> {
         let more = bytes_of(id, new).saturating_sub(self.mqtt_session(id).map_or(0, |old| bytes_of(id, old)));
         let (owner, most) = (new.owner(id), MAX_BYTES >> 20);

@@ -16,7 +16,7 @@ use crate::meta::topology::memory_budget::ChargedCommand;
 
 /// Clients that connect under random ids and never unsubscribe would add up without end.
 const MAX_SUBSCRIBERS: usize = 10_000;
-/// A longer list needs room in the budget.
+/// A longer list needs capacity in the budget.
 const FEW_SUBSCRIBERS: usize = 16;
 
 /// The subscribers of a queue while it is declared, including the new one.

@@ -14,6 +14,7 @@
 //! | `positions` | the waiting messages of one group |
 //! | `round_robin` | the order in which groups deliver |
 //! | `snapshots`, `invariants`, `reports` | what is stored, checked and shown |
+//! | `planted_bugs` | the bugs that the simulator plants here |
 
 mod directory;
 mod dispatch;

@@ -28,7 +28,7 @@ pub(in crate::queue) struct GroupedMessages {
     pub(super) turns: RoundRobin,
     /// Messages without a group get every second delivery, so that neither kind starves the other.
     pub(super) is_turn_of_ungrouped: bool,
-    /// Groups whose turn came while their holder had no room. They go first when it has.
+    /// Groups whose turn came while their holder had no capacity. They go first when it has.
     pub(super) owed: BTreeSet<(ConsumerId, MessageGroupNumber)>,
     /// Derived: the consumer of each group with unacknowledged messages. Only kept if it may get further ones.
     pub(super) holders: BTreeMap<MessageGroupNumber, ConsumerId>,
@@ -60,7 +60,7 @@ impl GroupedMessages {
         &self.messages
     }
 
-    /// Whether a group waits only for a consumer with room.
+    /// Whether a group waits only for a consumer with capacity.
     pub(in crate::queue) fn has_next(&self) -> bool {
         !self.turns.is_empty()
     }

@@ -55,7 +55,8 @@ impl QueueMachine {
             .map_or(0, |line| (line.directory.bytes() + line.messages.len() * MESSAGE_BYTES) as u64)
     }
 
-    /// Each list has at most `count` groups. This visits all groups, which spares each message the upkeep of a ranking.
+    /// Each list has at most `count` groups. This visits all groups, which spares each message the maintenance of a
+    /// ranking.
     pub fn message_groups(&self, queue: QueueId, count: usize, now_ms: u64) -> MessageGroupsReport {
         let Some(line) = self.grouped_ready_messages(queue) else { return MessageGroupsReport::default() };
         let (mut largest, mut held_back, mut groups_held_back) = (SmallestK::new(count), SmallestK::new(count), 0);

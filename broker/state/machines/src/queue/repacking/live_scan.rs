@@ -8,12 +8,12 @@ use crate::queue::message_record::MessageRecord;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// A survey covers no more entries once they have this many messages. That limits its memory to about 10 MiB.
+/// A scan covers no more entries once they have this many messages. That limits its memory to about 10 MiB.
 const MAX_MESSAGES: u64 = 1 << 16;
 
 pub(in crate::queue) type ToScan = Box<dyn Iterator<Item = MessageRecord> + Send + Sync>;
 
-/// A log entry, and all messages whose contents it had to keep when the survey began.
+/// A log entry, and all messages whose contents it had to keep when the scan began.
 #[derive(Debug, Default)]
 pub struct ScannedEntry {
     pub index: u64,
@@ -30,7 +30,7 @@ pub struct LiveScan {
 }
 
 impl LiveScan {
-    /// The next survey begins after this index.
+    /// The next scan begins after this index.
     pub fn last_index(&self) -> u64 {
         *self.entries.end()
     }
@@ -53,14 +53,14 @@ impl LiveScan {
         self.sources.is_empty()
     }
 
-    /// Takes the oldest entry of a complete survey.
+    /// Takes the oldest entry of a complete scan.
     pub fn pop(&mut self) -> Option<ScannedEntry> {
         self.found.first_entry().filter(|_| self.sources.is_empty()).map(|entry| entry.remove())
     }
 }
 
 impl QueueMachine {
-    /// Begins a survey of the first live ones of these entries. `None` if there are none.
+    /// Begins a scan of the first live ones of these entries. `None` if there are none.
     pub fn scan_live(&self, entries: RangeInclusive<u64>) -> Option<LiveScan> {
         let mut messages = 0;
         let covered = self.live.counts_from(*entries.start()).take_while(|(index, count)| {

@@ -8,7 +8,7 @@ use crate::codec::codec_struct;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// With the spare room of a growing list.
+/// With the spare capacity of a growing list.
 const RUN_BYTES: u64 = 40;
 const USER_BYTES: u64 = 64;
 /// How many of a chunk's last runs are searched for one that can grow.

@@ -195,8 +195,8 @@ impl Producers {
         objection.map_or(Ok(()), Err)
     }
 
-    /// Takes a marker, after which batches of its transaction and of earlier epochs are rejected. If there is no room to
-    /// remember that, a late batch opens a transaction that the coordinator does not know, and aborts.
+    /// Takes a marker, after which batches of its transaction and of earlier epochs are rejected. If there is no
+    /// capacity to remember that, a late batch opens a transaction that the coordinator does not know, and aborts.
     pub(super) fn fence(&mut self, marker: &BatchHeader, from: &TransactionalSender, now_ms: u64) {
         let new = || (!from.sender.must_be_known).then(Producer::default);
         let Some(mut producer) = self.get(marker.producer).or_else(new) else { return };

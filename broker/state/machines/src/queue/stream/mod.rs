@@ -13,7 +13,7 @@
 //! | `retention` | drops chunks by age, by size and on request |
 //! | `recovery` | the jump of offsets, and lost payloads |
 //! | `in_place_restore` | copies a stream into a running cluster |
-//! | `named_consumers` | named consumers: their stored offsets, and whose turn it is |
+//! | `named_consumers` | named consumers: their stored offsets, and which one is active |
 //! | `commands` | what the machine of the group does with its streams |
 //! | `record_batch`, `producer_state`, `idempotent_producers` | Kafka's record batches; the last batches of idempotent producers |
 //! | `transactions`, `aborted_transactions` | Kafka's open transactions; the records of aborted ones |

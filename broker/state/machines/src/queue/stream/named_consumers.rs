@@ -1,11 +1,11 @@
 //! Named consumers: the only readers that a stream knows. A name has a stored offset, and one active consumer at a time.
 //!
-//! The active consumer has a *turn*, with a number that the stream never uses again. Only an offset that comes with
-//! the present turn is stored. A turn ends when its consumer does, or gives it back.
+//! The active consumer has an *epoch*, with a number that the stream never uses again. Only an offset that comes with
+//! the present epoch is stored. An epoch ends when its consumer does, or releases it.
 //!
 //! In a plain stream, the active consumer stays. Partition `i` of a super stream is due to consumer `i mod n` of the
 //! name's `n` consumers, in the order of their ids. That order is by connection, so it is the same in all partitions.
-//! An active consumer that is not the due one is asked to give its turn back.
+//! An active consumer that is not the due one is asked to release its epoch.
 
 use super::state::Stream;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
@@ -38,7 +38,7 @@ pub struct NamedConsumer {
 struct ConsumerEpoch {
     consumer: ConsumerId,
     number: u64,
-    /// The consumer was asked to give the turn back.
+    /// The consumer was asked to release the epoch.
     ends: bool,
 }
 
@@ -97,7 +97,7 @@ impl Stream {
         self.names.name_of.keys().copied()
     }
 
-    /// The present turns, for gateways that may have missed them.
+    /// The present epochs, for gateways that may have missed them.
     pub(super) fn consumer_epochs(&self, queue: QueueId) -> impl Iterator<Item = QueueEffect> {
         self.names.names.values().filter_map(move |name| name.effect(queue))
     }
@@ -144,7 +144,7 @@ impl Stream {
         changed.iter().for_each(|name| self.choose(queue, name, effects));
     }
 
-    /// Stores the offset of the consumer that has this turn. With `release`, the turn ends.
+    /// Stores the offset of the consumer that has this epoch. With `release`, the epoch ends.
     pub(super) fn store_offset(
         &mut self,
         queue: QueueId,
@@ -165,7 +165,7 @@ impl Stream {
         }
     }
 
-    /// Sets the stored offset of a name, or deletes it. The active consumer goes on from there in a new turn, so that
+    /// Sets the stored offset of a name, or deletes it. The active consumer goes on from there in a new epoch, so that
     /// the offsets that it has sent meanwhile do not count.
     pub(super) fn reset_offset(
         &mut self,
@@ -198,7 +198,7 @@ impl Stream {
         names.iter().for_each(|name| self.choose(queue, name, effects));
     }
 
-    /// Gives a free turn to the consumer that is due, or asks for the turn back.
+    /// Begins an epoch for the consumer that is due, or asks the active one to release its own.
     fn choose(&mut self, queue: QueueId, name: &str, effects: &mut Vec<QueueEffect>) {
         let NamedConsumers { names, last_epoch: last_turn, .. } = &mut self.names;
         let Some(of) = names.get_mut(name) else {
@@ -232,8 +232,8 @@ impl Stream {
         self.names.names.values_mut().for_each(|of| *of = Name { stored: of.stored, ..Name::default() });
     }
 
-    /// Gateways may know turns that this state lacks, so later turns get higher numbers than those. The present turns
-    /// go on: a new one would begin at the stored offset, and repeat what was acknowledged since.
+    /// Gateways may know epochs that this state lacks, so later epochs get higher numbers than those. The present
+    /// epochs go on: a new one would begin at the stored offset, and repeat what was acknowledged since.
     pub(in crate::queue) fn skip_epochs(&mut self, incarnation: u32) {
         self.names.last_epoch = last_number_before(incarnation).max(self.names.last_epoch);
     }

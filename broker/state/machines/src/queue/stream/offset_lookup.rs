@@ -83,7 +83,8 @@ impl Stream {
         let Some(chunk) = self.chunks.get(self.chunks.partition_point(|chunk| chunk.last_ms < time_ms)) else {
             return self.next;
         };
-        // Messages that arrived adrift have times that are too early. They count from the time of their chunk.
+        // Messages that arrived without cluster time have times that are too early. They count from the time of their
+        // chunk.
         let payload = self.payloads_of(chunk).find(|payload| payload.arrived_ms >= time_ms);
         self.at_or_after(payload.map_or(chunk.first, |payload| payload.first))
     }

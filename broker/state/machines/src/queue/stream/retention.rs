@@ -98,7 +98,7 @@ impl Stream {
     }
 
     /// Called when the group's time has jumped at the end of a drift. The jump does not count towards the age of the
-    /// messages that arrived adrift.
+    /// messages that arrived without cluster time.
     pub(in crate::queue) fn postpone(&mut self, by_ms: u64) {
         let Some(from) = self.no_cluster_time_from.take() else { return };
         for chunk in self.chunks.iter_mut().rev().take_while(|chunk| chunk.end() > from) {

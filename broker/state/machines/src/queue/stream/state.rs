@@ -33,7 +33,7 @@ pub struct Stream {
     pub(super) last_entry: (u64, u64),
     /// The arrival of the first message of the last chunk, while that chunk takes more.
     pub(super) open_since_ms: Option<u64>,
-    /// The first message that arrived while the group was adrift.
+    /// The first message that arrived while the group was without cluster time.
     pub(super) no_cluster_time_from: Option<u64>,
     /// Offsets from `next` on may have named other messages. The next entry skips them.
     pub(super) must_jump: bool,

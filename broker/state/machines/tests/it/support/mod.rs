@@ -79,7 +79,7 @@ impl<M: Machine> Group<M> {
     }
 }
 
-/// A cluster `c` with `members` members, as `member` describes them. The first member has founded the cluster. All
+/// A cluster `c` with `members` members, as `member` describes them. The first member has bootstrapped the cluster. All
 /// members are in the cluster's list of expected members.
 pub fn bootstrapped(members: u64, replication_factor: u32, member: impl Fn(u64) -> NewMember) -> Group<MetaMachine> {
     bootstrapped_in(MetaMachine::new(), members, replication_factor, member)
