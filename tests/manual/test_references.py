@@ -1,9 +1,10 @@
-"""Checks that the pages, anchors and headings of the manual that code, alerts and READMEs name exist."""
+"""Checks the references from code, alerts and READMEs to the manual, and from the contributors' pages to code."""
 
 import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 import pytest
@@ -15,6 +16,12 @@ ROOT = Path(__file__).resolve().parents[2]
 REFERENCE = re.compile(
     r'(?:"(?P<before>[A-Z][^"]*)" in )?(?<!\w/)(?P<page>docs/(?:internals/)?[\w-]+\.md)(?:#(?P<anchor>[\w-]+)|, "(?P<after>[^"]+)")?'
 )
+# Git pathspecs, in which `*` also matches a slash.
+CONTRIBUTOR_PAGES = ["docs/internals/*.md", "docs/CONTRIBUTING.md", "docs/archive-format.md", "tests/*README.md", "benches/*README.md"]
+
+
+def tracked(*pathspecs: str) -> list[str]:
+    return subprocess.check_output(["git", "ls-files", *pathspecs], cwd=ROOT, text=True).splitlines()
 
 
 def anchor_of(heading: str) -> str:
@@ -40,6 +47,18 @@ def test_named_pages_and_headings_exist() -> None:
     complaints = [f"{file}: {it}" for file in files for it in broken((ROOT / file).read_text(encoding="utf-8"))]
     if complaints:
         pytest.fail("The manual lacks these pages or headings. Keep those that released messages name:\n" + "\n".join(complaints))
+
+
+def test_named_rust_files_exist() -> None:
+    sources = [f"/{file}" for file in tracked("*.rs")]
+    complaints = [
+        f"{page}: {path}"
+        for page in tracked(*CONTRIBUTOR_PAGES)
+        for path in re.findall(r"`([^`\s]+\.rs)`", (ROOT / page).read_text(encoding="utf-8"))
+        if not any(fnmatchcase(source, f"*/{path}") for source in sources)
+    ]
+    if complaints:
+        pytest.fail("No file in Git has a path that ends with these:\n" + "\n".join(complaints))
 
 
 def test_the_generated_reference_is_current() -> None:
