@@ -16,7 +16,7 @@ const LAYERS: [&str; 8] =
 /// The files that use a higher layer all the same.
 const UPWARD: [(&str, &str); 2] = [
     // The context stores what `observe` remembers between passes, in types whose fields are private to it.
-    ("reconciler/memory.rs", "cluster_view"),
+    ("reconciler/reconcile_state.rs", "cluster_view"),
     // The runner is also tested with the real controllers.
     ("reconciler/runner/tests.rs", "controllers"),
 ];
@@ -74,9 +74,7 @@ fn no_layer_uses_a_higher_one() {
     // The log filter names modules only in strings.
     for (path, text) in sources.iter().filter(|(path, _)| path != "log_filter.rs") {
         let code: String = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
-        // The API's validation rules have a module `formats` of their own.
-        let is_shadowed = |layer: &str| layer == "formats" && path.starts_with("api/v1beta1/");
-        let is_used = |layer: &&str| !is_shadowed(layer) && code.contains(&format!("{layer}::"));
+        let is_used = |layer: &&str| code.contains(&format!("{layer}::"));
         let higher = LAYERS.into_iter().take_while(|layer| *layer != first_segment(path));
         found.extend(higher.filter(is_used).map(|layer| (path.as_str(), layer)));
     }

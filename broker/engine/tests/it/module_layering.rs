@@ -1,7 +1,7 @@
-//! Checks the allowed dependencies between the top-level modules of `src`. Each module of `lib.rs`, with all its files,
-//! is called a room here.
+//! Checks the allowed dependencies between the top-level modules of `src`, each with all its files. They form three
+//! layers: the parts, the modules below them, and those above them.
 //!
-//! The test reads the sources, as TigerBeetle's `src/tidy.zig` does. A room uses another one if a path in its code
+//! The test reads the sources, as TigerBeetle's `src/tidy.zig` does. A module uses another one if a path in its code
 //! leads there, or if it calls a method that the other one has added to a shared type, as in `impl Cluster`.
 
 #![allow(clippy::disallowed_methods, reason = "the sources are files")]
@@ -10,16 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-/// The rooms below the parts, each with those that it may use. All parts may use all of them.
+/// The layer below the parts: each module with those that it may use. All parts may use all of them.
 const BELOW: &[(&str, &[&str])] = &[
     ("amqp", &[]),
-    ("figures", &[]),
-    ("protocol", &["figures"]),
-    ("subject", &[]),
-    ("api", &["figures", "protocol"]),
-    ("seam", &["figures", "protocol", "subject", "api"]),
-    ("waiting", &["seam"]),
-    ("cx", &["figures", "protocol", "subject", "seam"]),
+    ("stats", &[]),
+    ("peer_protocol", &["stats"]),
+    ("log_subject", &[]),
+    ("api", &["stats", "peer_protocol"]),
+    ("io", &["stats", "peer_protocol", "log_subject", "api"]),
+    ("command_waiters", &["io"]),
+    ("cx", &["stats", "peer_protocol", "log_subject", "io"]),
 ];
 
 /// The parts, each with the other parts that it may use.
@@ -28,18 +28,18 @@ const PARTS: &[(&str, &[&str])] = &[
     ("clients", &["cluster"]),
     ("leaders", &["cluster"]),
     ("placement", &["cluster"]),
-    ("safekeeping", &["cluster", "placement"]),
+    ("backup_recovery", &["cluster", "placement"]),
     ("shovels", &["cluster", "clients"]),
     ("kafka", &["cluster", "clients"]),
 ];
 
-/// The rooms above the parts, which may use all rooms.
+/// The layer above the parts, which may use all modules.
 const ABOVE: &[&str] = &["admin", "member"];
 
-/// Uses that the tables forbid and that are still there: the user, the room, and the names. Remove them; add none.
+/// Uses that the tables forbid and that remain: the user, the module, and the names. Remove them; add none.
 const EXCEPTIONS: &[(&str, &str, &[&str])] = &[];
 
-/// A name of the room `of` in the code of the room `by`.
+/// A name of the module `of` in the code of the module `by`.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Use {
     by: String,
@@ -52,8 +52,8 @@ struct Use {
 type Sources = BTreeMap<String, String>;
 
 fn may_use(by: &str, of: &str) -> bool {
-    let row = |table: &[(&str, &'static [&'static str])], room: &str| {
-        table.iter().find(|(name, _)| *name == room).map(|(_, uses)| *uses)
+    let row = |table: &[(&str, &'static [&'static str])], module: &str| {
+        table.iter().find(|(name, _)| *name == module).map(|(_, uses)| *uses)
     };
     match (row(BELOW, by), row(PARTS, by)) {
         (Some(uses), _) => uses.contains(&of),
@@ -82,7 +82,7 @@ fn sources_in(folder: &str) -> Sources {
     sources
 }
 
-/// The path of a file's module, which begins with its room.
+/// The path of a file's module, which begins with its top-level module.
 fn module_of(file: &str) -> Vec<&str> {
     file.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect()
 }
@@ -157,7 +157,7 @@ fn read_tree<'a, 't>(mut path: Vec<&'a str>, mut rest: &'t [&'a str], found: &mu
     }
 }
 
-/// The paths in a file that begin with `crate`, `super` or `self`. Only these can leave a room.
+/// The paths in a file that begin with `crate`, `super` or `self`. Only these can leave a top-level module.
 fn paths<'a>(file: &'a str, mut rest: &[&'a str]) -> Vec<Vec<&'a str>> {
     let (mut module, mut blocks, mut found) = (module_of(file), Vec::new(), Vec::new());
     while let [first, after @ ..] = rest {
@@ -193,7 +193,7 @@ fn reexports<'a>(lib: &[&'a str]) -> BTreeMap<&'a str, Vec<&'a str>> {
     found.into_iter().map(|(path, name)| (name, path)).collect()
 }
 
-/// The methods that a file adds for other rooms, each after the name of its type.
+/// The methods that a file adds for other modules, each after the name of its type.
 fn shared_methods<'a>(tokens: &[&'a str]) -> Vec<(&'a str, &'a str)> {
     let (mut owner, mut depth, mut found) = (None, 0, Vec::new());
     for at in 0..tokens.len() {
@@ -211,7 +211,7 @@ fn shared_methods<'a>(tokens: &[&'a str]) -> Vec<(&'a str, &'a str)> {
     found
 }
 
-/// All uses of one room by another. A path to the root itself, such as `crate::*`, counts as a use of `lib`.
+/// All uses of one module by another. A path to the root itself, such as `crate::*`, counts as a use of `lib`.
 fn uses(sources: &Sources) -> BTreeSet<Use> {
     let mut files: BTreeMap<&str, Vec<&str>> = sources.iter().map(|(file, code)| (&file[..], tokens(code))).collect();
     let lib = files.remove("lib.rs").unwrap();
@@ -227,18 +227,18 @@ fn uses(sources: &Sources) -> BTreeSet<Use> {
             }
         }
     }
-    // Calls are told apart only by name, so a method counts only if no other room has a method of its name.
+    // Calls are told apart only by name, so a method counts only if no other module has a method of its name.
     let mut added = BTreeMap::new();
     for (file, tokens) in &files {
-        let room = module_of(file)[0];
+        let module = module_of(file)[0];
         for (owner, method) in shared_methods(tokens) {
-            let is_only_here = defined.get(method).is_some_and(|rooms| rooms.iter().eq([&room]));
-            if is_only_here && defined.get(owner).is_some_and(|rooms| !rooms.contains(room)) {
-                added.insert(method, room);
+            let is_only_here = defined.get(method).is_some_and(|modules| modules.iter().eq([&module]));
+            if is_only_here && defined.get(owner).is_some_and(|modules| !modules.contains(module)) {
+                added.insert(method, module);
             }
         }
     }
-    let rooms: BTreeSet<&str> = files.keys().map(|file| module_of(file)[0]).collect();
+    let modules: BTreeSet<&str> = files.keys().map(|file| module_of(file)[0]).collect();
     let mut uses = BTreeSet::new();
     for (file, tokens) in &files {
         let by = module_of(file)[0];
@@ -251,17 +251,17 @@ fn uses(sources: &Sources) -> BTreeSet<Use> {
             let root = path.first().copied().unwrap_or("*");
             let name = path.iter().find(|name| name.starts_with(char::is_uppercase)).or(path.last()).unwrap_or(&root);
             match reexports.get(root) {
-                _ if rooms.contains(root) => note(root, name),
-                Some(original) if rooms.contains(original[0]) => note(original[0], name),
+                _ if modules.contains(root) => note(root, name),
+                Some(original) if modules.contains(original[0]) => note(original[0], name),
                 Some(_) => {} // It is from another crate.
                 None => note("lib", name),
             }
         }
         for call in tokens.windows(3) {
             if let [".", method, "("] = call
-                && let Some(room) = added.get(method)
+                && let Some(module) = added.get(method)
             {
-                note(room, method);
+                note(module, method);
             }
         }
     }
@@ -286,24 +286,24 @@ fn faults(sources: &Sources, exceptions: &[(&str, &str, &[&str])]) -> Vec<String
 }
 
 #[test]
-fn rooms_use_only_what_the_tables_permit() {
+fn modules_use_only_what_the_tables_permit() {
     let faults = faults(&sources(), EXCEPTIONS);
     assert!(
         faults.is_empty(),
-        "{}\nMove what is shared to a room below both, or do in `member` what needs both. Remove stale exceptions.",
+        "{}\nMove what is shared to a module below both, or do in `member` what needs both. Remove stale exceptions.",
         faults.join("\n")
     );
 }
 
 #[test]
-fn the_tables_have_every_room_and_no_circle() {
+fn the_tables_have_every_module_and_no_cycle() {
     let mut earlier = BTreeSet::from(["lib"]);
-    for (room, uses) in BELOW.iter().chain(PARTS) {
+    for (module, uses) in BELOW.iter().chain(PARTS) {
         assert!(
             uses.iter().all(|used| earlier.contains(used)),
-            "`{room}` may use only rooms that are listed before it"
+            "`{module}` may use only modules that are listed before it"
         );
-        earlier.insert(room);
+        earlier.insert(module);
     }
     earlier.extend(ABOVE);
     assert_eq!(sources().keys().map(|file| module_of(file)[0]).collect::<BTreeSet<_>>(), earlier);
@@ -311,15 +311,16 @@ fn the_tables_have_every_room_and_no_circle() {
 
 #[test]
 fn the_architecture_page_has_the_same_tables() {
-    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/architecture.md")).unwrap();
+    let page =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/architecture.md")).unwrap();
     let tables = page.split("| holds | uses |").skip(1);
     let rows = tables.flat_map(|table| table.lines().skip(2).take_while(|line| line.starts_with('|')));
     let ends = |row: &str| {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         format!("{}: {}", cells[1], cells[3]).replace('`', "")
     };
-    let listed = BELOW.iter().chain(PARTS).map(|(room, uses)| format!("{room}: {}", uses.join(", ")));
-    let wanted: Vec<String> = listed.chain(ABOVE.iter().map(|room| format!("{room}: all"))).collect();
+    let listed = BELOW.iter().chain(PARTS).map(|(module, uses)| format!("{module}: {}", uses.join(", ")));
+    let wanted: Vec<String> = listed.chain(ABOVE.iter().map(|module| format!("{module}: all"))).collect();
     assert_eq!(rows.map(ends).collect::<Vec<_>>(), wanted);
 }
 
@@ -369,9 +370,21 @@ struct Reserved {
 
 const A_CALLER_IS_A_TYPE: &[Reserved] = &[
     Reserved {
-        code: &["holdfast_mqtt", "holdfast_stomp", "holdfast_amqp1", "Protocol::", "Dialect::", "begins_amqp1"],
+        code: &[
+            "holdfast_mqtt",
+            "holdfast_stomp",
+            "holdfast_amqp1",
+            "Protocol::",
+            "AdapterKind::",
+            "ProtocolAdapter::",
+            "begins_amqp1",
+        ],
         within: "engine/src/",
-        only_in: &["engine/src/clients/adapters/", "engine/src/member/listeners.rs", "engine/src/seam/dialects.rs"],
+        only_in: &[
+            "engine/src/clients/adapters/",
+            "engine/src/member/listener_dispatch.rs",
+            "engine/src/io/protocol_adapters.rs",
+        ],
         instead: "add a field to `Needs`, or move the code to the protocol's adapter",
     },
     Reserved {
@@ -384,8 +397,8 @@ const A_CALLER_IS_A_TYPE: &[Reserved] = &[
             ".protocol() ==",
             ".protocol() !=",
             ".web_name()",
-            ".dialect().is_some()",
-            ".dialect().is_none()",
+            ".adapter().is_some()",
+            ".adapter().is_none()",
         ],
         within: "engine/src/",
         only_in: &[],
@@ -406,8 +419,8 @@ const ONE_GATE: &[Reserved] = &[
         // The other two only schedule a call, which then passes the gate.
         only_in: &[
             "engine/src/clients/gate/",
-            "engine/src/clients/connections/flow.rs",
-            "engine/src/clients/topology/deletions.rs",
+            "engine/src/clients/connections/flow_control.rs",
+            "engine/src/clients/topology/queue_deletion.rs",
         ],
         instead: "use `ClientGate::queue_of`",
     },
@@ -435,7 +448,7 @@ const ONE_GATE: &[Reserved] = &[
         // The others look up queues for requests that carry no user: the HTTP APIs authorize those.
         only_in: &[
             "engine/src/admin/gate.rs",
-            "engine/src/admin/access.rs",
+            "engine/src/admin/management_requests.rs",
             "engine/src/admin/conditional_delete.rs",
             "engine/src/admin/message_paths.rs",
             "engine/src/admin/queue_reports.rs",
@@ -454,7 +467,7 @@ const ONE_GATE: &[Reserved] = &[
         within: "engine/src/kafka/",
         // It gets the gate's findings from the client's member.
         only_in: &["engine/src/kafka/coordinator.rs"],
-        instead: "use `Serving::partition`",
+        instead: "use `RequestContext::partition`",
     },
     Reserved {
         code: &["identity.tags.iter(", "identity.tags.contains("],
@@ -465,7 +478,7 @@ const ONE_GATE: &[Reserved] = &[
 ];
 
 const INTERNAL_QUEUES_HAVE_A_KIND: &[Reserved] = &[Reserved {
-    code: &["RETAINED_QUEUE", "GROUPS_QUEUE", "BACKLOG_PREFIX"],
+    code: &["RETAINED_QUEUE", "CONSUMER_GROUPS_QUEUE", "BACKLOG_PREFIX"],
     within: "",
     // All but the first only export, declare or look up their own queue.
     only_in: &[
@@ -473,7 +486,7 @@ const INTERNAL_QUEUES_HAVE_A_KIND: &[Reserved] = &[Reserved {
         "state/machines/src/meta/mod.rs",
         "state/machines/src/meta/protocols/",
         "engine/src/clients/adapters/mqtt/mod.rs",
-        "engine/src/kafka/forwarded.rs",
+        "engine/src/kafka/coordinator_forwarding.rs",
     ],
     instead: "ask the table of `InternalQueue`",
 }];
@@ -493,15 +506,19 @@ const A_TYPE_HAS_A_FOLDER: &[Reserved] = &[
     },
 ];
 
+fn rules() -> impl Iterator<Item = &'static Reserved> {
+    [A_CALLER_IS_A_TYPE, ONE_GATE, INTERNAL_QUEUES_HAVE_A_KIND, A_TYPE_HAS_A_FOLDER].into_iter().flatten()
+}
+
 /// `sources` have their paths in `broker`.
 fn broken_rules(sources: &Sources) -> Vec<String> {
     let spaced = |code: &str| format!(" {} ", tokens(code).join(" "));
     let mut faults = Vec::new();
     for (file, text) in sources.iter().filter(|(file, _)| file.contains("/src/")) {
         let text = spaced(text);
-        let all =
-            [A_CALLER_IS_A_TYPE, ONE_GATE, INTERNAL_QUEUES_HAVE_A_KIND, A_TYPE_HAS_A_FOLDER].into_iter().flatten();
-        for rule in all.filter(|it| file.starts_with(it.within) && !it.only_in.iter().any(|at| file.starts_with(at))) {
+        for rule in
+            rules().filter(|it| file.starts_with(it.within) && !it.only_in.iter().any(|at| file.starts_with(at)))
+        {
             let found = rule.code.iter().filter(|code| text.contains(&spaced(code)));
             faults.extend(found.map(|code| format!("{file} has `{code}`: {}", rule.instead)));
         }
@@ -516,20 +533,30 @@ fn there_is_one_way_in() {
 }
 
 #[test]
+fn each_path_in_the_rules_exists() {
+    let broker = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    for rule in rules() {
+        for path in rule.only_in.iter().chain([&rule.within]) {
+            assert!(broker.join(path).exists(), "broker/{path} does not exist: update the rule for {:?}", rule.code);
+        }
+    }
+}
+
+#[test]
 fn another_way_in_is_found() {
     let cases = [
         ("engine/src/clients/consumers/mod.rs", r#"if client.endpoint.protocol == "MQTT" {}"#, 1),
         ("engine/src/clients/consumers/mod.rs", "use holdfast_mqtt::Mqtt;", 1),
-        ("engine/src/clients/adapters/dialects.rs", "use holdfast_mqtt::Mqtt;", 0),
-        ("engine/src/kafka/writes.rs", "meta\n.may(user, vhost, Write, name)", 1),
+        ("engine/src/clients/adapters/protocol_selection.rs", "use holdfast_mqtt::Mqtt;", 0),
+        ("engine/src/kafka/partition_writes.rs", "meta\n.may(user, vhost, Write, name)", 1),
         ("engine/src/clients/adapters/mqtt/mod.rs", "meta.router().route(&will)", 1),
         ("program/management/src/lib.rs", "if name == RETAINED_QUEUE {}", 1),
         ("program/management/src/lib.rs", "// name == RETAINED_QUEUE", 0),
         ("engine/src/kafka/fetch.rs", "view.topic(name)", 1),
         ("program/management/src/lib.rs", "caller.identity.tags.contains(tag)", 1),
-        ("engine/src/clients/dispatch/calls.rs", "gate.allows(Operation::Purge, queue)", 1),
+        ("engine/src/clients/dispatch/channel_methods.rs", "gate.allows(Operation::Purge, queue)", 1),
         ("engine/src/kafka/fetch.rs", "view.partition(topic, index, Operation::Consume)", 1),
-        ("engine/src/admin/gathering.rs", "meta.vhost(vhost)?.queues.get(name)", 1),
+        ("engine/src/admin/scatter_gather.rs", "meta.vhost(vhost)?.queues.get(name)", 1),
         ("engine/src/admin/stream_pages.rs", "gate.admit(operation, Resource::Queue(name))?;", 1),
         ("engine/src/leaders/mod.rs", "impl Cluster {}", 1),
     ];
@@ -550,7 +577,7 @@ fn example(code: &str) -> Sources {
 }
 
 #[test]
-fn every_way_through_a_wall_is_found() {
+fn every_form_of_a_layer_violation_is_found() {
     let cases = [
         ("use crate::clients::Waiter;", "`Waiter` of `clients`"),
         ("use crate::clients;", "`clients` of `clients`"),
@@ -579,7 +606,7 @@ fn every_way_through_a_wall_is_found() {
 }
 
 #[test]
-fn what_stays_within_the_walls_is_no_fault() {
+fn code_that_respects_the_layers_passes() {
     let cases = [
         "use crate::{Encoded, cluster::Cluster}; pub(crate) struct Own;",
         "use super::super::clients::Waiter;",

@@ -158,7 +158,7 @@ fn a_workload_identity_gets_one_token_for_many_requests() {
             ..bucket.settings.clone()
         };
         let child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "clouds::a_workload_identity_gets_one_token_for_many_requests"])
+            .args(["--exact", "gcs_and_azure::a_workload_identity_gets_one_token_for_many_requests"])
             .env_clear()
             .env(SETTINGS, json!(settings).to_string())
             .envs(["GCE_METADATA_HOST", "GCE_METADATA_IP"].map(|name| (name, address.replace("http://", ""))))
