@@ -2,9 +2,9 @@
 //!
 //! One whole member (sessions, queue machine, Raft log, journal on a real disk, the broker's allocator) accepts
 //! messages until the given number is ready. Then it delivers all of them to a consumer that acknowledges none. The
-//! figures after each of these two steps are the growth of resident memory since a warm-up. Memory is measured when the
-//! member has been idle for longer than payloads are cached. The figures include everything, even the memory that the
-//! allocator wastes.
+//! measurements after each of these two steps are the growth of resident memory since a warm-up. Memory is measured
+//! when the member has been idle for longer than payloads are cached. The measurements include everything, even the
+//! memory that the allocator wastes.
 //!
 //! `queue_memory MESSAGES BATCH FOLDER` measures this once, with BATCH messages in each Raft entry, in an empty folder.
 //! It prints one JSON object.

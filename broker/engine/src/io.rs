@@ -46,8 +46,8 @@ use listeners::ListenerClient;
 use payload_reads::{PayloadReadJob, PayloadsRead};
 use remote_brokers::{RemoteCommand, RemoteEvent};
 
-/// A frame to another member may be this much longer than the largest message body. The room is for the names and
-/// properties of the message, and for smaller messages in the same frame.
+/// A frame to another member may be this much longer than the largest message body. The extra space is for the names
+/// and properties of the message, and for smaller messages in the same frame.
 pub const FRAME_OVERHEAD_BYTES: usize = 2 << 20;
 
 /// The id of a client connection. The driver never uses an id again while the process runs.
@@ -113,7 +113,8 @@ pub enum Input {
 
     /// A batch is durable. Batches are reported in the order of their [`Output::Journal`].
     Written(Written),
-    /// The report of [`holdfast_journal::Journal::maintenance_report`], for example on the disk's free room or on damaged records.
+    /// The report of [`holdfast_journal::Journal::maintenance_report`], for example on the disk's free space or on
+    /// damaged records.
     Maintenance(MaintenanceReport),
     /// The driver reports this about once a second.
     Memory(Memory),

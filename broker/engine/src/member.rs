@@ -53,7 +53,7 @@ pub use input_budget::{InputBudget, ROUND_BYTES};
 const PAUSED: Duration = Duration::from_millis(300);
 /// Shorter delays of a tick are usual while clients have much to do.
 const LATE: Duration = Duration::from_millis(20);
-/// After a burst, the member keeps room for this many outputs and messages to itself.
+/// After a burst, the member keeps capacity for this many outputs and messages to itself.
 const KEPT_ITEMS: usize = 512;
 /// How long a stopping member tries to hand its leaderships over, and to store what waits for quotas.
 const DRAIN_FOR: Duration = Duration::from_secs(5);
@@ -144,8 +144,8 @@ impl Member {
         Ok(member)
     }
 
-    /// Lets `crew` run the work of the replicas, for example on several threads. Without a crew, the calling thread
-    /// does it.
+    /// Lets the worker pool run the work of the replicas, for example on several threads. Without one, the calling
+    /// thread does it.
     #[must_use]
     pub fn with_worker_pool(mut self, crew: Box<dyn WorkerPool + Send>) -> Self {
         self.cluster.replicas.set_worker_pool(crew);

@@ -550,7 +550,7 @@ fn global_parameters(cluster: &Cluster) -> GlobalParametersReport {
     GlobalParametersReport { cluster_name: cluster.cluster_name(), parameters }
 }
 
-/// Describes exchanges, with figures only if the members were asked for `counts`.
+/// Describes exchanges, with stats only if the members were asked for `counts`.
 pub(super) fn exchange_details(
     vhosts: &Vhosts,
     counts: Option<&ExchangeCounts>,

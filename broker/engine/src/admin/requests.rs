@@ -38,7 +38,7 @@ use crate::shovels::Shovels;
 /// A voter that lacks at most this many entries counts as caught up.
 pub(crate) const CAUGHT_UP: u64 = 1_000;
 
-/// The bootstraps, drains and gatherings that are under way, and the figures about failovers.
+/// The bootstraps, drains and gatherings that are under way, and the stats about failovers.
 #[derive(Default)]
 pub(crate) struct AdminState {
     bootstrap: BTreeSet<AdminRequestId>,
@@ -78,9 +78,9 @@ pub(super) fn refusal_of_metadata(refusal: Refusal) -> AdminError {
     refused(kind, refusal.text, "")
 }
 
-/// Tells whether this member founded the cluster and has not created group 0 yet. After a forced recovery, member 1
-/// may also lack group 0, although other members have it. It does not count as the founder, because the recovery
-/// has set `meta_generation` in its identity to more than 0.
+/// Tells whether this member bootstrapped the cluster and has not created group 0 yet. After a forced recovery, member
+/// 1 may also lack group 0, although other members have it. It does not count as the bootstrap member, because the
+/// recovery has set `meta_generation` in its identity to more than 0.
 fn is_bootstrap_member_without_metadata(local: &LocalMember, replicas: &Replicas) -> bool {
     let has_metadata = replicas.hosts().is_some_and(|host| host.key(RaftGroupId::META).is_some());
     let own = local.identity().membership.as_ref();

@@ -11,24 +11,24 @@ use crate::cx::Cx;
 use crate::peer_protocol::stats_reports::ReportPart;
 use crate::stats::ReaderCounts;
 
-/// Older figures are not shown.
+/// Older stats are not shown.
 const KEPT_FOR: Duration = Duration::from_secs(300);
-/// In older figures, the rates are 0. If nobody leads a queue, no message moves, but the queue still has its messages.
+/// In older stats, the rates are 0. If nobody leads a queue, no message moves, but the queue still has its messages.
 const RATES_KEPT_FOR: Duration = Duration::from_secs(10);
-/// Old figures are looked for at most this often, since that visits all queues.
+/// Old stats are looked for at most this often, since that visits all queues.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct StatsCache {
     queues: BTreeMap<QueueId, (Instant, LeaderQueueStats)>,
-    /// The details that came with the figures in `queues`.
+    /// The details that came with the stats in `queues`.
     usages: BTreeMap<QueueId, QueueUsage>,
     members: BTreeMap<MemberId, (Instant, MemberStats)>,
     next_sweep: Instant,
 }
 
 impl StatsCache {
-    /// Takes the figures out of a part of a report.
+    /// Takes the stats out of a part of a report.
     pub(super) fn take(&mut self, from: MemberId, part: &mut ReportPart, now: Instant) {
         if part.details.usages.is_empty() {
             part.queues.iter().for_each(|(queue, _)| drop(self.usages.remove(queue)));
@@ -38,7 +38,7 @@ impl StatsCache {
         self.members.extend(part.members.drain(..).map(|stats| (from, (now, stats))));
     }
 
-    /// Takes figures that arrived after their request had ended, unless newer ones are known. Another member may lead
+    /// Takes stats that arrived after their request had ended, unless newer ones are known. Another member may lead
     /// the queue by now and have reported it.
     pub(super) fn take_late(&mut self, from: MemberId, mut part: ReportPart, now: Instant) {
         let is_newer = |queue: &QueueId| self.queues.get(queue).is_some_and(|(at, _)| now.since(*at) < REPORT_TIMEOUT);
@@ -59,8 +59,8 @@ impl StatsCache {
     }
 }
 
-/// The figures from which the answer to a request is built. If a member has not reported since the request began, its
-/// older figures are used.
+/// The stats from which the answer to a request is built. If a member has not reported since the request began, its
+/// older stats are used.
 #[derive(Clone, Copy)]
 pub(super) struct StatsView<'a> {
     pub(super) known: &'a StatsCache,
@@ -73,7 +73,7 @@ pub(super) struct StatsView<'a> {
 }
 
 impl StatsView<'_> {
-    /// Returns the figures of a queue, and when they were reported if that was before the request.
+    /// Returns the stats of a queue, and when they were reported if that was before the request.
     pub(super) fn of_queue(&self, queue: QueueId, cx: &Cx) -> Option<(LeaderQueueStats, Option<u64>)> {
         let (at, stats) = self.known.queues.get(&queue)?;
         let is_old = cx.now.since(*at) > RATES_KEPT_FOR;

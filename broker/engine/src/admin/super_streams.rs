@@ -67,7 +67,7 @@ pub(super) fn put_topic(
     charged(change, Some(user), Some(meta), &mut cluster.alarms, cx).map_err(|refusal| bad(refusal.text))
 }
 
-/// Checks that the cluster has room for the partitions from number `from` on.
+/// Checks that the cluster has capacity for the partitions from number `from` on.
 fn check_capacity(
     new: &NewSuperStream,
     from: usize,

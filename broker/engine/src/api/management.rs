@@ -179,7 +179,7 @@ pub enum ManagementAction {
         vhosts: Vhosts,
         counted: bool,
     },
-    /// Returns the figures of the last hour: those of a queue, named by its virtual host and name, or the sums of all
+    /// Returns the stats of the last hour: those of a queue, named by its virtual host and name, or the sums of all
     /// queues.
     History {
         queue: Option<(String, String)>,
@@ -258,7 +258,7 @@ pub enum ManagementAction {
     /// the cluster.
     Counters,
     /// Returns how many messages pass through an exchange, a queue or a connection: which channels publish them, which
-    /// exchanges and queues they reach, and which channels get them. All members are asked for their clients' figures.
+    /// exchanges and queues they reach, and which channels get them. All members are asked for their clients' stats.
     Paths(PathEnd),
     /// Returns the status of the cluster's archive, if it has one.
     ArchiveStatus,
@@ -441,7 +441,7 @@ pub struct OwnQueue {
     pub name: String,
     pub stats: LeaderQueueStats,
     pub usage: QueueUsage,
-    /// It is a stream that another member leads. Of any stream, `figures` has the consumers and deliveries here.
+    /// It is a stream that another member leads. Of any stream, `stats` has the consumers and deliveries here.
     pub is_only_read: bool,
 }
 
@@ -474,7 +474,7 @@ pub struct MembersReport {
 pub struct MemberStatus {
     pub name: String,
     pub stats: MemberStats,
-    /// When the figures were reported, in milliseconds since 1970, if the member has not answered this request.
+    /// When the stats were reported, in milliseconds since 1970, if the member has not answered this request.
     pub stale_since_ms: Option<u64>,
 }
 
@@ -534,9 +534,9 @@ pub struct QueueDetail {
     pub topic_settings: TopicSettings,
     /// `None` if the queue's leader was not asked, or has not answered for some minutes.
     pub stats: Option<LeaderQueueStats>,
-    /// `None` without `figures`, and if the leader has reported no details.
+    /// `None` without `stats`, and if the leader has reported no details.
     pub usage: Option<QueueUsage>,
-    /// When the figures were reported, in milliseconds since 1970, if the leader has not answered this request.
+    /// When the stats were reported, in milliseconds since 1970, if the leader has not answered this request.
     pub stale_since_ms: Option<u64>,
     /// Whether the queue's leader runs, but is too slow to answer.
     pub is_late: bool,

@@ -3,7 +3,8 @@
 //!
 //! As in RabbitMQ, a connection is blocked at its first publish after the alarm began. Clients can therefore still log
 //! in, acknowledge, purge and delete. If some virtual hosts have caused a memory alarm, only their connections are
-//! blocked ([`super::alarm_causes`]). A disk alarm blocks only those that publish to that disk ([`super::full_disks`]).
+//! blocked ([`super::alarm_causes`]). A disk alarm blocks only those that publish to that disk
+//! ([`super::disk_alarm_scope`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 

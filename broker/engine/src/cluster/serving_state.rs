@@ -18,7 +18,7 @@ pub(crate) struct ServingState {
     /// Whether this process has stopped waiting for the store.
     has_asked: bool,
     asks_since: Option<Instant>,
-    /// See [`crate::peer_protocol::archive::Receipt::drained`].
+    /// See [`crate::peer_protocol::archive_status::BroadcastAck::drained`].
     pub(crate) drained: u64,
 }
 

@@ -38,7 +38,7 @@ pub struct Budgets {
     pub client_backlog_bytes: u64,
     /// Messages in this member's transient queues. Above this limit, the member stops reading from clients that publish
     /// to these queues, until a quarter of the budget is free. Clients that also have messages of these queues to
-    /// acknowledge are still read from, because they make room.
+    /// acknowledge are still read from, because they free capacity.
     pub transient_bytes: usize,
     /// What the consumers of one connection may take, together with the queues, exchanges and bindings that it has
     /// created and that end by themselves.

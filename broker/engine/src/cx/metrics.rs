@@ -5,7 +5,7 @@ use holdfast_replica::LogTotals;
 
 use crate::stats::{LagSummary, LinkTotals, ProducerStats, StreamDiskUsage};
 
-/// Counters since the member's start, and figures of its present state.
+/// Counters since the member's start, and stats of its present state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Metrics {
     /// Messages that clients here published.
@@ -80,7 +80,7 @@ pub struct Metrics {
     pub replicas_repaired: u64,
     /// Replicas whose code panicked and that restarted from their disk.
     pub replicas_panicked: u64,
-    /// Replicas that were quarantined. Each is copied anew as a whole.
+    /// Replicas that were quarantined. Each is copied again as a whole.
     pub replicas_quarantined: u64,
     /// Replicas here that have committed entries which their groups lack.
     pub replicas_diverged: u64,

@@ -26,11 +26,11 @@ impl CertifiedUser {
 /// The users who can log in with a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum CertificateUsers {
-    /// The authorities may sign certificates for others too, as one that a whole company shares does. So a user must
+    /// The CAs may sign certificates for others too, as one that a whole company shares does. So a user must
     /// have been made for this purpose, without a password.
     #[default]
     WithoutPassword,
-    /// The authorities were chosen for log-ins. Only the default user, who has this name, is left out.
+    /// The CAs were chosen for logins. Only the default user, who has this name, is left out.
     AllBut(String),
 }
 

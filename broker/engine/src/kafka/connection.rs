@@ -141,7 +141,7 @@ fn needs_scheduling(header: &Header, request: &Request, last_pattern: Option<&St
     header.elements <= FEW_ELEMENTS && (!request.is_proportionate() || pattern_of(request, last_pattern).is_some())
 }
 
-/// Many requests may have begun while there was room, and waited for another member. Their responses cannot wait.
+/// Many requests may have begun while there was capacity, and waited for another member. Their responses cannot wait.
 fn count_response(bytes: usize, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
     if bytes <= SMALL_RESPONSE_BYTES {
         return Ok(());

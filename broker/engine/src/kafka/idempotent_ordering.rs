@@ -62,7 +62,7 @@ pub(super) struct RefusedBatches {
     first: BTreeMap<Source, RefusedBatch>,
     /// By the numbers of their commands.
     doubtful: BTreeMap<u64, UncertainBatch>,
-    /// The batches behind these commands are doubtful too, even if there is room by now.
+    /// The batches behind these commands are doubtful too, even if there is capacity by now.
     last_doubtful: BTreeMap<Source, u64>,
     /// The last producer that was admitted.
     established: Option<i64>,

@@ -24,7 +24,7 @@
 //! | `user_budgets`, `connection_eviction` | what connections hold, and whose turn it is; which of them are closed at a limit |
 //! | `coordinator_inbox` | the requests that wait for a coordinator |
 //! | `cluster_memory_usage`, `memory_usage`, `limit_warnings` | what producers and groups take on all members; for administrators; for the log |
-//! | `soft_memory_limit`, `work_throttle` | a ledger that may overshoot; work that is paced for each user |
+//! | `soft_memory_limit`, `work_throttle` | a memory account that may overshoot; work that is paced for each user |
 
 mod arrival_time;
 mod close_reason;

@@ -24,7 +24,7 @@ pub(super) struct PendingTopicRequest {
     awaited: usize,
 }
 
-/// Checks that the cluster has room for a command's partitions, besides the `planned` ones of the same request.
+/// Checks that the cluster has capacity for a command's partitions, besides the `planned` ones of the same request.
 fn check_capacity(command: &TopicCommand, planned: &mut u64, serving: &mut RequestContext<'_>) -> Result<(), String> {
     let (new, from) = match command {
         TopicCommand::Create { new, .. } => (new, 0),

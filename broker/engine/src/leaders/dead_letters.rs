@@ -8,7 +8,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `sender`, `in_flight` | sends one letter; which target queues have it |
-//! | `target_backlogs`, `capacity_waiters`, `number_set` | letters that wait for a full queue; its leader says when it has room |
+//! | `target_backlogs`, `capacity_waiters`, `number_set` | letters that wait for a full queue to report capacity |
 //! | `parking_lot` | sets waiting letters aside, so that they hold up no others, and checks them again |
 //! | `transient_queues`, `exclusive_queue_flush` | letters of transient queues; those of a connection that is closed |
 //! | `x_death_headers`, `delayed_messages` | the headers of a dead letter, and of a delayed message |
@@ -400,7 +400,7 @@ impl Leaders {
     /// were unroutable. A delete of their queue waits for the letters, but not for letters that are still unroutable.
     ///
     /// Both numbers are fields of a message, because older builds ignore a message in this answer. Its exchange is not
-    /// empty if letters wait for room.
+    /// empty if letters wait for capacity.
     pub(crate) fn pending_dead_letters(&mut self, group: RaftGroupId, cluster: &Cluster, cx: &Cx) -> Option<Message> {
         let machine = self.queue_machine(group, cluster).filter(|machine| machine.dead_letter_count() > 0)?;
         let waiting = machine.dead_letter_count();

@@ -54,8 +54,8 @@ impl Leaders {
         }
     }
 
-    /// Completes an effect for its gateway. A gateway without room for a delivery's message gets only the delivery's
-    /// number, and asks for the message later.
+    /// Completes an effect for its gateway. A gateway without capacity for a delivery's message gets only the
+    /// delivery's number, and asks for the message later.
     pub(crate) fn for_gateway(
         &mut self,
         applied: AppliedEffect,

@@ -20,7 +20,7 @@ pub(super) struct PendingEntry {
 /// The kinds of commands in an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct CommandKinds {
-    /// Acknowledgements or credit, which make room for deliveries.
+    /// Acknowledgements or credit, which free capacity for deliveries.
     pub(super) acks: bool,
     pub(super) publishes: u32,
     pub(super) others: bool,

@@ -6,7 +6,7 @@
 //! | `raft_proposals`, `entry_builder` | the groups led here; turns batches of commands into entries |
 //! | `proposal_linger`, `cross_queue_batching` | entries that wait for more commands |
 //! | `queue_reconciler` | keeps a group's queues and version in line with the metadata |
-//! | `dead_gateway_cleanup` | tells the groups, in turns, that a boot has ended |
+//! | `dead_gateway_cleanup` | tells the groups, a few at a time, that a boot has ended |
 //! | `gateway_resync` | tells gateways who leads, and what they have missed |
 //! | `effect_routing`, `delivery_contents` | send the effects of entries to the gateways, with their messages |
 //! | `delivery_by_reference` | leaves out the messages that a gateway has in its own replica |
@@ -18,7 +18,7 @@
 //! | `sparse_entry_repacking` | moves the last live messages out of old entries |
 //! | `topic_compaction` | compacts Kafka topics |
 //! | `entry_timestamps` | the time that entries get |
-//! | `oldest_message_age`, `stats_history` | when the oldest messages of queues arrived; an hour of figures |
+//! | `oldest_message_age`, `stats_history` | when the oldest messages of queues arrived; an hour of stats |
 //! | `head_timestamps` | the timestamps of the first messages of queues |
 //! | `disk_reads`, `message_peek` | read messages from the disk; show waiting messages to people |
 //! | `mqtt_retained` | pages of MQTT's retained messages |

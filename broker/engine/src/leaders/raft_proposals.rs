@@ -103,7 +103,7 @@ impl Leaderships {
     }
 
     /// Drops the cached payload, to free memory. This is also necessary when the transient queues are dropped, because
-    /// the indexes of their payloads begin anew.
+    /// the indexes of their payloads begin again.
     pub(crate) fn forget_payload(&mut self) {
         (self.last_payload, self.message_group_payloads) = Default::default();
     }

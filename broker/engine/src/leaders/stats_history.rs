@@ -17,7 +17,7 @@ const SUMS_STEP_MS: u64 = 10_000;
 /// How often each queue is recorded; a multiple of [`SUMS_STEP_MS`].
 const QUEUE_STEP_MS: u64 = 60_000;
 
-/// Steps in a row with the same figures. Most queues do nothing most of the time.
+/// Steps in a row with the same stats. Most queues do nothing most of the time.
 #[derive(Clone, Copy, Debug)]
 struct Run {
     /// Numbers of steps since 1970; `last` is inclusive.
@@ -52,7 +52,7 @@ impl TimeSeries {
         std::array::from_fn(|at| saturate(now[at].saturating_sub(self.counters[at])))
     }
 
-    /// Records the present figures. The counters of `sample` are totals.
+    /// Records the present stats. The counters of `sample` are totals.
     fn record(&mut self, step: u32, sample: &Sample, max_steps: u32) {
         let since_last = self.moved_until(sample);
         self.counters = counters(sample);
@@ -134,7 +134,7 @@ pub(crate) struct StatsHistory {
 }
 
 impl Leaders {
-    /// Records the figures of all queues led here when a new step begins.
+    /// Records the stats of all queues led here when a new step begins.
     pub(crate) fn tick_history(&mut self, cluster: &Cluster, cx: &Cx) {
         let (sums_step, queue_step) = (cx.wall_ms / SUMS_STEP_MS, cx.wall_ms / QUEUE_STEP_MS);
         if sums_step == self.history.done.0 {
@@ -171,7 +171,7 @@ impl Leaders {
     }
 
     /// The recorded steps of a queue, or of all queues together. Each step has its end in milliseconds since 1970, and
-    /// its figures. The last step has not ended yet. Samples of the same time are to be added.
+    /// its stats. The last step has not ended yet. Samples of the same time are to be added.
     pub(crate) fn history_of(&self, queue: Option<QueueId>, cluster: &Cluster, cx: &Cx) -> Vec<(u64, Sample)> {
         let (sums_step, queue_step) = self.history.done;
         let (line, step, step_ms, now) = match queue {

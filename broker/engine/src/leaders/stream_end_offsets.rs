@@ -115,7 +115,7 @@ impl Leaders {
 }
 
 /// The offsets among which a reader's first message is. For a time, they are those of a payload. But messages that
-/// arrived adrift count from the time of their chunk, so their own times must not leave them out.
+/// arrived without cluster time count from the time of their chunk, so their own times must not leave them out.
 fn around(start: StreamStart, stream: &Stream) -> Range<u64> {
     // A reader that begins at the end must get the transactions that are committed later.
     let offset = match start {

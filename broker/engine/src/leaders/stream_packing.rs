@@ -90,8 +90,8 @@ impl Leaders {
         changed.collect()
     }
 
-    /// The command that an entry with this stamp needs, if a stream is about to skip offsets. The founder of a restored
-    /// cluster is adrift until other members have joined, so its stamps show the time of the backup.
+    /// The command that an entry with this stamp needs, if a stream is about to skip offsets. The bootstrap member of a
+    /// restored cluster has no cluster time until other members have joined, so its stamps show the time of the backup.
     pub(super) fn clock_for_jump(
         &self,
         group: RaftGroupId,

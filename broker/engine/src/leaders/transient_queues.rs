@@ -20,7 +20,7 @@ use crate::leaders::Leaders;
 use crate::leaders::queue_reconciler::commands_to_create;
 
 const SWEEP_MIN: usize = 256;
-/// How often memory is searched for room while publishers wait. A search visits all messages, so each message delays
+/// How often memory is searched for space while publishers wait. A search visits all messages, so each message delays
 /// the next search by [`LATER_FOR_EACH_US`].
 const FREE_MEMORY_EVERY: Duration = Duration::from_secs(1);
 const LATER_FOR_EACH_US: u64 = 10;
@@ -42,7 +42,7 @@ pub(crate) struct TransientHost {
     held_bytes: usize,
     /// Above this many bytes, needed messages are copied out of payloads that are mostly dead.
     condense_at: usize,
-    /// While publishers wait, memory is searched for room again at this time.
+    /// While publishers wait, memory is searched for space again at this time.
     next_look: Instant,
     /// Whether the queues have exceeded their budget. This ends when they use at most three quarters of it.
     full: bool,

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use crate::peer_protocol::archive_shipping::FloorUpdate;
 use crate::stats::{ArchiveBackup, ArchiveStatus};
 
-/// Sent about once a second. It has only what has changed since the bulletin before, unless it is whole.
+/// Sent about once a second. It has only what has changed since the status broadcast before, unless it is whole.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StatusBroadcast {
     /// The coordinator's term as the leader of group 0.
@@ -49,7 +49,7 @@ pub(crate) struct BroadcastAck {
     pub(crate) term: u64,
     pub(crate) number: u64,
     pub(crate) boot: BootId,
-    /// False if the member has missed a bulletin, and needs a whole one.
+    /// False if the member has missed a status broadcast, and needs a whole one.
     pub(crate) is_in_step: bool,
     /// The archive in the member's configuration.
     pub(crate) url: Option<String>,

@@ -38,7 +38,7 @@ pub(crate) fn count_of(told: Option<&Message>, metadata: u64) -> u64 {
     told.filter(|told| number(&told.routing_key) < metadata).map_or(0, |told| number(&told.body))
 }
 
-/// Reads the answer of `Leaders::pending_dead_letters`. Tells whether dead letters wait for room in a full queue.
+/// Reads the answer of `Leaders::pending_dead_letters`. Tells whether dead letters wait for capacity in a full queue.
 pub(crate) fn wait_for_capacity(told: Option<&Message>) -> bool {
     told.is_some_and(|told| !told.exchange.is_empty())
 }

@@ -14,7 +14,7 @@ impl Cause {
     pub(crate) const ALL: [Self; 3] = [Self::Cpu, Self::Disk, Self::Network];
 }
 
-/// A member's figures of one second. Those without a comment are the driver's.
+/// A member's measurements of one second. Those without a comment are the driver's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HealthSample {
     /// The mean delay of its ticks.
@@ -28,7 +28,7 @@ pub(crate) struct HealthSample {
     pub(crate) round_trip_us: Option<u64>,
 }
 
-/// A figure in which a member is clearly worse than its peers.
+/// A measurement in which a member is clearly worse than its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SlowFinding {
     pub(crate) cause: Cause,
@@ -43,7 +43,7 @@ pub(crate) enum SpeedStatus {
     Slow {
         finding: SlowFinding,
     },
-    /// Its figures are normal again, but not yet for long enough.
+    /// Its measurements are normal again, but not yet for long enough.
     Recovering {
         finding: SlowFinding,
     },

@@ -5,11 +5,12 @@
 //! |---|---|
 //! | `raft_group_ids` | the group that has a queue; the incarnation of a term |
 //! | `backup_barrier`, `replica_report` | the messages about a backup's barrier; the reports for the recovery of queues |
-//! | `dead_letters` | the question for room in a full queue; how many letters are on their way |
+//! | `dead_letters` | the request for capacity in a full queue; how many letters are on their way |
 //! | `stats_reports`, `shovel_status` | the questions and reports for the management API; those about shovels and federation |
 //! | `queue_browsing` | pages of messages for clients that browse a queue |
 //! | `stream_reads` | what the gateways of readers ask the leader and the replicas of a stream |
 //! | `payload_references` | deliveries and packs whose bytes the receiver has in its own replica |
+//! | `kafka` | what members exchange to serve Kafka clients |
 //! | `quotas` | what each member wants and uses of the quotas |
 //! | `health_samples` | how fast each member is, and whether it has found itself slow |
 //! | `volume_report` | each member's free space, and the sizes of its replicas |

@@ -86,7 +86,7 @@ fn one_of(since: u64, voters: Vec<ReplicaId>) -> Vec<Membership> {
     if voters.is_empty() { Vec::new() } else { vec![Membership { since, halves: vec![voters] }] }
 }
 
-/// Encodes the reports of one member, one row for each group. A row has room for only one list of voters, because the
+/// Encodes the reports of one member, one row for each group. A row has space for only one list of voters, because the
 /// previous release expects this.
 ///
 /// One list is not enough if a report has several memberships, or one whose voters are being replaced: such a

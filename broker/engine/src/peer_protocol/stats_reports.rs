@@ -16,18 +16,18 @@ use crate::stats::{
 /// A question to a member, which it answers with a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ReportQuery {
-    /// The figures of all queues that the member leads.
+    /// The stats of all queues that the member leads.
     Queues,
-    /// The figures of one queue.
+    /// The stats of one queue.
     Queue(QueueId),
     Clients,
-    /// The figures of the last hour: those of a queue, or the sums of all queues that the member has led.
+    /// The stats of the last hour: those of a queue, or the sums of all queues that the member has led.
     History(Option<QueueId>),
     /// How many messages the member's clients have published to each exchange.
     Exchanges,
     /// How many connections and channels the member's clients have.
     Uses,
-    /// The member's own figures, its zone risks and repairs.
+    /// The member's own stats, its zone risks and repairs.
     Member,
     /// The messages that the member's clients have sent through an exchange, a queue or a connection.
     Paths(PathEnd),
@@ -42,7 +42,7 @@ pub(crate) enum ReportQuery {
         queue: QueueId,
         messages: Vec<MessageRef>,
     },
-    /// The figures of these queues. This question and the next two need
+    /// The stats of these queues. This question and the next two need
     /// [`holdfast_machines::MachineVersion::DETAILED_REPORTS`].
     SomeQueues(Vec<QueueId>),
     /// The consumers of a queue, with their channels and clients.
@@ -62,7 +62,7 @@ pub(crate) enum ReportQuery {
 }
 
 impl ReportQuery {
-    /// The queues whose figures are asked for, unless that is all or none.
+    /// The queues whose stats are asked for, unless that is all or none.
     pub(crate) fn queues(&self) -> Option<&[QueueId]> {
         match self {
             Self::Queue(queue) => Some(std::slice::from_ref(queue)),
@@ -78,7 +78,7 @@ pub(crate) struct ReportPart {
     pub(crate) clients: Vec<ClientReport>,
     /// Virtual host, name and messages.
     pub(crate) exchanges: Vec<((String, String), ExchangeStats)>,
-    /// Times in milliseconds since 1970, and the figures then.
+    /// Times in milliseconds since 1970, and the stats then.
     pub(crate) history: Vec<(u64, Sample)>,
     pub(crate) uses: Vec<ConnectionCounts>,
     pub(crate) members: Vec<MemberStats>,
@@ -258,7 +258,7 @@ fields! {
     ConsumerReport { tag, queue, no_ack, exclusive, prefetch, unacked, timeout_ms; details, activity }
 }
 
-/// The details in a part of a report, besides those in the figures of its queues, clients and consumers.
+/// The details in a part of a report, besides those in the stats of its queues, clients and consumers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PartDetails {
     pub(crate) usages: Vec<(QueueId, QueueUsage)>,

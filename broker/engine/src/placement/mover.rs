@@ -49,7 +49,7 @@ pub(crate) enum Step {
 }
 
 /// Returns the next step for a group that `me` leads. `live` tells whether a member answers and can write to its disk,
-/// and `roomy` whether the disk has room for another replica. `stuck` means that the move has made no progress for
+/// and `roomy` whether the disk has space for another replica. `stuck` means that the move has made no progress for
 /// long.
 ///
 /// New replicas join as learners, and become voters once they have caught up. Old replicas leave last. A new voter

@@ -1,10 +1,12 @@
+//! Tests of the moves of a Raft group to its target replicas.
+
 use holdfast_journal::RaftGroupKey;
 use holdfast_machines::meta::Target;
 use holdfast_replica::{PeerStatus, Role};
 
 use super::*;
 
-/// `3` is the founding replica on member 3, and `3.2` the replica of generation 2 there.
+/// `3` is the initial replica on member 3, and `3.2` the replica of generation 2 there.
 fn replica(text: &str) -> ReplicaId {
     let (member, generation) = text.split_once('.').unwrap_or((text, "0"));
     ReplicaId { member: MemberId(member.parse().unwrap()), generation: generation.parse().unwrap() }

@@ -49,7 +49,7 @@ pub(crate) struct Repairs {
 fn replica_to_make(info: &RaftGroupMetadata, me: MemberId) -> Option<ReplicaId> {
     let listed = info.replicas().find(|replica| replica.member == me);
     match (info.target.replica_on(me), listed) {
-        // A new group needs all its founders, even a founder that is to leave again.
+        // A new group needs all its initial voters, even one that is to leave again.
         (None, bootstrap_member) if info.changed_at == 0 => bootstrap_member,
         // This replica was destroyed before the metadata recorded that the group had added it. The group is about to
         // remove it.
@@ -151,7 +151,7 @@ impl Placer {
 
     /// Tells whether the group may rely on votes or acknowledgements of this replica, which was destroyed here. This
     /// happens when the group has added the replica, but the metadata record that only after the replica was destroyed.
-    /// It cannot happen to founders, which are in the metadata from the beginning.
+    /// It cannot happen to initial voters, which are in the metadata from the beginning.
     fn was_let_go(&self, group: RaftGroupId, info: &RaftGroupMetadata, replica: ReplicaId) -> bool {
         let is_listed = info.changed_at > 0 && info.replicas().any(|listed| listed == replica);
         let is_gone = self.repairs.let_go.get(&group).is_some_and(|gone| replica.generation <= *gone);
@@ -200,7 +200,7 @@ impl Placer {
         } else if info.target.waits(me) {
             host.join_partially(key, replica.generation, machine, cx.now)
         } else {
-            // The leader sends the founding membership to a joining replica, together with the group's state.
+            // The leader sends the initial membership to a joining replica, together with the group's state.
             host.join_group(key, replica.generation, machine, cx.now)
         };
         if let Err(error) = made {

@@ -14,7 +14,7 @@ use crate::shovels::runner_lifecycle::{Run, RunId};
 pub(super) struct LinkBackpressure {
     pub(super) held_bytes: u64,
     over_budget: BTreeSet<RunId>,
-    /// A link that has only a part of a message can make no room. One such link at a time may read the rest.
+    /// A link that has only a part of a message can free no capacity. One such link at a time may read the rest.
     read_permit: Option<RunId>,
 }
 
@@ -57,7 +57,7 @@ impl LinkBackpressure {
 }
 
 impl Shovels {
-    /// Lets crowded links go on that have room again, or whose turn it is.
+    /// Lets over-budget links go on that have capacity again, or whose turn it is.
     pub(crate) fn tick_backpressure(&mut self, cx: &Cx) {
         let Self { backpressure: crowding, runs, due, .. } = self;
         let crowded = crowding.over_budget.iter().filter_map(|id| Some((*id, runs.get(id)?)));

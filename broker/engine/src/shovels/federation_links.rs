@@ -25,9 +25,9 @@ type SharedUris = BTreeMap<u64, Arc<[Uri]>>;
 /// The most federation links in a virtual host. One policy can ask for millions, and every member keeps them all.
 const MAX_LINKS: usize = 10_000;
 
-/// Every federation link, on whichever member it runs. A virtual host that asks for too many is added to `crowded`, and
-/// its first link beyond the limit says so. Once there are `most` links in all, further virtual hosts get only an equal
-/// share of that number.
+/// Every federation link, on whichever member it runs. A virtual host that asks for too many is added to `over_budget`,
+/// and its first link beyond the limit says so. Once there are `max` links in all, further virtual hosts get only an
+/// equal share of that number.
 pub(super) fn links(
     meta: &MetaMachine,
     earlier: impl Iterator<Item = Definition>,

@@ -49,7 +49,7 @@ pub(crate) struct Shovels {
     runs: BTreeMap<RunId, Box<Run>>,
     /// A link has at most one run on a member.
     named: BTreeMap<LinkName, RunId>,
-    /// The links whose seat is here, and that have no run.
+    /// The links that this member owns, and that have no run.
     waiting: BTreeMap<LinkName, PendingLink>,
     last_run: u64,
     /// The open connections of all runs, by their numbers.

@@ -8,7 +8,7 @@ use holdfast_shovel::link_config::{BrokerObject, End, LinkKind, LinkName, Plan};
 use crate::cluster::Cluster;
 use crate::peer_protocol::raft_group_ids::group_of;
 
-/// The group whose leader runs a link. The link begins anew if anything here changes.
+/// The group whose leader runs a link. The link begins again if anything here changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LinkOwner {
     pub(super) group: RaftGroupId,
@@ -51,7 +51,7 @@ fn local_queue(name: &LinkName, plan: Option<&Plan>, meta: &MetaMachine) -> Loca
 }
 
 impl LinkOwner {
-    /// The seat of a link, if this member has it.
+    /// The owner of a link, if it is this member.
     pub(super) fn of(name: &LinkName, plan: Option<&Plan>, meta: &MetaMachine, cluster: &Cluster) -> Option<LinkOwner> {
         let queue = local_queue(name, plan, meta);
         let group = match queue {

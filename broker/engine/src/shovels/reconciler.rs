@@ -53,7 +53,7 @@ pub(super) struct LinkReconciler {
     waits_for_backlog: bool,
 }
 
-/// A link whose seat is here, and that has no run.
+/// A link that this member owns, and that has no run.
 pub(super) struct PendingLink {
     pub(super) state: State,
     pub(super) problem: Option<Problem>,

@@ -277,7 +277,7 @@ impl Shovels {
         self.backpressure.forget(id, run);
         self.named.remove(&run.name);
         self.watchers.remove(&(run.spec.owner.group, id));
-        // The link may be waiting to begin anew.
+        // The link may be waiting to begin again.
         self.request_reconcile();
     }
 }

@@ -25,7 +25,7 @@ pub struct ClientReport {
     pub published: Rate,
     pub delivered: Rate,
     pub acknowledged: Rate,
-    /// The properties that the client sent about itself at log-in.
+    /// The properties that the client sent about itself at login.
     pub properties: Arguments,
     pub channels: Vec<ChannelReport>,
     /// `None` if the client's member has reported no details.

@@ -2,7 +2,7 @@
 
 use crate::stats::streams::StreamDiskUsage;
 
-/// The figures that a member reports about itself.
+/// The stats that a member reports about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberStats {
     /// The number of groups that the member leads, and of groups that have a replica on it.

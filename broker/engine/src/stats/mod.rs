@@ -2,8 +2,8 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `queues`, `clients`, `members`, `message_paths`, `links`, `quotas`, `streams` | the figures of each of these |
-//! | `report_details` | the figures that members of machine version 8 do not know |
+//! | `queues`, `clients`, `members`, `message_paths`, `links`, `quotas`, `streams` | the stats of each of these |
+//! | `report_details` | the stats that members of machine version 8 do not know |
 //! | `memory_usage` | who holds what |
 //! | `queue_inspection` | the unacknowledged messages and the message groups of a queue |
 //! | `rate` | a count, and how fast it grows |

@@ -70,7 +70,7 @@ impl AddAssign<&LeaderQueueStats> for LeaderQueueStats {
     }
 }
 
-/// The figures of queues at some time in the past.
+/// The stats of queues at some time in the past.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sample {
     pub ready: u64,

@@ -12,7 +12,7 @@ use crate::stats::streams::ReaderPosition;
 /// How a queue is used, by its leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueUsage {
-    /// The share of the recent time in which a consumer had room for a message, in millionths.
+    /// The share of the recent time in which a consumer had capacity for a message, in millionths.
     pub capacity_millionths: u32,
     /// The property `timestamp` of the first message, if there is a message that has one. The outer value is `None`
     /// while that message must be read from the disk.

@@ -26,7 +26,7 @@ impl AddAssign for ReaderCounts {
 }
 
 impl LeaderQueueStats {
-    /// Completes the figures of a stream's leader, which has none of these.
+    /// Completes the stats of a stream's leader, which has none of these.
     pub(crate) fn with_readers(self, readers: ReaderCounts) -> Self {
         let ReaderCounts { consumers, delivered, redelivered, acknowledged } = readers;
         Self { consumers, delivered, redelivered, acknowledged, ..self }

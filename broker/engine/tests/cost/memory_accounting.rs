@@ -20,7 +20,7 @@ use crate::test_cluster::{Client, Cluster, bind, declare, publish_frames, short}
 /// Buffers grow in steps, which would decide the result for state of a few bytes.
 const BUFFER_BYTES: i64 = 16 << 10;
 
-/// A way to make a member keep a number of things.
+/// A way to make a member keep a number of objects.
 struct State {
     name: &'static str,
     count: usize,

@@ -1,3 +1,5 @@
+//! Requests of the admin API.
+
 use crate::test_cluster::{Cluster, declare, short};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, ExpectedMember, UserCredentials, UserReport};
@@ -168,8 +170,8 @@ fn a_request_refused_without_a_majority_is_not_carried_out_later() {
     assert!(cluster.member(1).host().expect("in a cluster").key(RaftGroupId(1)).is_some(), "it is the queue of before");
 }
 
-/// Regression: after a forced recovery, a member without the metadata was asked to bootstrap, and founded a cluster of
-/// its own. That cluster had no queues, so the member destroyed its copies of them.
+/// Regression: after a forced recovery, a member without the metadata was asked to bootstrap, and bootstrapped a
+/// cluster of its own. That cluster had no queues, so the member destroyed its copies of them.
 #[test]
 fn bootstrap_is_refused_while_metadata_exist_on_other_members() {
     let mut cluster = Cluster::blank(2);

@@ -228,7 +228,7 @@ fn the_archive_waits_for_members_with_an_older_build_without_it_or_with_another_
     let builds = vec![MachineVersion::NEWEST, MachineVersion::NEWEST, MachineVersion(8)];
     let mut cluster = Cluster::blank_archiving(builds, Budgets::default(), Some(archive_settings()));
     let mut cluster = {
-        // The founder's build decides the version at which the cluster begins.
+        // The bootstrap member's build decides the version at which the cluster begins.
         cluster.restart_as(0, MachineVersion(8));
         cluster.bootstrapped()
     };

@@ -294,7 +294,7 @@ fn dying_at_once() -> Arguments {
     [("dead-letter-exchange", exchange), ("dead-letter-routing-key", key), ("message-ttl", Value::I64(0))].into()
 }
 
-/// A limit that is an argument can only be raised by declaring the queue anew.
+/// A limit that is an argument can only be raised by declaring the queue again.
 #[test]
 fn waiting_dead_letters_outlive_their_target_and_their_policy() {
     for (count, loses_target) in [(8, true), (8, false), (100, true)] {

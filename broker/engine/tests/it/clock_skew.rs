@@ -81,7 +81,7 @@ fn expect_time_to_pass(cluster: &mut Cluster, at: usize, queue: &str, others: u3
 /// Guards against this bug: a leader whose clock was wrong expired confirmed messages.
 #[test]
 fn a_wrong_clock_expires_nothing_whoever_leads() {
-    // The clock is wrong from the founding on, or jumps later. Member 0 is the founder.
+    // The clock is wrong from the bootstrap on, or jumps later. Member 0 is the bootstrap member.
     for (first, later) in [(DAY, DAY), (-DAY, -DAY), (0, DAY), (0, -DAY), (DAY, 0)] {
         let mut cluster = bootstrapped(&[first, 0, 0]);
         for (queue, durable) in [("q", true), ("transient", false)] {

@@ -188,8 +188,8 @@ fn a_delete_does_not_wait_for_acks_to_an_unavailable_queue() {
     assert_eq!(client.call(&mut cluster, 1, delete), Method::QueueDeleteOk { message_count: 0 });
 }
 
-/// The client's acknowledgement makes room for a second message, which is sent just as the channel closes. Regression:
-/// a queue with a delivery limit dropped that message, although no client had seen it.
+/// The client's acknowledgement frees capacity for a second message, which is sent just as the channel closes.
+/// Regression: a queue with a delivery limit dropped that message, although no client had seen it.
 #[test]
 fn a_message_sent_to_a_closing_channel_does_not_count_as_delivered() {
     for gateway in 0..3 {
@@ -319,8 +319,8 @@ fn closes_while_a_queue_is_away(on_one: bool) {
     assert_eq!(counts(&mut cluster, &mut other, "healthy"), (10, 0));
 }
 
-/// Regression: a message waited in the session for room in the channel's prefetch. When the channel ended, the message
-/// counted as delivered and rejected.
+/// Regression: a message waited in the session for capacity in the channel's prefetch. When the channel ended, the
+/// message counted as delivered and rejected.
 #[test]
 fn a_message_held_back_by_prefetch_does_not_count_as_delivered() {
     let unknown_tag = Method::BasicAck { delivery_tag: 9, multiple: false };

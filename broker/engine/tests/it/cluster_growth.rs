@@ -9,7 +9,7 @@ use holdfast_machines::time::Duration;
 
 const QUEUE: RaftGroupId = RaftGroupId(1);
 
-/// A cluster of three that the first member has founded alone, with a queue and one confirmed message.
+/// A cluster of three that the first member has bootstrapped alone, with a queue and one confirmed message.
 fn bootstrapped_alone() -> (Cluster, Client) {
     let mut cluster = Cluster::blank(3);
     cluster.kill(1);

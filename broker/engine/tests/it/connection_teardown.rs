@@ -167,7 +167,7 @@ fn a_no_ack_message_is_not_requeued_when_a_waiting_publish_fails() {
     assert_eq!(publisher.get(&mut cluster, "q").map(|left| left.body), Some(seen.len().to_string()));
 }
 
-/// A message waits in the session for room in the prefetch while its member is suspended. Another client gets the
+/// A message waits in the session for capacity in the prefetch while its member is suspended. Another client gets the
 /// message and acknowledges it. Regression: the resumed member delivered it again.
 #[test]
 fn a_resumed_member_does_not_deliver_messages_acked_by_others() {

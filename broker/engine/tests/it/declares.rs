@@ -1,3 +1,5 @@
+//! Declares by AMQP clients.
+
 use crate::test_cluster::{Client, Cluster, bind, declare, exchange};
 use holdfast_amqp_codec::Method;
 use holdfast_machines::ids::RaftGroupId;

@@ -480,8 +480,8 @@ fn messages_held_back_by_a_channel_prefetch_use_little_memory() {
     }
 }
 
-/// Regression: a large message that waited for room in its channel's prefetch counted as unread by the client. Nothing
-/// was sent on any other channel, not even the answer that the client needed before it could acknowledge.
+/// Regression: a large message that waited for capacity in its channel's prefetch counted as unread by the client.
+/// Nothing was sent on any other channel, not even the answer that the client needed before it could acknowledge.
 #[test]
 fn a_message_held_back_by_prefetch_does_not_stop_other_channels() {
     let mut cluster = Cluster::ready(1);

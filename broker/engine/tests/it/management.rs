@@ -113,7 +113,7 @@ fn every_queue_that_a_zone_failure_would_stop_is_counted_although_its_leader_is_
     assert_eq!(stops(&mut cluster), (all, vec!["m2".to_owned(), "m1".to_owned()]));
 }
 
-/// Without a majority, nobody leads the queue. Its last figures are shown, but nothing is published or delivered.
+/// Without a majority, nobody leads the queue. Its last stats are shown, but nothing is published or delivered.
 #[test]
 fn the_rates_of_a_queue_without_a_majority_fall() {
     let mut cluster = Cluster::ready(3);

@@ -205,7 +205,7 @@ fn scattered_unsettled_deliveries_use_up_the_budget_first() {
 
 #[test]
 fn consecutive_unsettled_deliveries_count_too() {
-    // Room for 99.
+    // Capacity for 99.
     let mut cluster = Cluster::ready_with(1, Budgets { reader_bytes: 1_590, ..Budgets::default() });
     let mut publisher = cluster.stream("s", &[]);
     let mut reader = cluster.reader(0, ("s", "w"), 1000, &[TRACKED]);

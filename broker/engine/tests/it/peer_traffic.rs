@@ -154,7 +154,8 @@ fn a_stalled_disk_at_the_gateway_delays_no_delivery() {
     assert!(savings.local_delivery_bytes > 0 && savings.local_delivery_misses == 0, "{savings:?}");
 }
 
-/// The references come unasked, or in the answer to a request for the deliveries that a slow client had no room for.
+/// The references come unasked, or in the answer to a request for the deliveries that a slow client had no capacity
+/// for.
 #[test]
 fn what_is_cold_damaged_or_different_comes_from_the_leader_in_order() {
     let faults: [fn(&Cluster); 3] = [

@@ -512,8 +512,8 @@ fn a_channel_wide_prefetch_leaves_other_queues_to_other_workers() {
     }
 }
 
-/// A message without room in the shared prefetch returns to its queue. If the queues did not take turns, the faster one
-/// would always get the room.
+/// A message without capacity in the shared prefetch returns to its queue. If the queues did not take turns, the faster
+/// one would always get the capacity.
 #[test]
 fn a_busy_worker_takes_turns_between_its_queues() {
     let mut cluster = Cluster::ready(3);

@@ -1,3 +1,5 @@
+//! AMQP transactions.
+
 use crate::test_cluster::{Client, Cluster, bind, exchange};
 use crate::ttl_and_max_length::expect_declared;
 use holdfast_amqp_codec::{FieldValue, Method};

@@ -31,8 +31,8 @@ fn gets_from_an_unavailable_queue_do_not_block_other_queues() {
     assert_eq!((answers.len(), got), (39, 1), "all are answered");
 }
 
-/// Regression: deliveries that a client had no room for were requested again for only four consumers at a time. Four
-/// consumers of unavailable queues kept all others waiting for ever.
+/// Regression: deliveries that a client had no capacity for were requested again for only four consumers at a time.
+/// Four consumers of unavailable queues kept all others waiting for ever.
 #[test]
 fn consumers_of_unavailable_queues_do_not_block_other_consumers() {
     let (body, budgets) = ("x".repeat(256 << 10), Budgets { client_backlog_bytes: 1 << 20, ..Budgets::default() });

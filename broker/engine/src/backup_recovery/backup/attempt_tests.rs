@@ -1,3 +1,5 @@
+//! Tests of one attempt at a consistent cut.
+
 use super::*;
 use holdfast_machines::ids::Incarnation;
 

@@ -7,12 +7,12 @@
 //! | `quorum_checks` | whether the remaining voters are a majority, and whether they have all that was confirmed |
 //! | `plan_execution` | asks the metadata's leader to carry a plan out, and answers the request |
 //! | `decision` | the metadata's leader: fences the queues, checks them again, and decides |
-//! | this file | surveys all members that answer, returns the plan, and has it carried out |
+//! | this file | takes an inventory of all members that answer, returns the plan, and has it carried out |
 //!
 //! No member is stopped for this recovery. A group without a majority makes no progress anyway. Group 0 accepts a plan
 //! only if the queue's group has not begun another incarnation since. What members do about a new incarnation is in
-//! [`crate::backup_recovery::next_incarnation`]. The recovery of a whole cluster, whose metadata have no majority, is in
-//! `holdfast_recovery::recovery`.
+//! [`crate::backup_recovery::quorum_loss_restart`]. The recovery of a whole cluster, whose metadata have no majority,
+//! is in `holdfast_recovery::forced_recovery`.
 //!
 //! The leader of group 0 recovers two kinds of queues without a request. The first kind are queues whose policies say
 //! `ha-promote-on-failure: always`, once they have had no majority for [`crate::MemberConfig::recover_after`]. The
@@ -50,7 +50,7 @@ pub use crate::api::queue_recovery_plan::{
     BlockedQueue, DamagedQueue, KnownCopy, QueuePlan, QueueScope, RaftGroupRecoveryPlan,
 };
 
-/// All running members must report their copies within this time. Otherwise, the survey ends without a result.
+/// All running members must report their copies within this time. Otherwise, the inventory ends without a result.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// The leader of group 0 looks at this interval for queues that it may recover by itself.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -74,7 +74,7 @@ struct ReplicaInventory {
     due: Instant,
     waiting: BTreeSet<MemberId>,
     found: BTreeMap<MemberId, Vec<CopyReport>>,
-    /// Groups that have found a leader since the survey began. The reports about them are out of date.
+    /// Groups that have found a leader since the inventory began. The reports about them are out of date.
     led: BTreeSet<RaftGroupId>,
 }
 
@@ -222,7 +222,7 @@ impl QueueRecovery {
         host.groups().filter_map(report).chain(lost).collect()
     }
 
-    /// Ends the surveys for which all members have reported, or whose time is up.
+    /// Ends the inventories for which all members have reported, or whose time is up.
     fn end_inventories(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
         let done = |(round, survey): (&u64, &ReplicaInventory)| {
@@ -290,7 +290,7 @@ impl QueueRecovery {
         Ok(())
     }
 
-    /// Ends surveys. On the leader of group 0, also looks for queues that it may recover by itself.
+    /// Ends inventories. On the leader of group 0, also looks for queues that it may recover by itself.
     pub(crate) fn tick(&mut self, placement: &Placer, cluster: &mut Cluster, cx: &mut Cx) {
         if !self.inventories.is_empty() {
             self.end_inventories(cluster, cx);

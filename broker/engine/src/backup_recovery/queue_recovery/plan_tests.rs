@@ -1,3 +1,5 @@
+//! Tests of the plan for a forced recovery of queues.
+
 use holdfast_machines::arguments::{Arguments, Value};
 use holdfast_machines::codec::{Batch, EntryBuilder};
 use holdfast_machines::ids::{BootId, SessionId};

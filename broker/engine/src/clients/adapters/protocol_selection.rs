@@ -25,7 +25,7 @@ const OF_AMQP_1: VersionRequirement = VersionRequirement {
 };
 
 impl Client {
-    /// The channels that count towards `max-channels`. Those of a dialect are internal.
+    /// The channels that count towards `max-channels`. Those of a protocol adapter are internal.
     pub(in crate::clients) fn own_channels(&self) -> u64 {
         if self.session.has_own_channels() { self.channels.len() as u64 } else { 0 }
     }

@@ -70,7 +70,7 @@ impl Commands {
         cluster: &mut Cluster,
         cx: &Cx,
     ) {
-        // A copy must not cause further copies. During an alarm, copies would use up the room that consumers make.
+        // A copy must not cause further copies. During an alarm, copies would use up the capacity that consumers free.
         if message.exchange == TRACE_EXCHANGE.as_bytes() || cluster.alarms.cluster.memory {
             return;
         }

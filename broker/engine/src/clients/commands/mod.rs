@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `sequence_table`, `orphan_cleanup` | the sequence to each group; what ended sessions leave in it |
 //! | `fan_out_pacing` | the budget under which the copies of a message leave |
-//! | `background_sends` | sequences for which no client waits take turns |
+//! | `background_sends` | sequences for which no client waits share a few slots |
 //! | `congestion_control` | slows publishers to the pace of their queues |
 //! | `min_in_sync_replicas` | refuses publishes that would have too few copies |
 //! | `firehose` | copies of messages, for message tracing |

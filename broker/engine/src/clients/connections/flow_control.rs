@@ -37,7 +37,7 @@ const MAX_COPIES: u64 = (PAUSE_AT_BYTES / OVERHEAD_BYTES) as u64;
 /// It continues at half of that.
 const RESPONSE_BACKLOG_BYTES: u64 = 4 << 20;
 
-/// About how many bytes of deliveries each connection may keep in memory until its prefetch has room. Further
+/// About how many bytes of deliveries each connection may keep in memory until its prefetch has capacity. Further
 /// deliveries wait in the journal.
 const HELD_BYTES: usize = 1 << 20;
 
@@ -47,7 +47,7 @@ const GETS_AT_ONCE: usize = 16;
 /// A message for this many queues takes far more memory than was read for it.
 const WIDE_FROM: usize = 8;
 
-/// Of a connection's last message. After a wide one, even requests that are already read wait for room.
+/// Of a connection's last message. After a wide one, even requests that are already read wait for capacity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum FanOut {
     #[default]
@@ -278,7 +278,7 @@ impl Connections {
             && !self.charges.has_too_much_output(&client.endpoint)
     }
 
-    /// Tells whether a delivery may wait in memory until the channel's prefetch has room.
+    /// Tells whether a delivery may wait in memory until the channel's prefetch has capacity.
     pub(crate) fn may_hold(&self, conn: ConnId, bytes: u32) -> bool {
         let held = self.connected.get(&conn).map_or(0, |client| client.session.held_delivery_bytes());
         held + bytes as usize <= HELD_BYTES
@@ -307,7 +307,7 @@ impl Connections {
         self.touched.insert(conn);
     }
 
-    /// Called when a delivery was left in the journal. It is requested when the client has room.
+    /// Called when a delivery was left in the journal. It is requested when the client has capacity.
     pub(crate) fn mark_starved(&mut self, conn: ConnId) {
         if let Some(client) = self.connected.get_mut(&conn) {
             client.starved = true;

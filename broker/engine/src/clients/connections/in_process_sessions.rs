@@ -17,7 +17,7 @@ use crate::io::{ConnId, Output};
 /// The ids of inner sessions begin here. A driver counts from the bottom, and never gets so far.
 const FIRST: u64 = 1 << 48;
 
-/// Whose permissions an inner session has, whatever it says at its log-in.
+/// Whose permissions an inner session has, whatever it says at its login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Principal {
     /// It may do everything.

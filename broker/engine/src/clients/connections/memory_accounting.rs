@@ -173,7 +173,7 @@ fn with_charges(connections: &mut Connections, conn: ConnId) -> Option<(&mut End
     Some((endpoint, &mut connections.charges))
 }
 
-/// The reason why a client that may enter its virtual host finds no room in memory.
+/// The reason why a client that may enter its virtual host finds no space in memory.
 pub(in crate::clients) fn lack_of_memory(connections: &mut Connections, conn: ConnId, cx: &mut Cx) -> Option<String> {
     let (endpoint, charges) = with_charges(connections, conn).filter(|(it, _)| it.caller.is_limited())?;
     let owner @ Owner { vhost, user } = Owner { vhost: &endpoint.vhost, user: &endpoint.identity.name };

@@ -7,7 +7,7 @@
 //! | `raw_connections`, `in_process_sessions` | connections without a session; those without a socket |
 //! | `in_flight` | a channel's publishes and settlements that have not ended |
 //! | `close` | ends that the broker causes |
-//! | `deadline_queue` | the deadlines of resting sessions and of consumers |
+//! | `deadline_queue` | the deadlines of idle sessions and of consumers |
 //! | `flow_control` | byte budgets that all connections share |
 //! | `memory_accounting` | what the connections of each user and virtual host hold |
 //! | `connection_counts` | the connections and channels of each user and virtual host |

@@ -105,7 +105,7 @@ pub(crate) struct Client {
     pub(crate) session: Connection,
     pub(crate) id: SessionId,
     pub(crate) endpoint: Endpoint,
-    /// Boxed, because a map allocates room for eleven values at once.
+    /// Boxed, because a map allocates space for eleven values at once.
     pub(crate) channels: BTreeMap<ChannelId, Box<Channel>>,
     /// Channels that failed while publishes or settlements were under way.
     pub(crate) failed: BTreeMap<ChannelId, FailedChannel>,
@@ -123,7 +123,7 @@ pub(crate) struct Client {
     /// Where the client has published during an alarm, if it must wait for that.
     pub(crate) blocked: Option<Destination>,
     /// The group of full transient queues to which the client has published. The member does not read from the client
-    /// until they have room, unless the client can make room itself ([`Client::is_needed_by`]).
+    /// until they have capacity, unless the client can free capacity itself ([`Client::is_needed_by`]).
     pub(crate) waits_for: Option<RaftGroupId>,
     /// Whether deliveries were left in the journal, because the client had not read earlier ones.
     pub(crate) starved: bool,
@@ -198,7 +198,7 @@ impl Client {
     }
 
     /// Tells whether the member must continue to read from this client although the group's transient queues are full,
-    /// because the client itself may make room there. This is so in two cases:
+    /// because the client itself may free capacity there. This is so in two cases:
     ///
     /// - The client has messages of these queues to acknowledge.
     /// - The client has left many bytes unread. Some clients read nothing until they have sent everything, and

@@ -1,5 +1,5 @@
-//! The table of a member's sessions. It may have tens of thousands of idle ones, which ticks do not visit. Whatever can
-//! change a session wakes it, and so does its next deadline.
+//! The table of a member's sessions. A member may have tens of thousands of idle ones, which ticks do not visit.
+//! Whatever can change a session wakes it, and so does its next deadline.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -14,7 +14,7 @@ use crate::io::ConnId;
 pub(crate) struct SessionTable {
     awake: BTreeMap<ConnId, Box<Client>>,
     idle: BTreeMap<ConnId, Box<Client>>,
-    /// Those of resting sessions, and of some that have woken since.
+    /// Those of idle sessions, and of some that have woken since.
     deadlines: DeadlineQueue<ConnId>,
 }
 

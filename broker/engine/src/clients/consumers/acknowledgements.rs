@@ -71,8 +71,8 @@ impl ConsumerContext<'_> {
         };
         let Some(group) = known else { return };
         let Some(client) = self.connections.connected.get_mut(&conn) else { return };
-        // This member does not read from a client that has published to full transient queues. This client makes room
-        // in them by settling, so it is read again.
+        // This member does not read from a client that has published to full transient queues. This client frees
+        // capacity in them by settling, so it is read again.
         client.waits_for.take_if(|full| *full == group);
         let consumer = client.consumer_id(settle.channel, settle.consumer);
         let outcome = match settle.outcome {

@@ -64,7 +64,7 @@ const SLICED_BYTES: u32 = 16 << 10;
 /// A message that must wait for its client is copied if it is at most this large. Without the copy, it would keep its
 /// whole frame in memory, which may be much larger.
 const COPIED_BYTES: u32 = 1 << 20;
-/// Deliveries for which a client had no room are requested for at most this many of its consumers at the same time.
+/// Deliveries for which a client had no capacity are requested for at most this many of its consumers at the same time.
 const FED_AT_ONCE: usize = 4;
 /// After this time, missed deliveries are requested again.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
@@ -146,9 +146,9 @@ impl Consumer {
     }
 
     /// Returns the last delivery number that new credit allows. `None` if only the prefetch limits this consumer, if
-    /// there is no room, or if the credit left is more than half of what may be under way now.
+    /// there is no capacity, or if the credit left is more than half of what may be under way now.
     ///
-    /// `room` is the free part of a prefetch that the channel's consumers share (`basic.qos` with global=true). It
+    /// `capacity` is the free part of a prefetch that the channel's consumers share (`basic.qos` with global=true). It
     /// limits the credit, because surplus messages would be kept from other consumers.
     pub(crate) fn next_credit(&self, room: Option<u64>) -> Option<u64> {
         planted_bug!(CreditForgotten => let room = Some(0));
@@ -175,7 +175,8 @@ impl Consumer {
     }
 }
 
-/// The credit with which a consumer begins. `room` is the free part of a prefetch that the channel's consumers share.
+/// The credit with which a consumer begins. `capacity` is the free part of a prefetch that the channel's consumers
+/// share.
 pub(crate) fn initial_credit(prefetch: u16, no_ack: bool, room: Option<u64>) -> u64 {
     let credit = if no_ack || prefetch == 0 || prefetch > SMALL_PREFETCH { FIRST_CREDIT } else { u64::MAX };
     room.filter(|_| !no_ack).map_or(credit, |room| credit.min(room))
@@ -380,8 +381,8 @@ impl Consumers {
         }
     }
 
-    /// Requests the deliveries for which the client had no room, once it has read most of the earlier ones. Each answer
-    /// may be large, so only a few consumers are served at a time.
+    /// Requests the deliveries for which the client had no capacity, once it has read most of the earlier ones. Each
+    /// answer may be large, so only a few consumers are served at a time.
     fn feed(
         &mut self,
         conn: ConnId,
@@ -446,7 +447,7 @@ impl Consumers {
         }
     }
 
-    /// Requests missed deliveries, unless they are under way or the client has no room.
+    /// Requests missed deliveries, unless they are under way or the client has no capacity.
     fn ask_missed(
         &mut self,
         ConsumerAddress { group, queue, id }: ConsumerAddress,

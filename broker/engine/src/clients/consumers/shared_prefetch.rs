@@ -20,7 +20,7 @@ use crate::io::ConnId;
 
 /// How long a channel with a full prefetch keeps messages that its client may not see yet.
 const KEPT_FOR: Duration = Duration::from_secs(1);
-/// How long new room in the prefetch is reserved for consumers that had to return messages.
+/// How long new capacity in the prefetch is reserved for consumers that had to return messages.
 const LEFT_FOR: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ impl SharedPrefetch {
         self.full_since.is_none() && self.until.is_none()
     }
 
-    /// Tells whether a consumer may get credit now, if the prefetch has room.
+    /// Tells whether a consumer may get credit now, if the prefetch has capacity.
     pub(crate) fn is_next_for_credit(&self, consumer: u32, now: Instant) -> bool {
         match self.next.is_empty() {
             true => self.until.is_none_or(|until| now >= until),
@@ -58,7 +58,7 @@ impl SharedPrefetch {
 }
 
 impl Consumers {
-    /// Called when there may be room in the prefetch again.
+    /// Called when there may be capacity in the prefetch again.
     pub(crate) fn raise_credits_of_limited(
         &mut self,
         conn: ConnId,
@@ -114,7 +114,7 @@ impl Consumers {
 }
 
 impl Commands {
-    /// Requeues all messages that wait in sessions for room in a prefetch, after a time without a fresh lease. This
+    /// Requeues all messages that wait in sessions for capacity in a prefetch, after a time without a fresh lease. This
     /// boot may have been declared ended, and other consumers may have got the messages. The clients here must not get
     /// them too.
     pub(crate) fn requeue_held(&mut self, connections: &mut Connections, cluster: &mut Cluster) {
@@ -133,8 +133,8 @@ impl Commands {
 }
 
 impl Connections {
-    /// Takes the messages that wait for room in the channel's prefetch out of its session. Returns the commands that
-    /// requeue them.
+    /// Takes the messages that wait for capacity in the channel's prefetch out of its session. Returns the commands
+    /// that requeue them.
     pub(crate) fn take_held(&mut self, conn: ConnId, channel: ChannelId) -> Vec<(RaftGroupId, QueueCommand)> {
         let Some(client) = self.connected.get_mut(&conn) else { return Vec::new() };
         let (held, reference) = (client.session.take_held(channel), client.channel_ref(channel));

@@ -11,7 +11,7 @@ use crate::io::audit::{AuditLevel, AuditOutcome};
 use crate::io::{ConnId, Output};
 
 /// Runs a request's `checks`, which must have no effect. Returns false if it has to wait for
-/// [`crate::Input::Authorized`], and then be rehearsed again.
+/// [`crate::Input::Authorized`], and then go through the preflight again.
 pub(crate) fn preflight(conn: ConnId, delegation: &Arc<Delegation>, cx: &mut Cx, checks: impl FnOnce(&Cx)) -> bool {
     if delegation.is_asking() || delegation.has_timed_out() {
         return false;

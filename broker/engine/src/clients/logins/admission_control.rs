@@ -124,7 +124,7 @@ impl Admission {
         !self.waiting.is_empty() && self.has_capacity(cx)
     }
 
-    /// Admits as many connections as there is room for, and returns their inputs.
+    /// Admits as many connections as there is capacity for, and returns their inputs.
     pub(crate) fn begin_round(&mut self, cx: &mut Cx) -> Vec<Input> {
         while self.has_capacity(cx) {
             let is_long = self.longest_wait(cx.now) >= LONG_WAIT;

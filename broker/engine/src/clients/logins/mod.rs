@@ -7,7 +7,7 @@
 //! | `credentials` | what a client offers for its name |
 //! | `mqtt_login` | the login names and client ids of MQTT |
 //! | `token_expiry` | renewal and expiry of a connection's token |
-//! | `refusal_log` | the log lines about refused log-ins |
+//! | `refusal_log` | the log lines about refused logins |
 //! | `connection_limits` | how many connections and channels a user or a virtual host may have |
 
 mod admission_control;
@@ -179,7 +179,7 @@ impl Logins {
             return connections.vhost_opened(conn, Err(refusal), cx);
         }
         let most = cx.config.budgets.connections;
-        // Connections that have not logged in do not count. The node closes them when it needs their room.
+        // Connections that have not logged in do not count. The node closes them when it needs their capacity.
         let is_full = connections.len() > most && connections.entered >= most;
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
         let is_full = is_full && !endpoint.caller.is_link();

@@ -5,7 +5,7 @@ const PERIOD_MS: u64 = 10_000;
 /// A longer name is cut.
 const MAX_NAME_CHARS: usize = 255;
 
-/// Counts the refused log-ins of one protocol.
+/// Counts the refused logins of one protocol.
 #[derive(Debug, Default)]
 pub struct RefusedLogins {
     period_ends_ms: u64,

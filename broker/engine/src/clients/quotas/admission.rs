@@ -1,7 +1,7 @@
 //! Decides by the quotas whether a session's request proceeds, joins its wait queue, or is rejected.
 //!
 //! In a full virtual host, a publish without [headroom](super::storage_headroom) is rejected if its client can be told so and go
-//! on. Other publishes are blocked, unless they are in the way of what could make room.
+//! on. Other publishes are blocked, unless they are in the way of what could free capacity.
 
 use holdfast_machines::memory_accounts::Owner;
 use holdfast_session::mqtt::{MqttCall, Retain};

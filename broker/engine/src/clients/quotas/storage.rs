@@ -1,7 +1,7 @@
 //! Tracks the stored bytes of each virtual host against its storage quota.
 //!
 //! Leaders tell all members the sizes of their queues. A queue without a leader keeps its last size. The sum is always a
-//! little old, so each member lets only its part of the free room be on its way, and makes further publishes wait for
+//! little old, so each member lets only its part of the free space be on its way, and makes further publishes wait for
 //! the next count. Only the sum itself makes a virtual host full.
 
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ struct Period {
 struct VhostStorage {
     limit: u64,
     stored: u64,
-    /// This member's part of the free room.
+    /// This member's part of the free space.
     free_space: u64,
     /// The present one is the last. What was confirmed before the first one is in `stored`.
     periods: [Period; 3],

@@ -141,7 +141,7 @@ impl Client {
         self.wait_queue.bytes >= MAX_BYTES && (self.wait_queue.bytes >= MAX_BYTES_OF_CONSUMER || !self.takes_messages())
     }
 
-    /// Whether blocked publishes may keep the client from making room, or from closing.
+    /// Whether blocked publishes may keep the client from freeing capacity, or from closing.
     pub(super) fn is_blocked_by_wait_queue(&self, now: Instant) -> bool {
         let is_overdue = self.wait_queue.blocked_since.is_some_and(|since| now.since(since) >= ACK_TIMEOUT);
         let has_undecoded = self.session.adapter().is_some_and(|_| self.session.undecoded_bytes() > 0);

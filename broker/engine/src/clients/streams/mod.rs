@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `consume_arguments` | what `basic.consume` may ask of a stream; the calls that streams refuse |
 //! | `readers` | a consumer from its start to its end: prefetch, deliveries, settlements |
-//! | `named_consumers` | a named consumer's turn, and its stored offset |
+//! | `named_consumers` | a named consumer's epoch, and its stored offset |
 //! | `memory_limits` | the budgets for stored offsets and for records of unsettled deliveries |
 //! | `page_reader` | messages from an offset or a time, for the management API |
 //! | `kafka_readers`, `kafka_batch_decoder` | the cursors of Kafka connections; Kafka batches for all other readers |

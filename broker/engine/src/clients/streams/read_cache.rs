@@ -77,7 +77,7 @@ fn budget(cx: &Cx) -> u64 {
     cx.config.budgets.backlog_bytes / BUDGET_SHARE
 }
 
-/// How many bytes one read may bring, so that the cache has room for one of each reader that has messages to read.
+/// How many bytes one read may bring, so that the cache has space for one of each reader that has messages to read.
 pub(super) fn read_bytes(readers: usize, cx: &Cx) -> u64 {
     (budget(cx) / 4 / readers.max(1) as u64).clamp(MIN_READ_BYTES, MAX_READ_BYTES)
 }

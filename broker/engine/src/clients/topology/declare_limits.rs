@@ -25,8 +25,8 @@ use crate::io::Severity;
 /// The interval between log lines about refusals. A program that declares names without end is refused again and again.
 const SAID_EVERY: Duration = Duration::from_secs(60);
 
-/// Returns the command with which a declaration is charged to its user, if that user has room for it. Without a user, and
-/// until all members know owners, the virtual host is charged.
+/// Returns the command with which a declaration is charged to its user, if that user has capacity for it. Without a
+/// user, and until all members know owners, the virtual host is charged.
 pub(crate) fn charged(
     command: MetaCommand,
     by: Option<&Identity>,
@@ -46,7 +46,7 @@ pub(crate) fn charged(
     Ok(if knows_owners { MetaCommand::Charged { charged: charged.into() } } else { charged.command })
 }
 
-/// Refuses a new queue if there is no room for it. `lasting` queues are durable and do not end with their clients.
+/// Refuses a new queue if there is no capacity for it. `lasting` queues are durable and do not end with their clients.
 pub(crate) fn check_capacity_for_queue(
     vhost: &str,
     name: &str,

@@ -86,7 +86,7 @@ fn binding(
 }
 
 impl PermittedChange {
-    /// Sends the command to the metadata, if there is room for what it adds.
+    /// Sends the command to the metadata, if there is capacity for what it adds.
     pub(in crate::clients) fn propose(
         self,
         conn: ConnId,

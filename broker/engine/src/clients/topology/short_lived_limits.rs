@@ -161,7 +161,7 @@ impl Connections {
         let (own, bytes) = (&mut client.short_lived, object.bytes(arguments, meta, &client.endpoint.vhost));
         let (usual, is_scarce) = (cx.config.budgets.short_lived_bytes, cluster.alarms.memory_runs_out().is_some());
         let most = if is_scarce { usual.min(SCARCE_BYTES) } else { usual };
-        // A search that finds room is followed by the next one only after a sixteenth of the allowance, so that a
+        // A search that finds capacity is followed by the next one only after a sixteenth of the allowance, so that a
         // client that stays near its limit does not cause a search with each request.
         if own.bytes + bytes > own.search_at.min(most + most / 16) {
             let now = (cx.now, cluster.freshness.applied());
@@ -186,7 +186,7 @@ impl Connections {
         Ok(())
     }
 
-    /// Refuses a new binding if the member or the connection has no room for it.
+    /// Refuses a new binding if the member or the connection has no capacity for it.
     pub(super) fn check_capacity_for_binding(
         &mut self,
         conn: ConnId,

@@ -1,3 +1,5 @@
+//! Tests of command sequences.
+
 use super::*;
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::queue::QueueCommand;

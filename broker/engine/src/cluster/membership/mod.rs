@@ -3,7 +3,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `local_identity` | `LocalMember`: the identity on this disk, and the present boot |
-//! | `join` | `Joining`: bootstrap, invitations, and the registration of a boot |
+//! | `join` | `JoinState`: bootstrap, invitations, and the registration of a boot |
 //! | `readiness` | `Readiness`: whether this member has caught up since its start |
 //! | `admissions` | `Admissions`: the metadata leader admits blank members, and ends silent boots |
 //! | `member_list` | `MemberView`: a read-only view of all members, with their names and whether they are up |

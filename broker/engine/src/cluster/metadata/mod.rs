@@ -3,7 +3,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `freshness` | `Freshness`: how far the copy here is applied, and the lease that proves it fresh |
-//! | `requests` | `Questions`: this member's commands to the metadata |
+//! | `requests` | `MetadataRequests`: this member's commands to the metadata |
 //! | `leader` | `MetaLeader`: the leader grants leases, and responds once a change is visible everywhere |
 //! | `leases` | the rules of leases, for holder and granter |
 //! | `local_replica` | what happens if this member's replica of group 0 is lost |

@@ -222,7 +222,7 @@ pub(crate) enum PeerMessage {
         nonce: u64,
         groups: Vec<RaftGroupId>,
     },
-    /// Asks the leader of a full queue to say when the queue has room. This message and the next one need
+    /// Asks the leader of a full queue to say when the queue has capacity. This message and the next one need
     /// [`holdfast_machines::MachineVersion::WAITING_DEAD_LETTERS`].
     AskCapacity(CapacityRequest),
     /// Answers `AskCapacity` of the group `from`.

@@ -1,3 +1,5 @@
+//! Tests of the encoding of peer messages.
+
 use holdfast_machines::MachineVersion;
 use holdfast_machines::ids::MessageRef;
 use holdfast_machines::queue::StreamStart;

@@ -3,10 +3,10 @@
 //! | file | holds |
 //! |---|---|
 //! | `sharded_hosts`, `workers` | all replicas, spread over workers that can run in parallel |
-//! | `payload_cache` | payloads that the turns of message groups need again |
+//! | `payload_cache` | payloads that the round robin of message groups needs again |
 //! | `known_leaders` | `KnownLeaders`: who leads each group |
 //! | `catch_up_progress` | reports the progress of replicas that are behind |
-//! | `divergence` | `Diverged`: replicas that have committed entries which their groups lack |
+//! | `divergence` | `DivergedReplicas`: replicas that have committed entries which their groups lack |
 
 pub(crate) mod catch_up_progress;
 pub(crate) mod divergence;

@@ -475,7 +475,7 @@ impl Hosts {
         }
     }
 
-    /// Lets the crew handle everything that is queued.
+    /// Lets the worker pool handle everything that is queued.
     pub(crate) fn work(&mut self, crew: &mut dyn WorkerPool) -> Vec<WorkerOutput> {
         if !self.workers.iter().any(|worker| worker.has_work()) {
             return Vec::new();

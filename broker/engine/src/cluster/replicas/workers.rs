@@ -94,7 +94,7 @@ impl Worker {
         Self { index, host, inputs: Vec::new(), arrived_bytes: 0, malformed: Vec::new(), outputs: Vec::new() }
     }
 
-    /// The worker's index in the member, from 0. A crew should run a worker on the same thread each time.
+    /// The worker's index in the member, from 0. A worker pool should run a worker on the same thread each time.
     pub fn index(&self) -> usize {
         self.index
     }

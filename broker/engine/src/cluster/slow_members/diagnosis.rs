@@ -11,7 +11,7 @@ use crate::peer_protocol::health_samples::{Cause, SlowFinding, SpeedStatus};
 /// Slowness is steady with `STEADY` slow verdicts among the last `REMEMBERED`.
 const REMEMBERED: usize = 5;
 const STEADY: usize = 4;
-/// A slow member counts as recovering after this time with normal figures.
+/// A slow member counts as recovering after this time with normal measurements.
 const RECOVERING_AFTER: Duration = Duration::from_secs(5);
 /// It has recovered after this time, which doubles with each relapse.
 const RECOVERED_AFTER: Duration = Duration::from_secs(30);
@@ -122,7 +122,7 @@ impl Diagnosis {
             let is_relapse = self.recovered.is_some_and(|at| now.since(at) < RELAPSE_WITHIN);
             self.relapses = if is_relapse { (self.relapses + 1).min(MAX_DOUBLINGS) } else { 0 };
         }
-        // The first figures stay, so that the status changes only with the cause.
+        // The first measurements stay, so that the status changes only with the cause.
         let finding = self.speed_status.finding().filter(|first| first.cause == finding.cause).unwrap_or(finding);
         (self.speed_status, self.normal_since) = (SpeedStatus::Slow { finding }, now);
     }

@@ -27,7 +27,7 @@ impl HealthSampler {
         *shortest = after.min(*shortest);
     }
 
-    /// `write_age` is that of the oldest unfinished write. It is the only figure of a disk that finishes nothing.
+    /// `write_age` is that of the oldest unfinished write. It is the only measurement of a disk that finishes nothing.
     pub(super) fn into_sample(self, usage: ResourceUsage, write_age: Duration) -> HealthSample {
         let mut round_trips: Vec<Duration> = self.round_trips.into_values().collect();
         round_trips.sort_unstable();

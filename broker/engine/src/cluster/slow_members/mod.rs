@@ -3,7 +3,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `health_sampler` | this member's figures of one second |
+//! | `health_sampler` | this member's measurements of one second |
 //! | `peer_comparison` | the verdict about that second |
 //! | `diagnosis` | from many verdicts: slow, recovered, or only under a heavy load |
 
@@ -28,7 +28,7 @@ use diagnosis::Diagnosis;
 use health_sampler::HealthSampler;
 use peer_comparison::compare;
 
-/// Older figures of a peer are not compared.
+/// Older measurements of a peer are not compared.
 const COMPARED_FOR: Duration = Duration::from_secs(3);
 /// A peer that has not reported for this long is down rather than slow.
 const BELIEVED_FOR: Duration = Duration::from_secs(10);

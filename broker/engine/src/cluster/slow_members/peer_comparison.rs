@@ -6,7 +6,7 @@ use holdfast_machines::planted_bug;
 use crate::cx::TICK;
 use crate::peer_protocol::health_samples::{Cause, HealthSample, SlowFinding};
 
-/// A slow member's figure is at least this many times that of most peers.
+/// A slow member's measurement is at least this many times that of most peers.
 const TIMES_WORSE: u64 = 5;
 /// With a single peer, every quorum needs the slow member anyway.
 const MIN_PEERS: usize = 2;
@@ -21,7 +21,7 @@ pub(super) enum Verdict {
     Slow(SlowFinding),
     /// Nothing was written, so nobody has waited for the disk.
     Idle,
-    /// A figure is missing, or too few peers can be compared.
+    /// A measurement is missing, or too few peers can be compared.
     Unknown,
 }
 
@@ -64,7 +64,7 @@ fn latency_us(cause: Cause, vitals: &HealthSample) -> Option<u64> {
     }
 }
 
-/// Smaller figures are usual on shared machines and between zones, whatever those of the peers are.
+/// Smaller measurements are usual on shared machines and between zones, whatever those of the peers are.
 fn harmless_us(cause: Cause) -> u64 {
     match cause {
         Cause::Disk => 5_000,
@@ -72,8 +72,8 @@ fn harmless_us(cause: Cause) -> u64 {
     }
 }
 
-/// How much of a figure may be a wait for this member's CPU. A tick is late by half a round on average, and a round
-/// trip can include four rounds.
+/// How much of a measurement may be a wait for this member's CPU. A tick is late by half a round on average, and a
+/// round trip can include four rounds.
 fn blur_us(cause: Cause, own: &HealthSample) -> u64 {
     match cause {
         Cause::Cpu => 0,

@@ -1,3 +1,5 @@
+//! Tests of the comparison of the members' clocks.
+
 use super::*;
 
 const TRUE: Clock = Clock(1_700_000_000_000);

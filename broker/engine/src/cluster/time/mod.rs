@@ -93,7 +93,7 @@ impl ClockMonitor {
         let is_awaited = |member: &MemberId| {
             peers.is_direct(*member) && can_ask(*member, metadata, peers, cx) && !self.clocks.has_answered(*member)
         };
-        // Members that have yet to join count too, so that a founder does not trust its own clock.
+        // Members that have yet to join count too, so that a bootstrap member does not trust its own clock.
         let count = members.len().max(meta.cluster().map_or(0, |cluster| cluster.expected.len()));
         if !self.clocks.were_compared() && members.iter().any(is_awaited) {
             return;

@@ -22,8 +22,8 @@ struct CapacityWaiter {
     asked: Instant,
 }
 
-/// The groups that wait for room in one queue. They get it in turn, because the same room cannot take the letters of
-/// all.
+/// The groups that wait for capacity in one queue. They get it in turn, because the same capacity cannot take the
+/// letters of all.
 #[derive(Default)]
 struct QueueWaiters {
     waiters: BTreeMap<RaftGroupId, CapacityWaiter>,
@@ -33,7 +33,7 @@ struct QueueWaiters {
 #[derive(Default)]
 pub(crate) struct CapacityWaiters {
     groups: BTreeMap<RaftGroupId, BTreeMap<QueueId, QueueWaiters>>,
-    /// Groups whose queues may have room now.
+    /// Groups whose queues may have capacity now.
     changed: BTreeSet<RaftGroupId>,
 }
 
@@ -60,7 +60,7 @@ impl CapacityWaiters {
         self.groups.retain(|_, queues| !queues.is_empty());
     }
 
-    /// Some entries make room without any effect, for example when the last message of a queue expires.
+    /// Some entries free capacity without any effect, for example when the last message of a queue expires.
     pub(super) fn mark_all_changed(&mut self) {
         self.changed.extend(self.groups.keys());
     }
@@ -77,7 +77,7 @@ pub(super) fn reaches_leader_of(group: RaftGroupId, cluster: &Cluster) -> bool {
 }
 
 impl DeadLetterPublisher<'_> {
-    /// Tells the next asker of each queue that has room. Returns true if there was one.
+    /// Tells the next asker of each queue that has capacity. Returns true if there was one.
     pub(super) fn notify_capacity(&mut self) -> bool {
         let mut any = false;
         for group in std::mem::take(&mut self.leaders.dead_letters.capacity_waiters.changed) {

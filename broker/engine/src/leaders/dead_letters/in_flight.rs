@@ -1,5 +1,5 @@
-//! Tracks a Raft group's dead letters in flight, and which target queues have stored each. A letter is stored once all
-//! its target queues have it. Letters are named by their own numbers here, whether or not they are parked.
+//! Tracks a Raft group's dead letters in flight, and which target queues have stored each. A dead letter is stored once
+//! all its target queues have it. Letters are named by their own numbers here, whether or not they are parked.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! Holds back the dead letters for target queues that refuse messages while they are full (`reject-publish`).
 //!
 //! Each such queue has a backlog: the numbers of the letters that wait for it, in order. Letters are offered until the
-//! queue refuses one. From then on, its leader is asked for room ([`super::capacity_waiters`]), and only as many letters are
-//! offered as fit. So nothing is written to a log while the queue stays full.
+//! queue refuses one. From then on, its leader is asked for capacity ([`super::capacity_waiters`]), and only as many
+//! letters are offered as fit. So nothing is written to a log while the queue stays full.
 //!
 //! Letters for a queue on a full disk wait in a backlog too.
 //!
@@ -23,9 +23,9 @@ use crate::leaders::delivery_contents::ContentUnavailable;
 use crate::leaders::disk_reads::DeferredRequest;
 use crate::peer_protocol::dead_letters::CapacityRequest;
 
-/// The most bytes of unanswered offers to one queue, so that it leaves room for the letters to other queues.
+/// The most bytes of unanswered offers to one queue, so that it leaves capacity for the letters to other queues.
 const OFFERED_BYTES: usize = OWN_BYTES / 4;
-/// The question for room is repeated at this interval, because it may be lost or the queue may have a new leader.
+/// The request for capacity is repeated at this interval, because it may be lost or the queue may have a new leader.
 pub(super) const ASK_AGAIN: Duration = Duration::from_millis(900);
 /// The most letters of a backlog that are read from the disk together.
 const READ_TOGETHER: u64 = 256;
@@ -52,9 +52,9 @@ pub(super) struct Backlog {
     last_offered: u64,
     /// What the queue is believed to take besides the offered letters.
     capacity: QueueCapacity,
-    /// The size of the body of the first letter, if that was more than the room.
+    /// The size of the body of the first letter, if that was more than the capacity.
     needs_bytes: u64,
-    /// When the queue's leader was asked for room, unless it has answered.
+    /// When the queue's leader was asked for capacity, unless it has answered.
     asked: Option<Instant>,
     /// Whether this member has logged that the letters wait.
     is_told: bool,
@@ -85,7 +85,7 @@ impl Backlog {
         self.capacity.messages > 0 && self.offered_bytes < OFFERED_BYTES
     }
 
-    /// Whether the letters wait until the queue has room.
+    /// Whether the letters wait until the queue has capacity.
     pub(super) fn waits_for_capacity(&self) -> bool {
         self.asked.is_some() || self.waits_for_disk
     }
@@ -123,7 +123,7 @@ impl Backlog {
     }
 
     /// Called for each answer to an offer. Returns true if further letters may follow, or if it is time to ask for
-    /// room.
+    /// capacity.
     pub(super) fn answered(&mut self, number: u64) -> bool {
         self.offered_bytes -= self.offered.remove(&number).map_or(0, |(size, _)| size);
         self.offered.is_empty()
@@ -139,8 +139,8 @@ impl Backlog {
         self.offered.iter().filter(move |(_, (_, at))| now.since(*at) >= SAY_AGAIN).map(|(number, _)| *number)
     }
 
-    /// Returns the size of the body for which room must be asked now. A repeated question asks for any room, since the
-    /// letter that needed more may have gone elsewhere.
+    /// Returns the size of the body for which capacity must be asked now. A repeated request asks for any capacity,
+    /// since the letter that needed more may have gone elsewhere.
     fn ask(&mut self, now: Instant) -> Option<u64> {
         let is_due = self.asked.is_none_or(|at| now.since(at) >= ASK_AGAIN);
         (self.capacity.messages == 0 && self.offered.is_empty() && is_due).then(|| {
@@ -160,7 +160,7 @@ impl Backlog {
 }
 
 impl DeadLetters {
-    /// Called when the leader of a queue says that it has room for letters of the group.
+    /// Called when the leader of a queue says that it has capacity for letters of the group.
     pub(crate) fn capacity_reported(&mut self, group: RaftGroupId, queue: QueueId, room: QueueCapacity) {
         if self.backlog(group, queue).is_some_and(|backlog| backlog.take_capacity(room)) {
             self.due.insert(group);
@@ -173,7 +173,7 @@ impl DeadLetters {
 }
 
 impl DeadLetterPublisher<'_> {
-    /// Offers the letters of a group's backlogs to the queues that have room. Returns true if there were any.
+    /// Offers the letters of a group's backlogs to the queues that have capacity. Returns true if there were any.
     pub(super) fn send_backlogs(&mut self, group: RaftGroupId, stored: Span) -> bool {
         let Some(letters) = self.leaders.dead_letters.groups.get_mut(&group) else { return false };
         let mut open = Vec::new();
@@ -213,7 +213,7 @@ impl DeadLetterPublisher<'_> {
                 Some(Ok(is_news)) => any |= is_news,
                 None => {}
             }
-            // If the letter is still there although the queue has room, it does not go to this queue any more.
+            // If the letter is still there although the queue has capacity, it does not go to this queue any more.
             if let Some(backlog) = self.leaders.dead_letters.backlog(group, queue).filter(|it| it.is_open()) {
                 backlog.forget(number);
             }
@@ -239,7 +239,7 @@ impl DeadLetterPublisher<'_> {
         self.leaders.read_for(DeferredRequest::DeadLetters { group }, next.into_iter(), self.cluster, self.cx);
     }
 
-    /// Asks the leaders of full queues for room, and forgets empty backlogs. Returns true if it has asked.
+    /// Asks the leaders of full queues for capacity, and forgets empty backlogs. Returns true if it has asked.
     pub(super) fn ask_for_capacity(&mut self, from: RaftGroupId) -> bool {
         let Some(letters) = self.leaders.dead_letters.groups.get_mut(&from) else { return false };
         letters.backlogs.retain(|_, backlog| !backlog.waiting.is_empty() || !backlog.offered.is_empty());

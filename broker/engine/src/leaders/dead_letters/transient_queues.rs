@@ -41,7 +41,7 @@ pub(super) struct HandedOver {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TargetCapacity {
     Enough,
-    /// There is no room until the group has accepted some letters.
+    /// There is no capacity until the group has accepted some letters.
     Later,
     None,
 }
@@ -62,7 +62,7 @@ impl HandedOver {
         self.bytes += size;
     }
 
-    /// The group has accepted a letter. Returns true if the letters that wait for room must be checked again.
+    /// The group has accepted a letter. Returns true if the letters that wait for capacity must be checked again.
     fn taken(&mut self, to: RaftGroupId, size: usize, now: Instant) -> bool {
         let Some(own) = self.groups.get_mut(&to) else { return false };
         own.bytes = own.bytes.saturating_sub(size);
@@ -72,7 +72,7 @@ impl HandedOver {
         if left == 0 {
             self.groups.remove(&to);
         }
-        // Each check visits all waiting letters, so wait until there is room for many.
+        // Each check visits all waiting letters, so wait until there is capacity for many.
         left <= OWN_BYTES / 2
     }
 }

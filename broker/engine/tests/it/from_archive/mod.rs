@@ -77,7 +77,7 @@ fn new_cluster(members: usize) -> NewCluster {
     }
 }
 
-/// Starts the founder from a finished journal. The other members are down, with blank disks.
+/// Starts the bootstrap member from a finished journal. The other members are down, with blank disks.
 fn start(files: &Files, members: usize) -> Cluster {
     let (found, reader) = inspect_with_reader(files, InspectionDepth::EveryByte).unwrap();
     let mut ops = vec![Op::Identity(found.identity.unwrap())];

@@ -1,3 +1,5 @@
+//! Helpers for the AMQP methods that tests send.
+
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{ContentHeader, FieldTable, FieldValue, Method};
 use holdfast_machines::time::Duration;

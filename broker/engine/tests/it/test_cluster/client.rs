@@ -25,11 +25,11 @@ pub struct Client {
     pub(super) frames: VecDeque<Frame>,
     /// The heartbeat interval that the client asks for; 0 for none.
     pub heartbeat_s: u16,
-    /// The largest frame, as negotiated at log-in.
+    /// The largest frame, as negotiated at login.
     pub frame_max: u32,
     /// A client property besides the capabilities.
     pub property: Option<(&'static str, holdfast_amqp_codec::FieldValue)>,
-    /// What the broker has said of itself at log-in.
+    /// What the broker has said of itself at login.
     pub server_properties: FieldTable,
     /// All publishes up to number `confirmed` are confirmed, and so are those in `single`.
     pub confirmed: u64,

@@ -228,7 +228,7 @@ impl Cluster {
         self.bootstrap_of(cluster_id, (0..self.members.len()).map(expected).collect())
     }
 
-    /// Founds a cluster of these members only, even if there are others.
+    /// Bootstraps a cluster of these members only, even if there are others.
     pub fn bootstrap_of(&mut self, cluster_id: &str, members: Vec<ExpectedMember>) -> Result<AdminReply, AdminError> {
         let default_replication_factor = members.len() as u8;
         let user = UserCredentials { name: "guest".into(), password_hash: "hash of guest".into() };

@@ -65,7 +65,7 @@ impl Regions {
         Regions::bootstrapped(sizes.iter().map(|size| Cluster::blank(*size)).collect())
     }
 
-    /// Founds blank clusters.
+    /// Bootstraps blank clusters.
     pub fn bootstrapped(mut clusters: Vec<Cluster>) -> Regions {
         for (region, cluster) in clusters.iter_mut().enumerate() {
             assert_eq!(cluster.bootstrap(&format!("r{region}")), Ok(AdminReply::Done));

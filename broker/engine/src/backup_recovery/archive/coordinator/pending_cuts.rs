@@ -11,7 +11,7 @@ use crate::peer_protocol::archive_status::CutChange;
 
 /// The waiting cuts take about 16 MiB at most. That is some hours of cuts with a few busy queues.
 const MAX_WEIGHT: usize = 300_000;
-/// A bulletin has at most about 1 MiB of earlier cuts.
+/// A status broadcast has at most about 1 MiB of earlier cuts.
 const MAX_TOLD_WEIGHT: usize = 50_000;
 /// The cuts for one page have at most this many places together, unless they are fewer than [`MIN_IN_PAGE`].
 const MAX_PAGE_PLACES: usize = 200_000;

@@ -46,7 +46,7 @@ pub(super) fn report_lost_pages(before: &Head, head: &Head, cx: &mut Cx) {
     cx.event(Severity::Warning, text);
 }
 
-/// What the last bulletin has shown.
+/// What the last status broadcast has shown.
 pub(super) struct PublishedStatus {
     /// Without its backups.
     status: ArchiveStatus,

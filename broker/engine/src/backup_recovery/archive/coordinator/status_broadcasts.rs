@@ -29,7 +29,7 @@ pub(super) enum LogRetention {
     After(u64),
 }
 
-/// The coordinator's state that goes into a bulletin.
+/// The coordinator's state that goes into a status broadcast.
 pub(super) struct BroadcastContents<'a> {
     pub(super) kept: LogRetention,
     pub(super) head: Option<&'a Head>,
@@ -42,10 +42,10 @@ pub(super) struct BroadcastContents<'a> {
 pub(super) struct StatusBroadcaster {
     number: u64,
     sent: Instant,
-    /// The boot of each member that has got a whole bulletin, and the number of that one.
+    /// The boot of each member that has got a whole status broadcast, and the number of that one.
     served: BTreeMap<MemberId, (BootId, u64)>,
     acks: BTreeMap<MemberId, BroadcastAck>,
-    // What the last bulletin said.
+    // What the last status broadcast said.
     kept: LogRetention,
     cuts: (u64, u64),
     has_asked: bool,
@@ -129,7 +129,7 @@ impl StatusBroadcaster {
         }
     }
 
-    /// Whether a bulletin should be sent now.
+    /// Whether a status broadcast should be sent now.
     pub(super) fn is_due(
         &self,
         kept: LogRetention,

@@ -15,12 +15,12 @@ use crate::io::Severity;
 use crate::peer_protocol::archive_status::{BroadcastAck, StatusBroadcast};
 use crate::stats::{ArchivePoint, ArchiveState, ArchiveStatus, HandOver, HandOverStage, Promotion, Superseded};
 
-/// Without a bulletin for this long, the last one's state is not repeated any more.
+/// Without a status broadcast for this long, the last one's state is not repeated any more.
 const SILENT_AFTER: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 pub(super) struct StatusListener {
-    /// The term and the number of the last bulletin.
+    /// The term and the number of the last status broadcast.
     last: (u64, u64),
     /// When it came; before the first one, when this member first had the metadata.
     heard: Option<Instant>,

@@ -3,8 +3,8 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `position_recorder` | each member's part: closes the effect barrier, and notes what its replicas have reached |
-//! | `position_table` | the notes of all members; each group's place, and whether it is behind |
+//! | `position_recorder` | each member's part: closes the effect barrier, and records what its replicas have reached |
+//! | `position_table` | the positions of all members; each group's place, and whether it is behind |
 //! | `member_latency` | which members are too slow to be asked |
 //! | `schedule` | when the next attempt is made, and how long clients may wait for it |
 //!

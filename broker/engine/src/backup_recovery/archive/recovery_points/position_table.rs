@@ -166,8 +166,9 @@ impl PositionTable {
 
     /// Tells whether a leader is proven to have applied all that clients may know of.
     fn has_leader(&self, group: RaftGroupId) -> bool {
-        // A founder of a new group that has noted nothing has not created its replica yet. It has then neither voted nor
-        // led. Without this rule, a cluster in which queues are declared all the time would have no exact point.
+        // An initial voter of a new group that has noted nothing has not created its replica yet. It has then neither
+        // voted nor led. Without this rule, a cluster in which queues are declared all the time would have no exact
+        // point.
         let all = self.positions.get(&group).map_or(&[][..], Vec::as_slice);
         let is_new = all.iter().all(|(_, note)| note.as_ref().is_some_and(ReplicaPosition::is_in_first_term));
         let initial_voters = self.newborn.get(&group).filter(|_| is_new);

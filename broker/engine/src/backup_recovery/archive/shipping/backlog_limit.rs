@@ -42,7 +42,7 @@ impl Backlog {
                 space.map_or(UNKNOWN_DISK_BYTES, |space| space.total_bytes) / 100 * u64::from(percent)
             }
         };
-        // The backlog may have half of the room above twice the alarm's threshold. Compaction needs time to free it.
+        // The backlog may have half of the space above twice the alarm's threshold. Compaction needs time to free it.
         let by_disk = space.map_or(u64::MAX, |space| match space.low {
             true => 0,
             false => bytes.saturating_add(space.free_bytes).saturating_sub(space.limit_bytes.saturating_mul(2)) / 2,
@@ -103,7 +103,7 @@ mod tests {
             (0, 0, fifth, disk(9_000, false), 2_000),
             (0, 0, MaxBacklog::Bytes(77), disk(9_000, false), 77),
             (0, 0, fifth, None, UNKNOWN_DISK_BYTES / 100 * 20),
-            // The limit stays the same while the backlog takes the free room.
+            // The limit stays the same while the backlog takes the free space.
             (0, 0, fifth, disk(1_200, false), 500),
             (400, 9, fifth, disk(800, false), 500),
             // Nothing is kept long before the alarm, which begins at 100.

@@ -3,7 +3,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `upload_task` | one order, a job at a time |
-//! | `log_ranges` | entries, a birth or a state: what a replica ships for a lack |
+//! | `log_ranges` | entries, an initial state or a later state: what a replica ships for a missing range |
 //! | `backlog_limit` | the limit of what is kept |
 
 mod backlog_limit;

@@ -36,7 +36,7 @@ enum Stage {
 pub(super) struct ClientIdClaim {
     pub id: ClientId,
     pub max_backlog_bytes: u64,
-    /// See [`super::retaining`].
+    /// See [`super::retained_writes`].
     pub idle_deletions: u32,
     offline_limit: OfflineLimit,
     since: Instant,
@@ -120,7 +120,7 @@ fn check(wish: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Result<(), Refu
         .try_for_each(|it| gate.admit(Operation::RouteFrom, Resource::Topic(without_share(&it.routing_key))).map(drop))
 }
 
-/// Checks the room here too, so that a refused will is not written to the log.
+/// Checks the capacity here too, so that a refused will is not written to the log.
 fn command_to_claim(
     &ClientIdClaim { ref id, predecessor, .. }: &ClientIdClaim,
     wish: &Connect,

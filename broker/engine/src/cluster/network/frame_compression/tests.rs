@@ -1,3 +1,5 @@
+//! Tests of the compression of frames between members.
+
 use holdfast_machines::ids::BootId;
 use holdfast_machines::time::Duration;
 
