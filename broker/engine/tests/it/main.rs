@@ -20,6 +20,7 @@ mod close_during_delivery;
 mod closed_queues;
 mod cluster_growth;
 mod connection_teardown;
+mod crate_layering;
 mod dead_letters;
 mod declare_limits;
 mod declares;
