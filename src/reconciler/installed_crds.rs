@@ -49,7 +49,12 @@ pub async fn lacks_field_of(ctx: &Context, mqc: &MessageQueueCluster, status: &M
         "status": status,
     });
     let result = Box::pin(api.patch_status(&name, &params, &Patch::Apply(patch))).await;
-    matches!(result, Err(kube::Error::Api(error)) if error.message.contains("field not declared in schema"))
+    result.is_err_and(|error| is_undeclared_field(&error))
+}
+
+/// Whether the API server has rejected a write because the installed CRD lacks one of its fields.
+pub fn is_undeclared_field(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if status.message.contains("field not declared in schema"))
 }
 
 pub fn warning_about_requests() -> ConditionState {

@@ -271,7 +271,8 @@ impl FakeApi {
             refusal.times -= 1;
             return failure(refusal.status, &refusal.message);
         }
-        if let Some(field) = state.undeclared_status_field.filter(|field| body["status"].get(field).is_some()) {
+        let is_set = |field: &&str| body.pointer(&format!("/status/{}", field.replace('.', "/"))).is_some();
+        if let Some(field) = state.undeclared_status_field.filter(is_set) {
             return failure(500, &format!(".status.{field}: field not declared in schema"));
         }
         match (method, path) {

@@ -14,6 +14,7 @@ use crate::{
         Context, Error,
         blocker::Blocker,
         conditions::{ConditionState, ConditionStatus, merged},
+        installed_crds::is_undeclared_field,
         status::{publish_event, write_status},
     },
 };
@@ -31,7 +32,15 @@ pub async fn report(
     if before == after {
         return Ok(());
     }
-    write_status(ctx, restore, &after).await?;
+    match (write_status(ctx, restore, &after).await, &after.lost_messages) {
+        // The CRD of 0.4.0 lacks this field. The condition's message has the same facts.
+        (Err(Error::Api { source, .. }), Some(list)) if is_undeclared_field(&source) => {
+            let list = LostMessagesStatus { transactions_left_out: None, ..list.clone() };
+            let reduced = MessageQueueRestoreStatus { lost_messages: Some(list), ..after.clone() };
+            write_status(ctx, restore, &reduced).await?;
+        }
+        (written, _) => written?,
+    }
     let reference = restore.object_ref(&());
     for (type_, reason, note) in news(restore, &before, &after) {
         publish_event(ctx, &reference, type_, reason, &note).await;

@@ -82,3 +82,16 @@ async fn transactions_are_left_out_unless_the_spec_includes_them() {
     steps(&world).await;
     assert!(ready(&world).1.contains("includeTransactions needs a release after 0.4.0"), "{:?}", ready(&world));
 }
+
+#[tokio::test]
+async fn a_restore_that_leaves_out_transactions_completes_with_an_older_crd() {
+    let world = listing(json!({})).await;
+    world.api.set_undeclared_status_field(Some("lostMessages.transactionsLeftOut"));
+    let left_out = json!({ "records": 3, "streams": "3 of 'booked#0'" });
+    let list = json!({ "lost": 0, "pending": 0, "queueCount": 0, "transactionsLeftOut": left_out });
+    end_one(&world, 0, &json!({ "lostMessages": list }).to_string());
+    until(&world, RestorePhase::Completed).await;
+    steps(&world).await;
+    assert!(status(&world).lost_messages.expect("a list").transactions_left_out.is_none());
+    assert!(ready(&world).1.contains("3 records of Kafka transactions"), "{:?}", ready(&world));
+}
