@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::brokers::Brokers;
 use crate::failover::{Failover, Fault, Load};
-use crate::install::{self, Images, READY_WITHIN, Release};
+use crate::install::{self, Images, Release};
 use crate::kubernetes::{Kubernetes, run};
 use crate::ledger::Verdict;
 use crate::load::declare_durable_queue;
@@ -53,7 +53,7 @@ pub async fn run_demo(images: &Images, existing: bool) -> Result<()> {
     let manifest = prepare(&kubernetes, existing).await?;
     say("applying a MessageQueueCluster of three members");
     let ready = install::cluster(&kubernetes, CLUSTER, &manifest).await?;
-    say(&format!("Ready after {:.1} s (the figure to reach is {} s)", ready.as_secs_f64(), READY_WITHIN.as_secs()));
+    say(&format!("Ready after {:.1} s", ready.as_secs_f64()));
 
     let mut brokers = Brokers::connect(&kubernetes, CLUSTER).await?;
     if existing {
