@@ -16,8 +16,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.4.0"
-    helm.sh/chart: holdfast-0.4.0
+    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: holdfast-0.5.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -39,8 +39,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.4.0"
-    helm.sh/chart: holdfast-0.4.0
+    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: holdfast-0.5.0
 ---
 # Source: holdfast/templates/crds.yaml
 apiVersion: apiextensions.k8s.io/v1
@@ -48,7 +48,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.4.0"
+    holdfast.dev/chart: "0.5.0"
   name: messagequeueclusters.holdfast.dev
 spec:
   group: holdfast.dev
@@ -7094,7 +7094,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.4.0"
+    holdfast.dev/chart: "0.5.0"
   name: messagequeuebackups.holdfast.dev
 spec:
   group: holdfast.dev
@@ -8329,7 +8329,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.4.0"
+    holdfast.dev/chart: "0.5.0"
   name: messagequeuebackupschedules.holdfast.dev
 spec:
   group: holdfast.dev
@@ -9162,7 +9162,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.4.0"
+    holdfast.dev/chart: "0.5.0"
   name: messagequeuerestores.holdfast.dev
 spec:
   group: holdfast.dev
@@ -10719,7 +10719,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.4.0"
+    holdfast.dev/chart: "0.5.0"
   name: messagequeuerecoveries.holdfast.dev
 spec:
   group: holdfast.dev
@@ -11104,8 +11104,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.4.0"
-    helm.sh/chart: holdfast-0.4.0
+    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: holdfast-0.5.0
 rules:
 - apiGroups: [holdfast.dev]
   resources: [messagequeueclusters]
@@ -11182,8 +11182,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.4.0"
-    helm.sh/chart: holdfast-0.4.0
+    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: holdfast-0.5.0
 rules:
 - apiGroups: [""]
   resources: [nodes]
@@ -11215,8 +11215,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.4.0"
-    helm.sh/chart: holdfast-0.4.0
+    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: holdfast-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -11237,8 +11237,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.4.0"
-    helm.sh/chart: holdfast-0.4.0
+    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: holdfast-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -11261,8 +11261,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.4.0"
-    helm.sh/chart: holdfast-0.4.0
+    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: holdfast-0.5.0
 rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -11284,8 +11284,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.4.0"
-    helm.sh/chart: holdfast-0.4.0
+    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: holdfast-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -11307,8 +11307,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.4.0"
-    helm.sh/chart: holdfast-0.4.0
+    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: holdfast-0.5.0
 spec:
   replicas: 2
   revisionHistoryLimit: 3
