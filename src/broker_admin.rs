@@ -31,10 +31,10 @@ use thiserror::Error;
 
 use crate::leader_election::FencingToken;
 
-mod definitions;
-mod recovery;
+mod definitions_import_summary;
+mod forced_recovery_request;
 
-pub use recovery::{RecoveryPart, RecoveryStep};
+pub use forced_recovery_request::{RecoveryPart, RecoveryStep};
 
 /// Time limit for calls that only read memory.
 const QUICK: Duration = Duration::from_secs(2);
@@ -273,7 +273,7 @@ impl BrokerAdmin for HttpAdmin {
                 answer => answer,
             };
             answer
-                .and_then(|it| definitions::imported(&endpoint.member, it))
+                .and_then(|it| definitions_import_summary::imported(&endpoint.member, it))
                 .map_err(|error| self.failed(endpoint, error))
         }
         .boxed()
@@ -308,7 +308,7 @@ impl BrokerAdmin for HttpAdmin {
     }
 
     fn recovery_inventory<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, RawInventory> {
-        self.ask(endpoint, calls::SurveyDisk {}, DISK_WORK)
+        self.ask(endpoint, calls::TakeInventory {}, DISK_WORK)
     }
 
     fn recovery_plan<'a>(&'a self, endpoint: &'a Endpoint, found: &'a [RawInventory]) -> Call<'a, RecoveryPlan> {

@@ -79,13 +79,13 @@ pub fn new_ca(name: &str, now: Timestamp) -> Result<KeyedCertificate, Certificat
 
 /// A leaf certificate for `sans`, for clients and servers, signed by `ca`. `name` is the CA's name.
 pub fn new_leaf(
-    authority: &KeyedCertificate,
+    ca: &KeyedCertificate,
     name: &str,
     common_name: &str,
     sans: &[String],
     now: Timestamp,
 ) -> Result<Leaf, CertificateError> {
-    let issuer = Issuer::new(ca_params(name), KeyPair::from_pem(&authority.key)?);
+    let issuer = Issuer::new(ca_params(name), KeyPair::from_pem(&ca.key)?);
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::default();
     params.distinguished_name = common_name_only(common_name);
@@ -102,14 +102,10 @@ pub fn new_leaf(
 }
 
 /// The TLS configuration for calls to brokers. It trusts only `ca`, which also signs a new client certificate.
-pub fn client_config(
-    authority: &KeyedCertificate,
-    name: &str,
-    now: Timestamp,
-) -> Result<Arc<ClientConfig>, CertificateError> {
-    let leaf = new_leaf(authority, name, "holdfast-operator", &["holdfast-operator".into()], now)?;
+pub fn client_config(ca: &KeyedCertificate, name: &str, now: Timestamp) -> Result<Arc<ClientConfig>, CertificateError> {
+    let leaf = new_leaf(ca, name, "holdfast-operator", &["holdfast-operator".into()], now)?;
     let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_slice(authority.certificate.as_bytes())?)?;
+    roots.add(CertificateDer::from_pem_slice(ca.certificate.as_bytes())?)?;
     let chain = vec![CertificateDer::from_pem_slice(leaf.pair.certificate.as_bytes())?];
     let key = PrivateKeyDer::from_pem_slice(leaf.pair.key.as_bytes())?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -204,13 +200,13 @@ mod tests {
     }
 
     #[test]
-    fn a_leaf_signed_by_the_stored_authority_is_trusted_for_its_names() {
-        let authority = new_ca("ns/demo", now()).expect("authority");
+    fn a_leaf_signed_by_the_stored_ca_is_trusted_for_its_names() {
+        let ca = new_ca("ns/demo", now()).expect("authority");
         let later = now() + (24 * 300).hours();
-        let leaf = new_leaf(&authority, "ns/demo", "demo", &["*.demo-nodes.ns.svc".into(), "10.0.0.1".into()], later)
-            .expect("leaf");
+        let leaf =
+            new_leaf(&ca, "ns/demo", "demo", &["*.demo-nodes.ns.svc".into(), "10.0.0.1".into()], later).expect("leaf");
         let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(authority.certificate.as_bytes()).expect("pem")).expect("a root");
+        roots.add(CertificateDer::from_pem_slice(ca.certificate.as_bytes()).expect("pem")).expect("a root");
         let der = CertificateDer::from_pem_slice(leaf.pair.certificate.as_bytes()).expect("pem");
         let verifier = rustls::client::WebPkiServerVerifier::builder_with_provider(
             Arc::new(roots),
@@ -226,31 +222,31 @@ mod tests {
                 verifier.verify_server_cert(&der, &[], &name.to_string().try_into().expect("a name"), &[], at);
             assert_eq!(verdict.is_ok(), trusted, "{name}: {verdict:?}");
         }
-        client_config(&authority, "ns/demo", later).expect("a client");
+        client_config(&ca, "ns/demo", later).expect("a client");
     }
 
     #[test]
     fn a_leaf_is_renewed_after_two_thirds_of_its_lifetime() {
-        let authority = new_ca("ns/demo", now()).expect("authority");
-        let leaf = new_leaf(&authority, "ns/demo", "demo", &["a".into()], now()).expect("leaf");
+        let ca = new_ca("ns/demo", now()).expect("authority");
+        let leaf = new_leaf(&ca, "ns/demo", "demo", &["a".into()], now()).expect("leaf");
         assert_eq!(leaf.renew_after, now() + (24 * 243).hours());
     }
 
     #[test]
-    fn an_authority_names_its_cluster_even_if_the_name_is_cut() {
+    fn a_ca_names_its_cluster_even_if_the_name_is_cut() {
         let long = format!("{}/{}", "n".repeat(40), "c".repeat(40));
         for name in ["ns/demo", &long] {
-            let authority = new_ca(name, now()).expect("authority").certificate;
-            assert_eq!(foreign_ca_owner(&authority, name), None);
-            assert!(foreign_ca_owner(&authority, "copy/demo").is_some_and(|found| name.starts_with(&found)));
+            let ca = new_ca(name, now()).expect("authority").certificate;
+            assert_eq!(foreign_ca_owner(&ca, name), None);
+            assert!(foreign_ca_owner(&ca, "copy/demo").is_some_and(|found| name.starts_with(&found)));
         }
         assert_eq!(foreign_ca_owner("no certificate", "ns/demo"), None);
     }
 
     #[test]
     fn an_invalid_certificate_name_is_quoted_in_the_error() {
-        let authority = new_ca("ns/demo", now()).expect("authority");
-        let error = new_leaf(&authority, "ns/demo", "demo", &["ümlaut".into()], now()).expect_err("refused");
+        let ca = new_ca("ns/demo", now()).expect("authority");
+        let error = new_leaf(&ca, "ns/demo", "demo", &["ümlaut".into()], now()).expect_err("refused");
         assert!(error.to_string().contains("ümlaut"), "{error}");
     }
 }

@@ -169,18 +169,18 @@ impl<'a> Drill<'a> {
     async fn carry_out(&self, traffic: &mut Traffic, rounds: &mut Vec<Round>) -> Result<()> {
         traffic.start(&self.listeners, &self.plan).await?;
         // This also judges the drill's own queue, before any pod goes.
-        let look = self.cleared(&self.plan.pods, self.arguments.timeout).await?;
-        if let Some(limits) = traffic::limits_of_policies(&look.queues, &self.plan) {
+        let state = self.cleared(&self.plan.pods, self.arguments.timeout).await?;
+        if let Some(limits) = traffic::limits_of_policies(&state.queues, &self.plan) {
             warn(&limits);
         }
         for pod in &self.plan.pods {
             traffic.wait_until_flowing(self.arguments.timeout).await?;
-            let (look, began) = self.remove(pod).await?;
-            let led = look.queues.iter().any(|it| it.name == self.plan.queue && it.leader.as_ref() == Some(pod));
+            let (state, began) = self.remove(pod).await?;
+            let led = state.queues.iter().any(|it| it.name == self.plan.queue && it.leader.as_ref() == Some(pod));
             note(&format!("{pod} is {}.", self.plan.method.done()));
             rounds.push(Round { pod: pod.clone(), led_the_queue: led, ..Round::default() });
             let Some(round) = rounds.last_mut() else { continue };
-            let recovered = self.recovery(round, uid_of(&look, pod)?, began).await;
+            let recovered = self.recovery(round, uid_of(&state, pod)?, began).await;
             round.longest_pause_ms = Some(traffic.longest_pause_since(began).as_millis());
             recovered?;
             note(&format!("{pod} is back, and its replicas have caught up."));
@@ -195,8 +195,8 @@ impl<'a> Drill<'a> {
         loop {
             let why = match self.members.observe().await {
                 Err(error) => format!("{error:#}"),
-                Ok(look) => match pods.iter().find_map(|pod| look.blocker(number(pod), &allowed)) {
-                    None => return Ok(look),
+                Ok(state) => match pods.iter().find_map(|pod| state.blocker(number(pod), &allowed)) {
+                    None => return Ok(state),
                     Some(Blocker::Lasting(why)) => bail!(why),
                     Some(Blocker::Passing(why)) => why,
                 },
@@ -210,10 +210,10 @@ impl<'a> Drill<'a> {
         let Arguments { method, grace_period, timeout, .. } = self.arguments;
         let mut wait = Wait::new(Instant::now(), *timeout);
         loop {
-            let look = self.cleared(std::slice::from_ref(pod), wait.left()).await?;
+            let state = self.cleared(std::slice::from_ref(pod), wait.left()).await?;
             let at = Instant::now();
-            match method.remove(self.connection, pod, uid_of(&look, pod)?, *grace_period).await? {
-                Removed::Yes => return Ok((look, at)),
+            match method.remove(self.connection, pod, uid_of(&state, pod)?, *grace_period).await? {
+                Removed::Yes => return Ok((state, at)),
                 Removed::NotNow(why) => ensure!(wait.goes_on(&why).await, "{pod} cannot be {}: {why}", method.done()),
             }
         }
@@ -232,8 +232,8 @@ impl<'a> Drill<'a> {
                 }
                 ensure!(pod.ready, "the new pod {} is not Ready", pod.name);
                 round.pod_ready_ms.get_or_insert(began.elapsed().as_millis());
-                let (look, login) = tokio::join!(self.members.observe(), self.listeners.log_in(&round.pod));
-                look?.unfit().map_or(login, |why| bail!(why))
+                let (state, login) = tokio::join!(self.members.observe(), self.listeners.log_in(&round.pod));
+                state?.unfit().map_or(login, |why| bail!(why))
             };
             let Err(why) = back.await else { break };
             if !wait.goes_on(&format!("{why:#}")).await {
@@ -255,7 +255,7 @@ fn number(pod: &str) -> u32 {
     Names::number(pod).parse().unwrap_or(u32::MAX)
 }
 
-fn uid_of<'a>(look: &'a ClusterState, pod: &str) -> Result<&'a str> {
-    let facts = look.observed.members.get(&number(pod)).and_then(|member| member.pod.as_ref());
+fn uid_of<'a>(state: &'a ClusterState, pod: &str) -> Result<&'a str> {
+    let facts = state.observed.members.get(&number(pod)).and_then(|member| member.pod.as_ref());
     Ok(&facts.with_context(|| format!("there is no pod {pod}"))?.uid)
 }

@@ -4,6 +4,7 @@
 //! request has a time limit, and so has every wait.
 
 mod admin_client;
+mod api_server_proxy;
 mod change;
 mod completion;
 mod console;
@@ -11,14 +12,13 @@ mod drill;
 mod export_backups;
 mod kube_client;
 mod kubectl_flags;
-mod link_status;
 mod operator_liveness;
 mod output;
 mod port_forward;
 mod prepare_rollback;
 mod promotion_check;
-mod proxy;
 mod queue_commands;
+mod shovel_federation_status;
 mod status;
 mod support;
 
@@ -28,7 +28,9 @@ use anyhow::Result;
 use clap::{Parser, Subcommand};
 
 use crate::{
-    change::{backup, demote, hand_over, maintain, promote, recover, restart_replace, restore, switchover},
+    change::{
+        backup, demote, hand_over, promote, recover, restart_replace, restore, start_maintenance_now, switchover,
+    },
     kube_client::Connection,
     kubectl_flags::KubectlFlags,
     output::{Exit, Output, note},
@@ -66,7 +68,7 @@ enum Command {
     /// Close a client's connection, which requeues its unacknowledged messages
     CloseConnection(queue_commands::CloseArguments),
     /// Start now what waits for a maintenance window
-    Maintain(maintain::Arguments),
+    Maintain(start_maintenance_now::Arguments),
     /// Restart all members one at a time, or only one, as safely as an upgrade
     Restart(restart_replace::RestartArguments),
     /// Move a member's replicas to a new member with a new volume, for a bad disk or node
@@ -103,7 +105,7 @@ fn main() -> ExitCode {
             // SAFETY: no other thread has started yet.
             #[expect(unsafe_code, reason = "kube reads this variable whenever it loads a kubeconfig")]
             unsafe {
-                std::env::set_var(name, proxy::well_formed(&value));
+                std::env::set_var(name, api_server_proxy::well_formed(&value));
             }
         }
     }
@@ -144,7 +146,7 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
         Command::CloseConnection(arguments) => {
             interruptible(queue_commands::close(connection, output, arguments)).await
         }
-        Command::Maintain(arguments) => interruptible(maintain::run(connection, output, arguments)).await,
+        Command::Maintain(arguments) => interruptible(start_maintenance_now::run(connection, output, arguments)).await,
         Command::Restart(arguments) => interruptible(restart_replace::restart(connection, output, arguments)).await,
         Command::Replace(arguments) => interruptible(restart_replace::replace(connection, output, arguments)).await,
         Command::Backup(arguments) => interruptible(backup::run(connection, output, arguments)).await,

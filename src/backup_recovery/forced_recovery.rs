@@ -100,8 +100,8 @@ async fn keep_frozen(ctx: &Context, endpoints: &[&Endpoint], loss: QuorumLoss) -
 
 /// Reads what the members' disks hold, and has one member make a plan. Changes nothing.
 pub async fn plan(ctx: &Context, endpoints: &[&Endpoint]) -> Result<PlannedRecovery, NotPrepared> {
-    let surveys = endpoints.iter().map(|endpoint| ctx.brokers.recovery_inventory(endpoint));
-    let found = try_join_all(surveys).await.map_err(NotPrepared::NoPlan)?;
+    let inventories = endpoints.iter().map(|endpoint| ctx.brokers.recovery_inventory(endpoint));
+    let found = try_join_all(inventories).await.map_err(NotPrepared::NoPlan)?;
     let first = endpoints.first().ok_or(NotPrepared::NoDisk)?;
     let plan = ctx.brokers.recovery_plan(first, &found).await.map_err(NotPrepared::NoPlan)?;
     match plan.needed {
@@ -117,7 +117,7 @@ pub async fn prepare(
 ) -> Result<PreparedRecovery, NotPrepared> {
     let PlannedRecovery { plan, found } = planned;
     // The nonce of an interrupted recovery, if a member has applied its part.
-    let begun = found.iter().find_map(|survey| begun_under(&plan.plan_hash, survey));
+    let begun = found.iter().find_map(|inventory| begun_under(&plan.plan_hash, inventory));
     let nonce = begun.unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().0);
     let part = RecoveryPart::new(&plan.plan_hash, nonce, &found)?;
     drop(found);

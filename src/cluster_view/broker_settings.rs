@@ -13,8 +13,8 @@ use crate::{
         AuditLevel, BROKER_CONTAINER, KafkaTopicsSpec, LimitsSpec, LogLevel, MessageQueueClusterSpec, PeerCompression,
     },
     formats::quantity::quantity_bytes,
-    pods::parts::env_var,
-    reconciler::blocker::Blocker,
+    pods::env_and_volumes::env_var,
+    reconciler::blocked_reason::Blocker,
 };
 
 const LOG_VARIABLE: &str = "RUST_LOG";

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     api::v1alpha1::{CanarySpec, ListenersSpec, MessageQueueCluster, MessageQueueClusterSpec, RolloutStatus},
     formats::digest::hex_digest,
-    pods::parts::env_var,
+    pods::env_and_volumes::env_var,
     reconciler::Settings,
 };
 

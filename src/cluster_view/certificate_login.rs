@@ -7,8 +7,8 @@ use serde_json::json;
 use super::{observe::ObservedCluster, validate::invalid};
 use crate::{
     api::v1alpha1::{CertificateLoginMode, ClientIdRule, ListenersSpec, UsernameFrom},
-    pods::parts::{PodParts, only_key, secret_source},
-    reconciler::blocker::Blocker,
+    pods::env_and_volumes::{PodParts, only_key, secret_source},
+    reconciler::blocked_reason::Blocker,
 };
 
 const VOLUME: &str = "client-authorities";
@@ -63,9 +63,9 @@ impl CertificateLogin {
 
 /// Rejects a listener that compares client IDs with certificates, and gets none.
 pub fn check(listeners: &ListenersSpec) -> Option<Blocker> {
-    let has_authorities = listeners.certificate_login.as_ref().is_some_and(|it| it.ca_secret().is_some());
+    let has_cas = listeners.certificate_login.as_ref().is_some_and(|it| it.ca_secret().is_some());
     let wrong = listeners.extra().into_iter().find(|it| {
-        let gets_certificates = has_authorities && ["mqtts", "webMqttTLS"].contains(&it.key);
+        let gets_certificates = has_cas && ["mqtts", "webMqttTLS"].contains(&it.key);
         it.settings["clientIdMustMatch"] == json!(ClientIdRule::Certificate) && !gets_certificates
     })?;
     Some(invalid(format!(

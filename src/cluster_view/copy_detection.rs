@@ -7,7 +7,7 @@ use super::observe::{ObservedCluster, VolumeFacts, ca_name};
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Names, Reason},
     certificates,
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
     secrets::text,
 };
 
@@ -20,7 +20,7 @@ pub fn check(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Option<Bl
         let other = volume.made_for.clone().filter(|made_for| *made_for != own);
         Some((format!("claim {}", names.volume(number)), other.or_else(|| bootstrapped_as_another(volume, &names))?))
     });
-    let by_authority = || {
+    let by_ca = || {
         let certificate = text(observed.secrets.ca.as_ref()?, "tls.crt")?;
         Some((format!("Secret {}", names.ca_secret()), certificates::foreign_ca_owner(&certificate, &own)?))
     };
@@ -30,7 +30,7 @@ pub fn check(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Option<Bl
         let other = certified_cluster(observed).filter(|certified| has_more && *certified != own)?;
         Some((format!("Secret {}", names.tls_secret()), other))
     };
-    let (object, other) = by_volume.or_else(by_leaf).or_else(by_authority)?;
+    let (object, other) = by_volume.or_else(by_leaf).or_else(by_ca)?;
     let message = format!(
         "{object} was made for the cluster {other}, and this is {own}. Its brokers would be twins of that cluster's, so no pod is started. To get the messages here, restore a backup: delete this object and the copied claims and Secrets (labels {}), and apply it again with spec.bootstrap.recovery (docs/restore.md). Or bring the copies back under their former namespace and name",
         names.selector_string()

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueClusterStatus, PlacementSpec},
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
 };
 
 /// The longest list of zones in a message.

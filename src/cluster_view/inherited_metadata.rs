@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::validate::invalid;
-use crate::{api::v1alpha1::MessageQueueClusterSpec, formats::digest::hex_digest, reconciler::blocker::Blocker};
+use crate::{api::v1alpha1::MessageQueueClusterSpec, formats::digest::hex_digest, reconciler::blocked_reason::Blocker};
 
 /// The operator reads its decisions back from keys with this prefix, also from keys that an object does not have yet.
 const RESERVED: &str = "holdfast.dev/";

@@ -4,8 +4,8 @@
 //! These are the first two steps of a cluster's pass. Backups and recoveries reach the brokers through
 //! [`observe::brokers_of`], and restores build their Jobs from a [`validate::ValidatedCluster`].
 
-pub mod archives;
-pub mod authentication;
+pub mod archive_settings;
+pub mod authentication_settings;
 pub mod broker_settings;
 mod canary_rollout;
 mod certificate_login;
@@ -19,8 +19,8 @@ mod members;
 pub mod observe;
 pub mod pod_resize;
 pub mod service_exposure;
-pub mod shovels;
-pub mod storage_class;
+pub mod shovel_settings;
+pub mod storage_class_change;
 mod unsupported_fields;
 pub mod validate;
 pub mod volume_auto_grow;

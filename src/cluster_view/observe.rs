@@ -23,7 +23,7 @@ use super::{
     canary_rollout,
     live_settings::{REVISION_ANNOTATION, TemplateRecord},
     pod_resize::ResizeFacts,
-    storage_class,
+    storage_class_change,
     volume_sizes::{self, Growth},
     zone_placement::Placement,
 };
@@ -39,7 +39,7 @@ use crate::{
     certificates::KeyedCertificate,
     reconciler::{
         Context, Error, ErrorContext,
-        blocker::Blocker,
+        blocked_reason::Blocker,
         cache::nodes::{self, NodeFacts},
         elapsed,
     },
@@ -53,7 +53,7 @@ pub mod backup_schedules;
 mod broker_health;
 pub mod client_tls;
 mod container_failures;
-mod credentials;
+mod default_user_credentials;
 mod definitions;
 mod demotions;
 mod lost_volumes;
@@ -67,7 +67,7 @@ mod zone_rebalancing;
 mod zones;
 
 pub use broker_health::{ClusterHistory, brokers_of, refresh_health};
-pub use credentials::UnusableCredentials;
+pub use default_user_credentials::UnusableCredentials;
 pub use definitions::{DefinitionsFile, MissingDefinitions};
 pub use member_removal::{LeavingFacts, MembershipState};
 pub use name_conflicts::NameConflict;
@@ -457,13 +457,13 @@ impl SecretFacts {
 pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -> Result<ObservedCluster, Error> {
     let (mut observed, secrets) = try_join(children(ctx, mqc), read_secrets(ctx, mqc)).await?;
     observed.secrets = observed.own_secrets(secrets, mqc);
-    observed.secrets.given_user = credentials::read(ctx, mqc).await?;
+    observed.secrets.given_user = default_user_credentials::read(ctx, mqc).await?;
     name_conflicts::find_conflicts(ctx, mqc, &mut observed).await?;
     observed.optional_services = name_conflicts::optional_services(ctx, mqc).await?;
     let rolled_back = canary_rollout::rolled_back_to(mqc, &observed, &ctx.settings);
     observed.client_tls = client_tls::read(ctx, rolled_back.as_ref().unwrap_or(mqc), &observed.secrets).await?;
     let some_wait = observed.members.values().any(|m| m.volume.as_ref().is_some_and(|v| !v.bound));
-    if some_wait || !storage_class::members_of_others(mqc, &observed).is_empty() {
+    if some_wait || !storage_class_change::members_of_others(mqc, &observed).is_empty() {
         observed.storage_class_problem = storage_class_problem(ctx, mqc).await;
     }
     observed.fixed_classes = super::volume_auto_grow::fixed_classes(ctx, mqc, &observed).await;
@@ -581,15 +581,15 @@ async fn read_secrets(ctx: &Context, mqc: &MessageQueueCluster) -> Result<Secret
     let api = Api::<Secret>::namespaced(ctx.client.clone(), &names.namespace);
     let (ca, tls_name, user_name, identity_name) =
         (names.ca_secret(), names.tls_secret(), mqc.connection_secret(), names.identity_secret());
-    let (authority, tls, user, identity) =
+    let (ca_data, tls, user, identity) =
         try_join4(api.get_opt(&ca), api.get_opt(&tls_name), api.get_opt(&user_name), api.get_opt(&identity_name))
             .await
             .doing(|| format!("cannot read the Secrets of {}", names.cluster))?;
-    let read = [(&ca, &authority), (&tls_name, &tls), (&user_name, &user), (&identity_name, &identity)];
+    let read = [(&ca, &ca_data), (&tls_name, &tls), (&user_name, &user), (&identity_name, &identity)];
     for (name, secret) in read {
         ctx.applied.read_secret(&names.namespace, name, secret.as_ref());
     }
-    Ok(SecretFacts { ca: authority, tls, user, identity, given_user: None })
+    Ok(SecretFacts { ca: ca_data, tls, user, identity, given_user: None })
 }
 
 /// Reads the pods' nodes. The result is empty if the operator may not read nodes.

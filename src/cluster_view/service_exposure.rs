@@ -4,7 +4,7 @@ use super::{inherited_metadata::Metadata, validate::invalid};
 use crate::{
     api::v1alpha1::{AdditionalService, ExtraListener, ListenersSpec, Reason, ServiceType},
     reconciler::{
-        blocker::Blocker,
+        blocked_reason::Blocker,
         conditions::{ConditionState, ConditionStatus},
     },
 };

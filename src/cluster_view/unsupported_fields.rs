@@ -5,20 +5,20 @@ use holdfast_admin::authentication_config::EXTENDED_FEATURE;
 use kube::ResourceExt;
 
 use super::{
-    archives::{self, BootstrapMode},
+    archive_settings::{self, BootstrapMode},
     observe::{ObservedCluster, PodFacts},
-    shovels,
+    shovel_settings,
     validate::ValidatedCluster,
 };
 use crate::{
     api::v1alpha1::{ArchiveStore, LEAF_ANNOTATION, Reason},
     pods::archive_mounts::is_google_or_azure,
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
 };
 
 /// Reports each field that a broker would ignore, unless that broker is about to get another image.
 pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Blocker> {
-    let (template, beginning) = (&cluster.template, &cluster.archives.beginning);
+    let (template, beginning) = (&cluster.template, &cluster.archives.bootstrap_mode);
     let source = cluster.archives.source.iter().map(|it| &it.mounted.store);
     let stores: Vec<&ArchiveStore> = template.archive.iter().map(|it| &it.mounted.store).chain(source).collect();
     // Whether the field is set, its name, and the feature that a broker lists in its health if it knows the field.
@@ -43,13 +43,21 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
         (template.settings.kafka_topics.is_some(), "kafkaTopics", "kafkaTopics"),
         (template.canary.is_some(), "rollout.canary", holdfast_admin::CANARY_FEATURE),
         (template.settings.proxies.is_some(), "listeners.proxyProtocol", "proxyProtocol"),
-        (template.archive.is_some(), "archive", archives::FEATURE),
-        (stores.iter().any(|it| it.addressing_style.is_some()), "store.addressingStyle", archives::ADDRESSING_FEATURE),
-        (stores.iter().any(|it| is_google_or_azure(it)), "store.url with gs:// or az://", archives::CLOUDS_FEATURE),
-        (stores.iter().any(|it| it.proxy.is_some()), "store.proxy", archives::ADDRESSING_FEATURE),
-        (matches!(beginning, BootstrapMode::Standby { .. }), "standby", archives::FEATURE),
-        (matches!(beginning, BootstrapMode::Restore { .. }), "bootstrap.recovery", archives::FEATURE),
-        (template.shovels.is_some() || cluster.resumes_links, "shovels", shovels::FEATURE),
+        (template.archive.is_some(), "archive", archive_settings::FEATURE),
+        (
+            stores.iter().any(|it| it.addressing_style.is_some()),
+            "store.addressingStyle",
+            archive_settings::ADDRESSING_FEATURE,
+        ),
+        (
+            stores.iter().any(|it| is_google_or_azure(it)),
+            "store.url with gs:// or az://",
+            archive_settings::CLOUDS_FEATURE,
+        ),
+        (stores.iter().any(|it| it.proxy.is_some()), "store.proxy", archive_settings::ADDRESSING_FEATURE),
+        (matches!(beginning, BootstrapMode::Standby { .. }), "standby", archive_settings::FEATURE),
+        (matches!(beginning, BootstrapMode::Restore { .. }), "bootstrap.recovery", archive_settings::FEATURE),
+        (template.shovels.is_some() || cluster.resumes_links, "shovels", shovel_settings::FEATURE),
     ];
     let image = &template.image;
     let set = fields.into_iter().filter(|(is_set, ..)| *is_set).map(|(_, field, feature)| (field.to_owned(), feature));

@@ -15,8 +15,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    archives::{Archives, OwnArchive},
-    authentication::{self, Authentication},
+    archive_settings::{Archives, OwnArchive},
+    authentication_settings::{self, Authentication},
     broker_settings::{self, BrokerSettings},
     canary_rollout::{CanarySection, Rollout},
     certificate_login::{self, CertificateLogin},
@@ -27,8 +27,8 @@ use super::{
     live_settings::Live,
     members::{self, Members},
     observe::{MemberFacts, ObservedCluster, ca_name},
-    shovels::{self, Shovels},
-    storage_class, unsupported_fields,
+    shovel_settings::{self, Shovels},
+    storage_class_change, unsupported_fields,
     volume_auto_grow::AutoGrowth,
     volume_sizes,
     zone_placement::{MemberReplacement, MemberZones, Placement},
@@ -42,7 +42,7 @@ use crate::{
     certificates::is_name,
     formats::{digest::hex_digest, pluralize::counted},
     pods::pod_template::merge::without_removals,
-    reconciler::{Settings, blocker::Blocker},
+    reconciler::{Settings, blocked_reason::Blocker},
 };
 
 #[derive(Debug)]
@@ -272,8 +272,8 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         blockers.push(Blocker { reason: Reason::CredentialsUnusable, message: problem.to_string() });
     }
     let mut of_template = broker_settings::check(&mqc.spec);
-    of_template.extend(shovels::check(mqc));
-    of_template.extend(authentication::check(mqc));
+    of_template.extend(shovel_settings::check(mqc));
+    of_template.extend(authentication_settings::check(mqc));
     of_template.extend(certificate_login::check(&mqc.spec.listeners));
     let inherited = Metadata::inherited(&mqc.spec, &mut of_template);
     frozen |= !of_template.is_empty() && !mqc.spec.hibernate;
@@ -293,10 +293,10 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         let storage_size = volume_sizes::storage_size(mqc, &members, observed, &mut blockers)?;
         let wanted_factor = wanted_factor(mqc);
         let proves_backup = mqc.labels().contains_key(VERIFICATION_LABEL);
-        let mut of_other_classes = storage_class::members_of_others(mqc, observed);
+        let mut of_other_classes = storage_class_change::members_of_others(mqc, observed);
         of_other_classes.retain(|number| members.contains(number));
-        let succession = MemberReplacement::of(mqc, &of_other_classes, observed);
-        let places = MemberZones::find(&mqc.spec.placement, &mqc.names(), &members, succession, observed);
+        let replacement = MemberReplacement::of(mqc, &of_other_classes, observed);
+        let places = MemberZones::find(&mqc.spec.placement, &mqc.names(), &members, replacement, observed);
         Ok(ValidatedCluster {
             names: mqc.names(),
             ca_name: ca_name(mqc),
@@ -346,7 +346,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
     };
     blockers.extend(cluster.iter().flat_map(|cluster| zones_without_nodes(cluster, observed)));
     blockers.extend(cluster.iter().flat_map(|cluster| unsupported_fields::ignored(cluster, observed)));
-    blockers.extend(cluster.iter().flat_map(|cluster| storage_class::check(cluster, observed)));
+    blockers.extend(cluster.iter().flat_map(|cluster| storage_class_change::check(cluster, observed)));
     blockers.extend(drained_zones::check(&mqc.spec.placement, observed));
     if let Some(problem) = &observed.storage_class_problem {
         blockers.push(Blocker { reason: Reason::StorageClassMissing, message: problem.clone() });

@@ -21,7 +21,7 @@ use crate::{
     api::v1alpha1::{AutoGrowSpec, MessageQueueCluster, Reason},
     broker_admin::SpaceShortage,
     formats::quantity::quantity_bytes,
-    reconciler::{Context, Error, ErrorContext, blocker::Blocker, elapsed},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker, elapsed},
 };
 
 /// A file system offers at least this share of its volume. A broker that reports less has not seen the last expansion.
@@ -63,7 +63,7 @@ pub async fn grown_size(ctx: &Context, mqc: &MessageQueueCluster) -> Result<Stri
     let claims = api.list(&ListParams::default().labels(&names.selector_string())).await;
     let claims = claims.doing(|| format!("cannot list the volume claims of {}", names.cluster))?;
     let sizes = claims.into_iter().filter_map(|claim| Some(claim.status?.capacity?.remove("storage")?.0));
-    Ok(sizes.fold(size, |most, it| if quantity_bytes(&it) > quantity_bytes(&most) { it } else { most }))
+    Ok(sizes.fold(size, |max, it| if quantity_bytes(&it) > quantity_bytes(&max) { it } else { max }))
 }
 
 /// Reports a volume that has grown, while its file system waits for a new pod.

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Names, Reason},
     formats::quantity::quantity_bytes,
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
 };
 
 const MIB: f64 = 1024.0 * 1024.0;
@@ -58,7 +58,7 @@ pub fn storage_size(
     // After an undone growth, a volume may stay up to 1 MiB larger than the spec. Many storages also round up to whole
     // GiB.
     let is_less = |than: &Size| (bytes / GIB).ceil() * GIB + MIB < than.0;
-    let of_all = |size: fn(&MemberFacts) -> Option<Size>| least(observed.members.values().filter_map(size));
+    let of_all = |size: fn(&MemberFacts) -> Option<Size>| smallest(observed.members.values().filter_map(size));
     if let Some((_, text)) = of_all(asked_before).filter(is_less).filter(|_| mqc.spec.storage.auto_grow.is_none()) {
         blockers.push(Blocker {
             reason: Reason::StorageNotShrinkable,
@@ -72,7 +72,7 @@ pub fn storage_size(
 /// A size in bytes, and its text.
 type Size = (f64, String);
 
-fn least(sizes: impl IntoIterator<Item = Size>) -> Option<Size> {
+fn smallest(sizes: impl IntoIterator<Item = Size>) -> Option<Size> {
     sizes.into_iter().min_by(|a, b| a.0.total_cmp(&b.0))
 }
 
@@ -84,14 +84,14 @@ fn size(text: &str) -> Option<Size> {
 /// than requested, and a failed growth leaves less.
 pub(super) fn present(member: &MemberFacts) -> Option<Size> {
     let volume = member.volume.as_ref()?;
-    least([volume.capacity.as_deref()?, volume.requested.as_deref()?].into_iter().filter_map(size))
+    smallest([volume.capacity.as_deref()?, volume.requested.as_deref()?].into_iter().filter_map(size))
 }
 
 /// The lower of the [`present`] size and the size that this operator has requested.
 fn asked_before(member: &MemberFacts) -> Option<Size> {
     let first = member.stateful_set.as_ref().and_then(|set| set.claim_size.as_deref());
     let last = member.volume.as_ref()?.asked_for.as_deref();
-    least([present(member)?].into_iter().chain(last.or(first).and_then(size)))
+    smallest([present(member)?].into_iter().chain(last.or(first).and_then(size)))
 }
 
 /// The objects that a person has to delete, so that a member without a volume can get a smaller one. None if nothing
@@ -122,8 +122,9 @@ pub fn resize(volume: &VolumeFacts, wanted: &str) -> Option<Resize> {
         return None;
     }
     let capacity = quantity_bytes(volume.capacity.as_deref()?)?;
-    let least = (capacity / MIB).floor() + 1.0;
-    let (size, bytes) = if bytes > capacity { (wanted.to_owned(), bytes) } else { (format!("{least}Mi"), least * MIB) };
+    let smallest = (capacity / MIB).floor() + 1.0;
+    let (size, bytes) =
+        if bytes > capacity { (wanted.to_owned(), bytes) } else { (format!("{smallest}Mi"), smallest * MIB) };
     // If the growth is complete, `least` is above the request, and nothing is undone.
     (bytes < before).then(|| Resize { size, instead_of: Some(requested.to_owned()), is_automatic: false })
 }

@@ -91,7 +91,7 @@ impl MemberZones {
         spec: &PlacementSpec,
         names: &Names,
         members: &[u32],
-        succession: MemberReplacement,
+        replacement: MemberReplacement,
         observed: &ObservedCluster,
     ) -> Self {
         let present_zone = |number: &u32| Some((*number, present_zone(names, *number, observed)?.to_owned()));
@@ -108,17 +108,17 @@ impl MemberZones {
             tried.insert(*number, zones);
         }
         let mut new: Vec<u32> = members.iter().copied().filter(|n| needs_a_zone(spec, names, *n, observed)).collect();
-        if let (Some(successor), Some(zone)) = (succession.successor, &succession.target_zone)
+        if let (Some(successor), Some(zone)) = (replacement.successor, &replacement.target_zone)
             && !observed.members.get(&successor).is_some_and(MemberFacts::was_bound)
         {
             new.retain(|number| *number != successor);
             pinned.insert(successor, zone.clone());
         }
-        new.sort_by_key(|number| Some(*number) != succession.successor);
+        new.sort_by_key(|number| Some(*number) != replacement.successor);
         for number in new {
             let mut others = pinned.clone();
-            others.retain(|other, _| *other != number && Some(*other) != succession.predecessor);
-            let predecessor = succession.predecessor.filter(|_| Some(number) == succession.successor);
+            others.retain(|other, _| *other != number && Some(*other) != replacement.predecessor);
+            let predecessor = replacement.predecessor.filter(|_| Some(number) == replacement.successor);
             let inherited = predecessor.and_then(|predecessor| present.get(&predecessor)).map(String::as_str);
             let tried = tried.get(&number).map_or(&[][..], Vec::as_slice);
             let Some(zone) = choose(spec, &others, inherited, tried, observed) else { continue };
@@ -131,7 +131,7 @@ impl MemberZones {
             successor: Some(successor),
             keeps_zone: true,
             target_zone: None,
-        } = succession
+        } = replacement
             && spec.zones.is_empty()
             && !observed.members.get(&successor).is_some_and(MemberFacts::was_bound)
             && let Some(zone) = present.get(&predecessor).filter(|zone| !spec.drain_zones.contains(zone))

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Volume, Volu
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::parts::{PodParts, only_key, secret_source, volume_mount};
+use super::env_and_volumes::{PodParts, only_key, secret_source, volume_mount};
 use crate::api::v1alpha1::{ArchiveEncryption, ArchiveStore, StoreCredentials};
 
 /// What a pod does with an archive. A member's pod may have one of each kind.
@@ -154,11 +154,11 @@ impl MountedArchive {
     /// The store's settings: the key in a configuration, the option of a command, and the value.
     fn settings(&self) -> impl Iterator<Item = (&'static str, &'static str, Option<String>)> {
         let store = &self.store;
-        let authority = store.ca_secret_name.as_ref().map(|_| format!("{}/ca.crt", self.path(CA)));
+        let ca = store.ca_secret_name.as_ref().map(|_| format!("{}/ca.crt", self.path(CA)));
         [
             ("region", "--region", store.region.clone()),
             ("endpoint", "--endpoint", store.endpoint.clone()),
-            ("caFile", "--ca-file", authority),
+            ("caFile", "--ca-file", ca),
             ("credentialsPath", "--credentials-path", store.secret_name.as_ref().map(|_| self.path(CREDENTIALS))),
         ]
         .into_iter()

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `responses` | the API server's responses, until a watch reports a change or they expire |
 //! | `nodes` | the few facts that passes need of each node |
-//! | `brokers` | which calls to brokers only read; the health checks of a pass |
+//! | `broker_admin_calls` | which calls to brokers only read; the health checks of a pass |
 
 use std::{
     sync::{Arc, OnceLock},
@@ -31,11 +31,11 @@ use crate::{
     broker_admin::Endpoint,
 };
 
-mod brokers;
+mod broker_admin_calls;
 pub mod nodes;
 mod responses;
 
-use brokers::{GuardedBrokers, HealthChecks};
+use broker_admin_calls::{GuardedBrokers, HealthChecks};
 pub use responses::Coverage;
 
 /// Watched objects are read again after this time, in case their watch has stopped without an error.

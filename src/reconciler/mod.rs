@@ -13,7 +13,7 @@ use crate::{
 };
 
 pub mod applied_cache;
-pub mod blocker;
+pub mod blocked_reason;
 pub(crate) mod cache;
 pub mod conditions;
 mod events;

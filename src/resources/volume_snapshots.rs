@@ -15,7 +15,7 @@ use crate::{
         Names, Reason, RecoverySource,
     },
     formats::quantity::quantity_bytes,
-    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
 };
 
 pub mod member_selection;

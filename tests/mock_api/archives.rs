@@ -92,7 +92,7 @@ fn restarts(world: &World) -> usize {
 }
 
 /// Deletes the object, keeps its volumes, and applies this spec.
-fn create_anew(world: &World, spec: Value) {
+fn recreate(world: &World, spec: Value) {
     world.api.remove(CLUSTER);
     world.api.collect_garbage();
     world.create(spec);
@@ -367,7 +367,7 @@ async fn a_hand_over_can_be_repeated_and_taken_back_until_it_is_claimed() {
 async fn a_cluster_that_is_created_with_hand_over_serves_and_is_stalled() {
     let spec = json!({ "archive": { "store": store(OWN), "handOver": true } });
     let (world, former) = (new(spec.clone()), primary().await);
-    create_anew(&former, spec);
+    recreate(&former, spec);
     for world in [world, former] {
         run(&world, 5).await;
         archive_works(&world);

@@ -34,7 +34,7 @@ async fn a_new_cluster_is_bootstrapped_once_and_becomes_ready() {
 }
 
 #[tokio::test]
-async fn the_identity_is_recorded_before_a_broker_is_asked_to_found() {
+async fn the_identity_is_recorded_before_a_broker_is_asked_to_bootstrap() {
     let world = World::new(json!({}));
     world.pass().await.expect("a pass");
     world.start_pods();
@@ -240,7 +240,7 @@ async fn a_refused_object_is_reported_and_written_later() {
 /// If the Secret of the CA was never written, the next pass creates another CA, which running brokers
 /// would not trust.
 #[tokio::test]
-async fn no_broker_starts_before_its_authority_is_stored() {
+async fn no_broker_starts_before_its_ca_is_stored() {
     let world = World::new(json!({}));
     world.api.refuse(Method::PATCH, "secrets/demo-ca", 500, "etcd is away", 1);
     world.pass().await.expect_err("one object is refused");

@@ -26,7 +26,7 @@ pub type CallObserver = Arc<dyn Fn(&str, Moment) + Send + Sync>;
 /// Brokers that report each call to a witness.
 pub struct ObservedBrokers {
     pub brokers: Arc<FakeBrokers>,
-    pub witness: CallObserver,
+    pub observer: CallObserver,
     /// How long a call to a silent broker takes.
     pub timeout: Option<Duration>,
 }
@@ -37,12 +37,12 @@ macro_rules! witnessed {
             $(fn $call<'a>(&'a self, endpoint: &'a Endpoint, $($argument: $type),*) -> Call<'a, $answer> {
                 async move {
                     let call = format!("{} {}", stringify!($call), endpoint.member);
-                    (self.witness)(&call, Moment::Sent);
+                    (self.observer)(&call, Moment::Sent);
                     let answer = BrokerAdmin::$call(&*self.brokers, endpoint, $($argument),*).await;
                     if let (Err(holdfast::broker_admin::AdminError::NoAnswer { .. }), Some(timeout)) = (&answer, self.timeout) {
                         tokio::time::sleep(timeout).await;
                     }
-                    (self.witness)(&call, Moment::CarriedOut);
+                    (self.observer)(&call, Moment::CarriedOut);
                     answer
                 }
                 .boxed()

@@ -4,9 +4,9 @@ use k8s_openapi::ByteString;
 
 use super::*;
 
-fn put_secret(world: &World, name: &str, authorities: &str) {
+fn put_secret(world: &World, name: &str, cas: &str) {
     let value = |text: &str| json!(ByteString(text.into()));
-    let data = json!({ "tls.crt": value("certificate"), "tls.key": value("key"), "ca.crt": value(authorities) });
+    let data = json!({ "tls.crt": value("certificate"), "tls.key": value("key"), "ca.crt": value(cas) });
     let metadata = json!({ "name": name, "namespace": "shop" });
     let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data });
     world.api.put(&format!("{SECRETS}{name}"), secret);
@@ -51,7 +51,7 @@ async fn the_connection_secret_trusts_the_certificate_that_clients_see() {
 }
 
 #[tokio::test]
-async fn the_log_in_by_certificate_reaches_the_pods_with_its_own_authorities() {
+async fn the_login_by_certificate_reaches_the_pods_with_its_own_cas() {
     let world = World::new(json!({}));
     put_secret(&world, "logins", "authority");
     world.settle().await;
@@ -61,9 +61,9 @@ async fn the_log_in_by_certificate_reaches_the_pods_with_its_own_authorities() {
     assert_eq!(variable(&world, "HOLDFAST_CERTIFICATE_LOGIN"), "Required");
     assert_eq!(variable(&world, "HOLDFAST_DEFAULT_USER"), "holdfast");
     assert_eq!(variable(&world, "HOLDFAST_CLIENT_AUTHORITIES"), "/etc/holdfast/client-authorities/ca.crt");
-    let only_authorities =
+    let only_cas =
         json!({ "secretName": "logins", "defaultMode": 0o440, "items": [{ "key": "ca.crt", "path": "ca.crt" }] });
-    assert_eq!(pod_spec(&world)["volumes"][2]["secret"], only_authorities);
+    assert_eq!(pod_spec(&world)["volumes"][2]["secret"], only_cas);
 
     world.api.change(&format!("{SECRETS}demo-default-user"), |secret| {
         secret["data"]["username"] = json!(ByteString("$(chief)".into()));
@@ -78,7 +78,7 @@ async fn the_log_in_by_certificate_reaches_the_pods_with_its_own_authorities() {
 }
 
 #[tokio::test]
-async fn a_broker_that_would_ignore_the_log_in_by_certificate_stalls_the_cluster() {
+async fn a_broker_that_would_ignore_the_login_by_certificate_stalls_the_cluster() {
     let world = World::new(json!({}));
     world.settle().await;
     world.set_spec("listeners", json!({ "certificateLogin": { "mode": "Off" } }));

@@ -310,7 +310,7 @@ async fn a_debug_copy_of_a_members_pod_is_ignored() {
 }
 
 #[tokio::test]
-async fn a_lost_authority_is_replaced_only_after_hibernation() {
+async fn a_lost_ca_is_replaced_only_after_hibernation() {
     let world = World::new(json!({}));
     world.settle().await;
     let tls = || world.api.get(&format!("{SECRETS}demo-tls")).expect("a Secret")["data"].clone();

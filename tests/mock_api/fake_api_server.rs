@@ -87,19 +87,19 @@ impl FakeApi {
     }
 
     /// A client for one operator. `witness` sees its requests.
-    pub fn client(&self, witness: CallObserver) -> Client {
+    pub fn client(&self, observer: CallObserver) -> Client {
         let server = self.clone();
         let serve = move |request: Request<Body>| {
-            let (server, witness) = (server.clone(), witness.clone());
+            let (server, observer) = (server.clone(), observer.clone());
             async move {
                 let (parts, body) = request.into_parts();
                 let body = body.collect().await.expect("a body").to_bytes();
                 let body = serde_json::from_slice(&body).unwrap_or(Value::Null);
                 let (path, query) = (parts.uri.path(), parts.uri.query().unwrap_or(""));
                 let call = format!("{} {path}", parts.method);
-                witness(&call, Moment::Sent);
+                observer(&call, Moment::Sent);
                 let (status, answer) = server.handle(&parts.method, path, query, body);
-                witness(&call, Moment::CarriedOut);
+                observer(&call, Moment::CarriedOut);
                 let response = Response::builder().status(status).body(Body::from(answer.to_string().into_bytes()));
                 Ok::<_, Infallible>(response.expect("a response"))
             }
@@ -420,10 +420,10 @@ impl State {
     fn budget_allows(&self, pod: &str) -> bool {
         let is_ready = |object: &Value| object["status"]["conditions"][0]["status"] == json!("True");
         let budget = self.objects.get("/apis/policy/v1/namespaces/shop/poddisruptionbudgets/demo");
-        let least = budget.and_then(|budget| budget["spec"]["minAvailable"].as_u64()).unwrap_or(0);
+        let min = budget.and_then(|budget| budget["spec"]["minAvailable"].as_u64()).unwrap_or(0);
         let pods = self.objects.iter().filter(|(path, _)| path.starts_with("/api/v1/namespaces/shop/pods/"));
         let ready = pods.filter(|(_, pod)| is_ready(pod)).count() as u64;
-        !self.objects.get(pod).is_some_and(is_ready) || ready > least
+        !self.objects.get(pod).is_some_and(is_ready) || ready > min
     }
 
     fn delete(&mut self, path: &str) -> (u16, Value) {

@@ -44,7 +44,7 @@ struct FakeState {
     holds: BTreeMap<String, BTreeSet<String>>,
     /// The next call of this kind makes this member stop answering.
     last_words: Option<(String, String)>,
-    survey_time: Duration,
+    inventory_time: Duration,
     frozen_until: BTreeMap<String, Instant>,
     /// The plan and the nonce of the forced recovery that a member has applied.
     recovered: BTreeMap<String, (String, u64)>,
@@ -53,7 +53,7 @@ struct FakeState {
     shortages: Vec<SpaceShortage>,
     /// The highest member id so far. An id is never given to a second member.
     last_id: u64,
-    things: management::BrokerObjects,
+    broker_objects: management::BrokerObjects,
 }
 
 impl FakeState {
@@ -179,7 +179,7 @@ impl FakeBrokers {
     }
 
     pub fn set_inventory_time(&self, time: Duration) {
-        self.lock().survey_time = time;
+        self.lock().inventory_time = time;
     }
 
     /// Sets the groups that the broker lists. The default is only the metadata group.
@@ -419,7 +419,7 @@ impl BrokerAdmin for FakeBrokers {
     }
 
     fn recovery_inventory<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, RawInventory> {
-        let time = self.lock().survey_time;
+        let time = self.lock().inventory_time;
         let answer = self.change("survey", endpoint, |state| state.inventory(&endpoint.member));
         async move {
             if !time.is_zero() {
@@ -565,8 +565,8 @@ impl BrokerAdmin for FakeBrokers {
         let ManagementRequest { method, path, user, .. } = request;
         let user = user.map(|user| format!(" as {}", user.name)).unwrap_or_default();
         let answer = self.attempt(&format!("{method} {path}{user}"), endpoint, |state| match *method {
-            http::Method::GET => state.things.read(path),
-            _ => state.things.write(request),
+            http::Method::GET => state.broker_objects.read(path),
+            _ => state.broker_objects.write(request),
         });
         // Only calls that change something are recorded.
         self.lock().calls.pop_if(|call| call.starts_with("GET "));

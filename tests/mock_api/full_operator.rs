@@ -87,12 +87,13 @@ impl Fleet {
 
     fn start(&mut self, kinds: fn(Runner) -> Runner) {
         let checks = self.checks.clone();
-        let witness: CallObserver = Arc::new(move |call, moment| {
+        let observer: CallObserver = Arc::new(move |call, moment| {
             if let (Some(member), Moment::Sent) = (call.strip_prefix("health "), moment) {
                 checks.lock().expect("checks").entry(member.to_owned()).or_default().push(Instant::now());
             }
         });
-        let brokers = ObservedBrokers { brokers: self.brokers.clone(), witness, timeout: Some(Duration::from_secs(2)) };
+        let brokers =
+            ObservedBrokers { brokers: self.brokers.clone(), observer, timeout: Some(Duration::from_secs(2)) };
         let ctx = operator(self.server.client(), Arc::new(brokers), self.seconds.clone());
         self.server.send_events();
         self.operator =

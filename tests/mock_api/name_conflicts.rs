@@ -171,7 +171,7 @@ async fn a_new_cluster_adopts_orphaned_objects_without_restarts() {
 }
 
 #[tokio::test]
-async fn an_authority_restored_by_hand_is_adopted_if_brokers_trust_it() {
+async fn a_ca_restored_by_hand_is_adopted_if_brokers_trust_it() {
     for is_trusted in [true, false] {
         let world = World::new(json!({}));
         world.settle().await;

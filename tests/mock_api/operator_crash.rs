@@ -75,10 +75,10 @@ async fn finish(world: &mut World, task: Task, life: Life, who: &str) -> Vec<Cra
         let before = state(&world.api, &world.brokers);
         (task.round)(world).await;
         let mut left = watch.crash_points(world);
-        for cut in &left {
-            assert_majority(&cut.world, who);
+        for crash_point in &left {
+            assert_majority(&crash_point.world, who);
         }
-        let has_changed = |cut: &CrashPoint| cut.world.api.version() != before.0;
+        let has_changed = |crash_point: &CrashPoint| crash_point.world.api.version() != before.0;
         if let (Life::OneChange, Some(at)) = (life, left.iter().position(has_changed)) {
             *world = left.swap_remove(at).world;
             watch = Watch::start_operator(world);

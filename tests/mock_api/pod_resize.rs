@@ -19,13 +19,13 @@ async fn with_closed_window() -> World {
 }
 
 /// Runs passes with kubelets that take their time. That of the last member reports `blocker` instead of resizing.
-async fn resize(world: &World, obstacle: Option<&str>) {
+async fn resize(world: &World, blocker: Option<&str>) {
     for _ in 0..8 {
         run(world, 3).await;
         let desired = of_pods(world, "/spec/containers/0/resources/limits/memory");
         assert!(desired.iter().zip(of_pods(world, ACTUAL)).filter(|(desired, actual)| *desired != actual).count() <= 1);
         for path in world.api.below(PODS) {
-            world.api.change(&path, |pod| match obstacle.filter(|_| path.ends_with("demo-2-0")) {
+            world.api.change(&path, |pod| match blocker.filter(|_| path.ends_with("demo-2-0")) {
                 None => {
                     pod["status"]["containerStatuses"][0]["resources"] =
                         pod["spec"]["containers"][0]["resources"].clone()
@@ -72,7 +72,7 @@ async fn a_resize_does_not_wait_with_a_new_image() {
 
 #[tokio::test]
 async fn what_kubernetes_cannot_resize_restarts_in_the_window() {
-    for (status, obstacle, event) in [
+    for (status, blocker, event) in [
         (404, None, "Kubernetes 1.33"),
         (422, None, "QoS"),
         (0, Some("Infeasible"), "demo-2-0 cannot be resized in place: Infeasible"),
@@ -82,7 +82,7 @@ async fn what_kubernetes_cannot_resize_restarts_in_the_window() {
         let before = uids(&world);
         world.api.refuse(Method::PATCH, "/resize", status, "QoS", u32::from(status > 0));
         world.set_spec("resources", memory("2Gi"));
-        resize(&world, obstacle).await;
+        resize(&world, blocker).await;
         assert_eq!((reason(&world).as_str(), restarted(&world, &before)), ("WaitingForMaintenance", 0), "{event}");
         assert!(world.api.notes().iter().any(|note| note.contains(event)), "{event}");
         world.set_spec("maintenance", Value::Null);

@@ -7,7 +7,7 @@ use super::{
 };
 
 const ALL: [&str; 3] = ["zone-1", "zone-2", "zone-3"];
-const CROWDED: [&str; 3] = ["zone-1", "zone-2", "zone-1"];
+const UNBALANCED: [&str; 3] = ["zone-1", "zone-2", "zone-1"];
 
 fn zones(world: &World) -> Vec<String> {
     world.status().members.into_iter().filter_map(|member| member.zone).collect()
@@ -22,9 +22,9 @@ fn set_node(world: &World, ready: &str, spec: Value) {
 }
 
 /// A cluster that was created without zone-3, which has just returned.
-async fn crowded(listed: &[&str]) -> World {
+async fn unbalanced(listed: &[&str]) -> World {
     let world = running(json!({ "placement": { "zones": ALL[..2] }, "health": { "replaceAfterSeconds": 60 } })).await;
-    assert_eq!(zones(&world), CROWDED);
+    assert_eq!(zones(&world), UNBALANCED);
     world.set_spec("placement", json!({ "zones": listed, "rebalanceAfterSeconds": 40 }));
     set_node(&world, "True", json!({}));
     world
@@ -43,7 +43,7 @@ async fn run_until(world: &World, is_done: impl Fn(&MessageQueueClusterStatus) -
 #[tokio::test]
 async fn a_member_moves_once_the_zone_has_been_in_service_without_a_break() {
     for listed in [&ALL[..], &[]] {
-        let mut world = crowded(listed).await;
+        let mut world = unbalanced(listed).await;
         world.set_spec("health", json!({ "replaceAfterSeconds": 300 }));
         for _ in 0..2 {
             // The node was down between two passes.
@@ -84,7 +84,7 @@ async fn nothing_moves_unless_it_is_wanted_and_all_is_healthy() {
         },
     ];
     for (row, change) in table.into_iter().enumerate() {
-        let world = crowded(&[]).await;
+        let world = unbalanced(&[]).await;
         world.run(4).await;
         change(&world);
         for _ in 0..2 {
@@ -96,7 +96,7 @@ async fn nothing_moves_unless_it_is_wanted_and_all_is_healthy() {
 
 #[tokio::test]
 async fn a_move_is_given_up_if_the_successor_finds_no_node_and_tried_again_later() {
-    let world = crowded(&ALL).await;
+    let world = unbalanced(&ALL).await;
     set_node(&world, "True", json!({ "taints": [{ "key": "reserved", "effect": "NoSchedule" }] }));
     run_until(&world, |status| !status.rebalance_failures.is_empty()).await;
     run_until(&world, |status| status.is(ConditionType::Ready)).await;
@@ -112,19 +112,19 @@ async fn a_move_is_given_up_if_the_successor_finds_no_node_and_tried_again_later
 
 #[tokio::test]
 async fn the_successor_leaves_if_its_zone_fails_after_it_has_joined() {
-    let world = crowded(&ALL).await;
+    let world = unbalanced(&ALL).await;
     run_until(&world, |_| world.brokers.get("demo-3-0").is_some_and(|health| health.ready)).await;
     set_node(&world, "Unknown", json!({}));
     world.brokers.silence("demo-3-0");
     run_until(&world, |status| status.is(ConditionType::Ready)).await;
     assert_eq!(asked_to_leave(&world), ["demo-3-0"]);
-    assert_eq!(zones(&world), CROWDED);
+    assert_eq!(zones(&world), UNBALANCED);
     assert!(world.status().rebalance_failures["zone-3"].message.contains("no node that is Ready"));
 }
 
 #[tokio::test]
 async fn a_move_waits_for_a_maintenance_window() {
-    let world = crowded(&ALL).await;
+    let world = unbalanced(&ALL).await;
     world.set_spec("maintenance", maintenance::nightly());
     world.run(12).await;
     assert!(world.status().leaving.is_none() && world.status().is(ConditionType::Ready));

@@ -101,7 +101,7 @@ async fn queues_recover_from_the_remaining_disk_if_their_policy_allows() {
 #[tokio::test]
 async fn a_remaining_member_that_has_restarted_is_recovered_too() {
     let world = halved(plan(None)).await;
-    start_anew(&world, "demo-0-0");
+    start_again(&world, "demo-0-0");
     passes(&world, 110).await;
     assert_eq!(recovery_calls(&world), Vec::<String>::new(), "not before the stated time");
     passes(&world, 40).await;
@@ -121,13 +121,13 @@ async fn a_returning_member_gets_time_to_find_the_others() {
         "demo-1-0",
         Health { cluster_id: bootstrap_member.cluster_id, cluster_epoch: bootstrap_member.cluster_epoch, ..back },
     );
-    start_anew(&world, "demo-1-0");
+    start_again(&world, "demo-1-0");
     passes(&world, 60).await;
     assert_eq!(recovery_calls(&world), Vec::<String>::new());
 }
 
 /// Restarts a member's process, which has not reached any other member yet.
-fn start_anew(world: &World, member: &str) {
+fn start_again(world: &World, member: &str) {
     let health = world.brokers.get(member).expect("a broker");
     let state = MemberState::Joining;
     world.brokers.set(member, Health { state, ready: false, quorum: false, metadata_leader: None, ..health });

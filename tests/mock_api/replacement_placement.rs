@@ -166,7 +166,7 @@ async fn a_successor_goes_to_its_predecessors_zone_unless_its_nodes_are_out_of_s
 }
 
 #[tokio::test]
-async fn a_member_without_a_volume_is_placed_anew_when_its_zone_has_had_no_node_for_long() {
+async fn a_member_without_a_volume_is_placed_again_when_its_zone_has_had_no_node_for_long() {
     let world = running(replacing(&LISTED, 120)).await;
     // These two zones have capacity for no pod, and the fewest members.
     for (node, zone) in [("n4", "full-1"), ("n5", "full-2")] {

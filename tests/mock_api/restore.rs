@@ -324,7 +324,7 @@ async fn a_restored_cluster_names_queues_missing_from_the_backup() {
 }
 
 #[tokio::test]
-async fn a_initial_voters_write_error_is_reported_and_the_restore_retried() {
+async fn a_bootstrap_members_write_error_is_reported_and_the_restore_retried() {
     let world = begun(from_backup()).await;
     backup(&world, "Completed");
     snapshot(&world, "nightly-1-0", "b-1", true);

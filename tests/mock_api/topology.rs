@@ -242,7 +242,8 @@ impl Site {
     }
 
     pub fn set_broker_object(&self, path: &str, field: &str, value: Value) {
-        self.brokers.change_broker_objects(|things| things.entry(path.into()).or_default()[field] = value);
+        self.brokers
+            .change_broker_objects(|broker_objects| broker_objects.entry(path.into()).or_default()[field] = value);
     }
 
     pub fn has_password(&self, user: &str, password: &str) -> bool {
@@ -255,7 +256,7 @@ impl Site {
     /// Makes a user as an administrator would.
     fn put_user(&self, name: &str, tags: &[&str]) {
         let row = json!({ "name": name, "password_hash": "theirs", "tags": tags });
-        self.brokers.change_broker_objects(|things| drop(things.insert(format!("users/{name}"), row)));
+        self.brokers.change_broker_objects(|broker_objects| drop(broker_objects.insert(format!("users/{name}"), row)));
     }
 
     /// The writes to the API server since the last call, and how many requests have changed the brokers at all.

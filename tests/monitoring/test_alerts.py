@@ -17,7 +17,7 @@ HERE = Path(__file__).resolve().parent
 METRIC_SOURCES = [
     "broker/program/server/src/canary/results.rs",
     "broker/program/server/src/monitoring/archive_metrics.rs",
-    "broker/program/server/src/monitoring/link_metrics.rs",
+    "broker/program/server/src/monitoring/shovel_federation_metrics.rs",
     "broker/program/server/src/monitoring/peer_metrics.rs",
     "broker/program/server/src/monitoring/quota_metrics.rs",
     "broker/program/server/src/monitoring/metrics.rs",

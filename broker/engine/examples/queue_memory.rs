@@ -31,15 +31,15 @@ const WARM_UP: u64 = 50_000;
 /// anything.
 fn resident_when_idle(driver: &mut Driver) -> u64 {
     driver.pass(Duration::from_secs(15));
-    let mut least = resident_bytes();
+    let mut min = resident_bytes();
     let mut same = 0;
     while same < 8 {
         std::thread::sleep(std::time::Duration::from_millis(500));
         let now = resident_bytes();
-        same = if now + (1 << 20) < least { 0 } else { same + 1 };
-        least = least.min(now);
+        same = if now + (1 << 20) < min { 0 } else { same + 1 };
+        min = min.min(now);
     }
-    least
+    min
 }
 
 fn consume(driver: &mut Driver, no_ack: bool) {

@@ -7,7 +7,7 @@ use holdfast_machines::meta::MetaCommand;
 use holdfast_machines::restore_steps::RestoreTarget;
 use holdfast_machines::time::Instant;
 use holdfast_session::ChannelId;
-use holdfast_session::mqtt::{MqttCall, Storage};
+use holdfast_session::mqtt_engine_calls::{MqttCall, Storage};
 
 use crate::io::{AdminRequestId, ConnId, LinkId};
 
@@ -67,7 +67,7 @@ pub(crate) enum Waiter {
     Call {
         conn: ConnId,
         channel: ChannelId,
-        then: Continuation,
+        continuation: Continuation,
     },
     Admin(AdminRequestId),
     /// A step of an admin request, but not the last one. Nobody waits for the answer, but the step can be withdrawn.
@@ -106,7 +106,7 @@ pub(crate) enum Waiter {
     /// A step of a restore in place.
     InPlace {
         request: AdminRequestId,
-        then: RestoreContinuation,
+        continuation: RestoreContinuation,
     },
     /// A client that has closed its connection. Its exclusive queues are being deleted.
     Closing(ConnId),

@@ -11,18 +11,18 @@
 //! Nothing here blocks, and no output needs an immediate answer, so other threads may carry outputs out. Outputs to the
 //! same destination (a client, a link, the journal) must stay in order.
 
+pub(crate) mod archive_index_jobs;
 pub(crate) mod archive_jobs;
-pub(crate) mod archive_pages;
 pub(crate) mod archive_upload;
 pub(crate) mod audit;
-pub(crate) mod backup_holds;
+pub(crate) mod backup_file_pinning;
 pub(crate) mod certificate_login;
 pub(crate) mod in_process_clients;
+pub(crate) mod kafka_background_jobs;
 pub(crate) mod kafka_job_scheduler;
-pub(crate) mod kafka_jobs;
-pub(crate) mod listeners;
+pub(crate) mod listener_settings;
 pub(crate) mod payload_reads;
-pub(crate) mod protocol_adapters;
+pub(crate) mod protocol_adapter_kind;
 pub(crate) mod remote_brokers;
 pub(crate) mod resource_usage;
 
@@ -39,10 +39,10 @@ use crate::api::{AdminError, AdminReply, AdminRequest};
 use crate::log_subject::Subject;
 use crate::stats::SocketDetails;
 use archive_jobs::{ArchiveJob, ArchiveJobResult};
-use backup_holds::{HoldCommand, HoldResult};
+use backup_file_pinning::{HoldCommand, HoldResult};
 use certificate_login::CertifiedUser;
-use kafka_jobs::{KafkaJob, KafkaJobResult};
-use listeners::ListenerClient;
+use kafka_background_jobs::{KafkaJob, KafkaJobResult};
+use listener_settings::ListenerClient;
 use payload_reads::{PayloadReadJob, PayloadsRead};
 use remote_brokers::{RemoteCommand, RemoteEvent};
 

@@ -1,7 +1,7 @@
 //! The top-level state machine of a member, without I/O: dispatches inputs to the engine's parts, and runs rounds and
 //! ticks.
 
-mod concurrency_limit;
+mod background_work_limit;
 mod delivery_references;
 mod input_budget;
 mod leadership;
@@ -13,8 +13,8 @@ pub(crate) mod peer_traffic;
 mod replica_outputs;
 mod replica_reconciliation;
 mod response_dispatch;
-mod serving_transitions;
 mod shovel_dispatch;
+mod stop_or_resume_serving;
 mod stream_dispatch;
 
 use holdfast_journal::{AnyReader, EntryReader, Recovered};
@@ -27,14 +27,14 @@ use crate::admin::requests::AdminState;
 use crate::backup_recovery::BackupRecovery;
 use crate::backup_recovery::in_place_restore::InPlaceRestore;
 use crate::clients::Clients;
-use crate::clients::connections::caller_kind::Caller;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
+use crate::clients::connections::origin::Caller;
 use crate::clients::dispatch::quota_scheduler::tick_quotas;
 use crate::cluster::Cluster;
-use crate::cluster::identity::{Identity, IdentityError, MemberUuid};
+use crate::cluster::member_identity::{Identity, IdentityError, MemberUuid};
 use crate::cluster::membership::local_identity::AfterIdentity;
 use crate::cluster::metadata::leases::LEASE;
-use crate::cluster::replicas::sharded_hosts::Hosts;
+use crate::cluster::replicas::worker_sharding::Hosts;
 use crate::cluster::replicas::workers::WorkerPool;
 use crate::cx::config::MemberConfig;
 use crate::cx::metrics::Metrics;
@@ -147,8 +147,8 @@ impl Member {
     /// Lets the worker pool run the work of the replicas, for example on several threads. Without one, the calling
     /// thread does it.
     #[must_use]
-    pub fn with_worker_pool(mut self, crew: Box<dyn WorkerPool + Send>) -> Self {
-        self.cluster.replicas.set_worker_pool(crew);
+    pub fn with_worker_pool(mut self, pool: Box<dyn WorkerPool + Send>) -> Self {
+        self.cluster.replicas.set_worker_pool(pool);
         self
     }
 
@@ -210,7 +210,7 @@ impl Member {
             Input::LinkUp { link, origin } => self.cluster.link_up(link, origin, &mut self.cx),
             Input::LinkFrame { link, bytes } => self.link_frame(link, bytes),
             Input::LinkDown { link, .. } => self.cluster.link_down(link, &self.cx),
-            Input::Remote(news) => self.shovels.handle_remote_event(news, &self.cx),
+            Input::Remote(event) => self.shovels.handle_remote_event(event, &self.cx),
             Input::Written(written) => {
                 let batch = written.batch;
                 self.cluster.duplicates.disk_advanced(written.sequence, &self.cluster.local);
@@ -236,8 +236,10 @@ impl Member {
                     .push_back(Output::Exit { clean: false, reason: format!("the journal failed: {error}") });
                 self.stopping = Some(ShutdownPhase::Done);
             }
-            Input::Hold(news) => self.backup_recovery.backup.handle_hold_result(news, &mut self.cluster, &mut self.cx),
-            Input::Archive(news) => self.backup_recovery.archive.handle_result(news, &mut self.cluster, &mut self.cx),
+            Input::Hold(event) => {
+                self.backup_recovery.backup.handle_hold_result(event, &mut self.cluster, &mut self.cx)
+            }
+            Input::Archive(event) => self.backup_recovery.archive.handle_result(event, &mut self.cluster, &mut self.cx),
             Input::Encoded(encoded) => {
                 if let Some(host) = self.cluster.replicas.hosts_mut() {
                     host.handle_encoded(encoded, self.cx.now);
@@ -326,7 +328,7 @@ impl Member {
         self.cluster.network.peers.flush(&mut self.cx.outputs);
         self.leaders.end_round();
         self.cluster.network.backlog.end_round();
-        self.cluster.network.short_frames.end_round();
+        self.cluster.network.compressor.end_round();
         self.clients.logins.admission.end_round(&self.clients.connections, &self.cx);
         self.clients.connections.audit.flush(&mut self.cx);
     }
@@ -442,7 +444,7 @@ impl Member {
             self.leaders.forget_payload();
             self.clients.local_replicas.forget_payloads();
             let version = self.cluster.metadata().map(Machine::version);
-            self.cluster.network.short_frames.tick(version, self.cx.config.compression, self.cx.now);
+            self.cluster.network.compressor.tick(version, self.cx.config.compression, self.cx.now);
             self.leaders.retry_proposals(&mut self.cluster, &mut self.cx);
             if self.cluster.maintain_membership(&mut self.cx) {
                 self.placement.coordinate(&mut self.cluster, &mut self.cx);

@@ -39,15 +39,15 @@
 //!   need not read them. It also has a checksum of the segment for scrubbing (`footer`, `scrub`).
 //! - A body that was moved to another segment stays readable at its old place until the caller uses the new one
 //!   (`relocation_reports`).
-//! - A segment of relocated bodies is complete and durable before it gets a segment's name (`attach_segment`).
+//! - A segment of relocated bodies is complete and durable before it gets a segment's name (`attach_gc_segment`).
 //! - After a failed write or sync the journal refuses everything. It retries nothing (`writer`).
 //! - A segment is removed only when no later replay can need a record in it (`accounting`).
 //! - Old records in a file that is used again are never taken for new ones, and nobody else reads that file
 //!   (`segment_reuse`).
-//! - The files of a hold stay readable as they were, even if the journal changes or removes its own (`backup_hold`).
+//! - The files of a hold stay readable as they were, even if the journal changes or removes its own (`backup_file_pinning`).
 
-pub mod conformance;
 mod disk;
+pub mod filesystem_conformance;
 mod format;
 mod indexes;
 mod maintenance;
@@ -58,11 +58,11 @@ mod scalability_tests;
 mod types;
 mod writing;
 
-pub use disk::backup_hold::{HeldFile, HeldView, HeldViewFile, HoldingFileSystem, is_segment};
+pub use disk::backup_file_pinning::{HeldFile, HeldView, HeldViewFile, HoldingFileSystem, is_segment};
 pub use disk::filesystem::{DiskSpace, FileSystem, RealFileSystem, StoredFile};
 pub use maintenance::task::{CompletedTask, MaintenanceTask};
-pub use reading::any_reader::AnyReader;
 pub use reading::reader::{EntryReader, JournalReader, ReadError};
+pub use reading::type_erased_reader::AnyReader;
 pub use recovery::inspection::{Inspection, InspectionDepth, SegmentReport, inspect, inspect_with_reader};
 pub use types::{
     Batch, BatchId, Checkpoint, CheckpointStored, Corruption, Damage, Finding, HardState, Incarnation, JournalConfig,

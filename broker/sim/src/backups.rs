@@ -9,7 +9,7 @@
 //! - A reader may move a message to another queue, and ack it after the confirm. That message is in at least one of the
 //!   two queues.
 //!
-//! From some of the copies, a new cluster is created (`backup_restore`).
+//! From some of the copies, a new cluster is created (`restore_into_new_cluster`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,12 +20,12 @@ use holdfast_recovery::holds::{MANIFEST, contents, read_file, verify};
 use holdfast_recovery::restore::HoldCopy;
 
 use crate::Violation;
-use crate::backup_restore;
 use crate::client::Role;
 use crate::disk::SimDisk;
 use crate::dynamic_faults::{FaultKind, FaultRngs};
 use crate::ledger::{Ledger, MessageId, decode_body};
 use crate::mutants::Mutation;
+use crate::restore_into_new_cluster;
 use crate::rng::Rng;
 use crate::run::{Failure, Summary, Watch, bootstrap, in_world};
 use crate::run_plan::Profile;
@@ -72,7 +72,7 @@ enum Stage {
 struct BackupRun<'a> {
     world: &'a mut World,
     rng: &'a mut Rng,
-    draws: &'a mut FaultRngs,
+    rngs: &'a mut FaultRngs,
     stage: Stage,
     asked: u64,
     succeeded: u64,
@@ -85,16 +85,16 @@ struct BackupRun<'a> {
 pub fn run_seed(
     seed: u64,
     mutation: Option<Mutation>,
-    draws: &mut FaultRngs,
+    rngs: &mut FaultRngs,
     live: Option<Watch>,
 ) -> Result<Summary, Box<Failure>> {
     let mut rng = Rng::new(seed ^ 0x0062_6163_6b75_7073);
     let mut plan = Profile::Mixed.plan(seed);
     plan.min_in_sync = 0;
-    in_world(seed, mutation, &mut rng, &plan, live, |world, rng| play(world, rng, draws))
+    in_world(seed, mutation, &mut rng, &plan, live, |world, rng| play(world, rng, rngs))
 }
 
-fn play(world: &mut World, rng: &mut Rng, draws: &mut FaultRngs) -> Result<Summary, Violation> {
+fn play(world: &mut World, rng: &mut Rng, rngs: &mut FaultRngs) -> Result<Summary, Violation> {
     bootstrap(world)?;
     for _ in 0..2 {
         world.add_client("orders", Role::Producer { total: rng.range(3_000, 8_000), eagerness: 20, confirms: 90 });
@@ -112,19 +112,19 @@ fn play(world: &mut World, rng: &mut Rng, draws: &mut FaultRngs) -> Result<Summa
     }
     world.add_client("inbox", Role::Mover { to: "outbox" });
     let stage = Stage::Idle { next_us: world.now_us + 2 * SECOND_US };
-    let mut play = BackupRun { world, rng, draws, stage, asked: 0, succeeded: 0 };
-    play.under_faults()?;
-    play.afterwards()?;
-    play.judge()
+    let mut scenario = BackupRun { world, rng, rngs, stage, asked: 0, succeeded: 0 };
+    scenario.under_faults()?;
+    scenario.afterwards()?;
+    scenario.judge()
 }
 
 impl BackupRun<'_> {
     fn under_faults(&mut self) -> Result<(), Violation> {
-        let end = self.world.now_us + self.draws.faults_us(FAULTS_US);
+        let end = self.world.now_us + self.rngs.faults_us(FAULTS_US);
         let mut next_fault = self.world.now_us + self.rng.range(4 * SECOND_US, 8 * SECOND_US);
         while self.world.now_us < end {
             if self.world.now_us >= next_fault {
-                if let Some(rng) = self.draws.next(FaultKind::Transient, self.rng) {
+                if let Some(rng) = self.rngs.next(FaultKind::Transient, self.rng) {
                     self.inject_fault();
                     *self.rng = rng;
                 }
@@ -228,7 +228,7 @@ impl BackupRun<'_> {
                 check(&manifest, &copies, &before, &after)?;
                 // Only some backups are restored, because a restore takes as long as the rest of the run.
                 if self.rng.chance(RESTORED_PERCENT) {
-                    backup_restore::play(&manifest, copies, self.rng)?;
+                    restore_into_new_cluster::play(&manifest, copies, self.rng)?;
                 }
                 self.succeeded += 1;
                 for process in &self.world.processes {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use holdfast_engine::backup::HoldCommand;
-use holdfast_engine::identity::MemberUuid;
+use holdfast_engine::member_identity::MemberUuid;
 use holdfast_engine::{
     ArchiveJob, ArchiveLane, ArchiveSettings, Budgets, Compression, Input, LinkId, Member, MemberConfig,
     RepackSettings, Start, Worker, WorkerPool,
@@ -137,7 +137,7 @@ pub struct Running {
     pub written: u64,
     /// Orders about holds. Each waits until this number of batches is durable.
     pub holds: VecDeque<(u64, HoldCommand)>,
-    pub known_sums: ChecksumCache,
+    pub checksum_cache: ChecksumCache,
     pub has_warned_of_stream: bool,
     /// The lanes that have a job for the archive under way, each with the jobs that have not begun.
     pub archive_jobs: BTreeMap<ArchiveLane, VecDeque<ArchiveJob>>,
@@ -277,9 +277,10 @@ impl Process {
             ..MemberConfig::default()
         };
         self.disk.set_cold(has_cold_disk(start.seed));
-        let crew = Box::new(SeededWorkerPool(Rng::new(start.seed)));
-        let member =
-            Member::new(config, start).map_err(|error| format!("{}: {error}", self.name))?.with_worker_pool(crew);
+        let worker_pool = Box::new(SeededWorkerPool(Rng::new(start.seed)));
+        let member = Member::new(config, start)
+            .map_err(|error| format!("{}: {error}", self.name))?
+            .with_worker_pool(worker_pool);
         self.life += 1;
         self.backlog.clear();
         (self.paused_until_us, self.stops_in_round_us, self.unfinished_round_us) = (0, None, None);
@@ -292,7 +293,7 @@ impl Process {
             handed: 0,
             written: 0,
             holds: VecDeque::new(),
-            known_sums: ChecksumCache::load(&self.disk),
+            checksum_cache: ChecksumCache::load(&self.disk),
             has_warned_of_stream: false,
             archive_jobs: BTreeMap::new(),
             writing: Vec::new(),

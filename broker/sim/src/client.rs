@@ -6,12 +6,12 @@
 mod amqp1;
 mod churn;
 mod consumer_acks;
+mod long_ttl_queue;
 mod message_mover;
-mod message_relay;
 mod poison_messages;
 mod producer;
 mod stomp_mqtt;
-mod ttl_queue;
+mod two_connection_mover;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -24,15 +24,15 @@ use holdfast_amqp_codec::{
 
 use crate::Violation;
 use crate::ledger::{Ledger, MessageId};
-use crate::model_clients::shared_model::SharedModel;
+use crate::model_clients::shared_routing_model::SharedModel;
 use crate::model_clients::{ModelClient, Program};
 use crate::rng::Rng;
 
 pub use amqp1::{AMQP1_QUEUES, JMS_QUEUE};
-pub use message_relay::Relay;
+pub use long_ttl_queue::TTL_QUEUE;
 pub use poison_messages::{DEAD_LETTER_QUEUE, DELIVERY_LIMIT, POISONED, PoisonHandling};
 pub use stomp_mqtt::{MQTT_QUEUES, STOMP_QUEUE};
-pub use ttl_queue::TTL_QUEUE;
+pub use two_connection_mover::Relay;
 
 const CHANNEL: u16 = 1;
 /// After this virtual time without a reply, a client gives up its connection.
@@ -72,7 +72,7 @@ pub enum Role {
         prefetch: u16,
     },
     /// Takes one message, and settles it only after [`Client::drain`].
-    Scheduler,
+    HoldingConsumer,
     /// Publishes each message that it receives to another queue, which must exist, and acknowledges the original once
     /// the copy is confirmed.
     Mover {
@@ -154,10 +154,10 @@ pub struct Client {
     /// Descriptions of what the client did since the last check.
     pub notes: Vec<String>,
     /// The program of a client without a ledger. Most of the fields above are then unused.
-    exact: Option<ModelClient>,
+    model_client: Option<ModelClient>,
     amqp1: amqp1::Amqp1State,
     speech: stomp_mqtt::StompMqttState,
-    board: Rc<RefCell<SharedModel>>,
+    shared_model: Rc<RefCell<SharedModel>>,
 }
 
 struct Partial {
@@ -169,16 +169,16 @@ struct Partial {
 
 impl Client {
     #[must_use]
-    pub fn new(id: u32, queue: &str, role: Role, mut rng: Rng, board: &Rc<RefCell<SharedModel>>) -> Self {
-        let exact = match role {
-            Role::Exact(program) => Some(ModelClient::new(id, program, rng.split(1), board.clone())),
+    pub fn new(id: u32, queue: &str, role: Role, mut rng: Rng, shared_model: &Rc<RefCell<SharedModel>>) -> Self {
+        let model_client = match role {
+            Role::Exact(program) => Some(ModelClient::new(id, program, rng.split(1), shared_model.clone())),
             _ => None,
         };
         Self {
-            exact,
+            model_client,
             amqp1: amqp1::Amqp1State::default(),
             speech: Default::default(),
-            board: board.clone(),
+            shared_model: shared_model.clone(),
             id,
             queue: queue.to_owned(),
             exchange: "",
@@ -229,9 +229,9 @@ impl Client {
     #[must_use]
     pub fn is_done(&self) -> bool {
         match self.role {
-            Role::Exact(_) => self.exact.as_ref().is_none_or(ModelClient::is_done),
+            Role::Exact(_) => self.model_client.as_ref().is_none_or(ModelClient::is_done),
             Role::Producer { total, .. } => (self.draining || self.confirmed >= total) && self.unconfirmed.is_empty(),
-            Role::Consumer { .. } | Role::Scheduler | Role::Getter | Role::Mover { .. } | Role::Taker => {
+            Role::Consumer { .. } | Role::HoldingConsumer | Role::Getter | Role::Mover { .. } | Role::Taker => {
                 self.held.is_empty() && self.acked.is_empty() && self.awaiting_sync.is_empty()
             }
             Role::Giver => self.unconfirmed.is_empty(),
@@ -242,8 +242,8 @@ impl Client {
     /// From now on a consumer acknowledges every message immediately, and a producer publishes nothing new.
     pub fn drain(&mut self) {
         self.draining = true;
-        if let Some(exact) = &mut self.exact {
-            exact.drain();
+        if let Some(model_client) = &mut self.model_client {
+            model_client.drain();
         }
     }
 
@@ -264,8 +264,8 @@ impl Client {
     /// publish.
     #[must_use]
     pub fn stuck_since(&self) -> Option<u64> {
-        if let Some(exact) = &self.exact {
-            return exact.stuck_since();
+        if let Some(model_client) = &self.model_client {
+            return model_client.stuck_since();
         }
         let unconfirmed = self.unconfirmed.values().min().copied().filter(|_| self.awaits_confirms());
         self.waiting_since.into_iter().chain(unconfirmed).min().filter(|_| self.stage != Stage::Disconnected)
@@ -273,17 +273,17 @@ impl Client {
 
     #[must_use]
     pub fn waits_for(&self) -> String {
-        if let Some(exact) = &self.exact {
-            return exact.waits_for();
+        if let Some(model_client) = &self.model_client {
+            return model_client.waits_for();
         }
         let (confirms, acks) = (self.unconfirmed.len(), self.awaiting_sync.len());
         format!("{:?}, {confirms} publishes and {acks} acks not answered", self.stage)
     }
 
     pub fn connected(&mut self, now_us: u64) {
-        if let Some(exact) = &mut self.exact {
+        if let Some(model_client) = &mut self.model_client {
             (self.stage, self.connections) = (Stage::Ready, self.connections + 1);
-            return exact.connected(now_us);
+            return model_client.connected(now_us);
         }
         self.decoder = FrameDecoder::new();
         self.outgoing.clear();
@@ -319,26 +319,26 @@ impl Client {
     pub fn disconnected(&mut self) {
         self.stage = Stage::Disconnected;
         self.outgoing.clear();
-        if let Some(exact) = &mut self.exact {
-            exact.disconnected();
+        if let Some(model_client) = &mut self.model_client {
+            model_client.disconnected();
         }
     }
 
     #[must_use]
     pub fn wants_to_close(&self) -> bool {
-        self.gave_up || self.exact.as_ref().is_some_and(ModelClient::wants_to_close)
+        self.gave_up || self.model_client.as_ref().is_some_and(ModelClient::wants_to_close)
     }
 
     pub fn take_outgoing(&mut self) -> Option<Bytes> {
-        if let Some(exact) = &mut self.exact {
-            return exact.take_outgoing();
+        if let Some(model_client) = &mut self.model_client {
+            return model_client.take_outgoing();
         }
         (!self.outgoing.is_empty()).then(|| self.outgoing.split().freeze())
     }
 
     pub fn received(&mut self, now_us: u64, bytes: Bytes, ledger: &mut Ledger) {
-        if let Some(exact) = &mut self.exact {
-            exact.received(now_us, bytes);
+        if let Some(model_client) = &mut self.model_client {
+            model_client.received(now_us, bytes);
             return self.hear_exact();
         }
         if self.speaks_amqp1() {
@@ -364,22 +364,22 @@ impl Client {
 
     /// Adds the notes, confirms and complaint of a client without a ledger to the fields of this client.
     fn hear_exact(&mut self) {
-        let Some(exact) = &mut self.exact else { return };
-        self.notes.extend(exact.take_trace_lines());
-        self.confirms.extend(exact.take_confirms());
-        self.complaint = self.complaint.take().or_else(|| exact.take_violation());
+        let Some(model_client) = &mut self.model_client else { return };
+        self.notes.extend(model_client.take_trace_lines());
+        self.confirms.extend(model_client.take_confirms());
+        self.complaint = self.complaint.take().or_else(|| model_client.take_violation());
     }
 
     /// Returns the number of confirms that a client without a ledger has read.
     #[must_use]
     pub fn confirmed_exactly(&self) -> u64 {
-        self.exact.as_ref().map_or(0, ModelClient::confirmed)
+        self.model_client.as_ref().map_or(0, ModelClient::confirmed)
     }
 
     /// Called at regular intervals: the client publishes, acknowledges, or gives up waiting.
     pub fn tick(&mut self, now_us: u64, ledger: &mut Ledger) {
-        if let Some(exact) = &mut self.exact {
-            exact.tick(now_us);
+        if let Some(model_client) = &mut self.model_client {
+            model_client.tick(now_us);
             return self.hear_exact();
         }
         if self.waiting_since.is_some_and(|since| now_us > since + TIMEOUT_US) {
@@ -396,7 +396,7 @@ impl Client {
         }
         match self.role {
             Role::Producer { total, eagerness, .. } => self.publish_some(now_us, total, eagerness, ledger),
-            Role::Consumer { .. } | Role::Scheduler => self.settle_some(now_us, ledger),
+            Role::Consumer { .. } | Role::HoldingConsumer => self.settle_some(now_us, ledger),
             Role::Getter => self.get_one(now_us, ledger),
             Role::Churner { .. } => self.churn(now_us),
             Role::Taker => self.take_some(now_us, ledger),
@@ -405,7 +405,7 @@ impl Client {
             Role::Exact(_) => {}
         }
         let is_churner = matches!(self.role, Role::Churner { .. });
-        let may_close = !self.draining && !matches!(self.role, Role::Mover { .. } | Role::Scheduler);
+        let may_close = !self.draining && !matches!(self.role, Role::Mover { .. } | Role::HoldingConsumer);
         if may_close && self.rng.range(0, TICKS_PER_CLOSE) == 0 {
             self.close(now_us, ledger);
         } else if may_close && !is_churner && self.rng.range(0, TICKS_PER_CLOSE) == 0 {
@@ -549,7 +549,8 @@ impl Client {
     }
 
     fn declare(&mut self, queue: &str) {
-        let arguments = if queue == TTL_QUEUE { ttl_queue::arguments() } else { poison_messages::arguments_of(queue) };
+        let arguments =
+            if queue == TTL_QUEUE { long_ttl_queue::arguments() } else { poison_messages::arguments_of(queue) };
         let queue = ShortStr::truncated(queue);
         self.send(&Method::QueueDeclare {
             queue,
@@ -567,7 +568,7 @@ impl Client {
             Role::Producer { .. } if self.has_confirms => self.send(&Method::ConfirmSelect { no_wait: false }),
             Role::Producer { .. } | Role::Getter => self.ready(),
             Role::Consumer { prefetch } => self.qos(prefetch),
-            Role::Scheduler => self.qos(1),
+            Role::HoldingConsumer => self.qos(1),
             Role::Taker => self.qos(message_mover::PREFETCH),
             Role::Mover { .. } | Role::Giver => self.send(&Method::ConfirmSelect { no_wait: false }),
             Role::Churner { .. } => {

@@ -16,7 +16,7 @@ use crate::world::{MEMBERS, World};
 /// What broke, with the trace that led to it.
 pub fn run_seed(seed: u64, mutation: Option<Mutation>, live: Option<Watch>) -> Result<Summary, Box<Failure>> {
     let mut plan = Profile::Small.plan(seed);
-    (plan.min_in_sync, plan.promises.replicas_stay, plan.upgrades_from) = (0, false, None);
+    (plan.min_in_sync, plan.expectations.replicas_stay, plan.upgrades_from) = (0, false, None);
     in_world(seed, mutation, &mut Rng::new(seed), &plan, live, |world, rng| {
         bootstrap(world)?;
         world.add_client_as(1, "orders", Role::Producer { total: 1_500, eagerness: 30, confirms: 100 });

@@ -1,7 +1,7 @@
 //! A simulated disk, with crashes and injected I/O errors. Synced bytes and names survive a crash. Any other sector may
 //! be kept or lost.
 
-mod backup_holds;
+mod backup_hard_links;
 mod bit_rot;
 mod offline_corruption;
 
@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use holdfast_journal::{DiskSpace, FileSystem, StoredFile};
 
 use crate::rng::Rng;
-use backup_holds::directory_of;
+use backup_hard_links::directory_of;
 pub use offline_corruption::Damage;
 
 /// The unit that a disk writes whole.

@@ -17,7 +17,7 @@ use crate::world::{EPOCH_MS, MEMBERS, World};
 pub fn run_seed(seed: u64, mutation: Option<Mutation>, live: Option<Watch>) -> Result<Summary, Box<Failure>> {
     let mut plan = Profile::Small.plan(seed);
     plan.min_in_sync = 0;
-    plan.promises.replicas_stay = false;
+    plan.expectations.replicas_stay = false;
     let elections = seed % 3;
     in_world(seed, mutation, &mut Rng::new(seed), &plan, live, |world, rng| {
         let newest = rng.index(MEMBERS);

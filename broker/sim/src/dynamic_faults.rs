@@ -51,19 +51,19 @@ impl DynamicProfile {
         self,
         seed: u64,
         mutation: Option<Mutation>,
-        cut: &PlanSubset,
+        subset: &PlanSubset,
         live: Option<Watch>,
     ) -> Result<Summary, Box<Failure>> {
-        let mut draws = FaultRngs::new(seed, cut);
+        let mut rngs = FaultRngs::new(seed, subset);
         let outcome = match self {
-            Self::Members(kind) => membership::run_seed(kind, seed, mutation, &mut draws, live),
-            Self::Backups => backups::run_seed(seed, mutation, &mut draws, live),
+            Self::Members(kind) => membership::run_seed(kind, seed, mutation, &mut rngs, live),
+            Self::Backups => backups::run_seed(seed, mutation, &mut rngs, live),
             Self::Diverged => diverged_replicas::run_seed(seed, mutation, live),
             Self::Copies => cloned_disks::run_seed(seed, mutation, live),
             Self::Quotas => quotas::run_seed(seed, mutation, live),
-            Self::Replicas => raft_only::run_dynamic(seed, mutation, &mut draws, live.is_some()),
+            Self::Replicas => raft_only::run_dynamic(seed, mutation, &mut rngs, live.is_some()),
         };
-        outcome.map_err(|failure| Box::new(Failure { drawn: draws.places(), ..*failure }))
+        outcome.map_err(|failure| Box::new(Failure { drawn: rngs.places(), ..*failure }))
     }
 }
 
@@ -89,8 +89,8 @@ pub struct FaultRngs {
 impl FaultRngs {
     /// The faults of a seed, without those that `cut` leaves out.
     #[must_use]
-    pub fn new(seed: u64, cut: &PlanSubset) -> Self {
-        Self { seed, counts: BTreeMap::new(), kept: cut.faults.clone(), ends_us: cut.faults_us }
+    pub fn new(seed: u64, subset: &PlanSubset) -> Self {
+        Self { seed, counts: BTreeMap::new(), kept: subset.faults.clone(), ends_us: subset.faults_us }
     }
 
     /// How long faults occur, in virtual time: `faults_us`, or less if [`PlanSubset::faults_us`] is less.
@@ -133,13 +133,13 @@ mod tests {
     #[test]
     fn leaving_out_a_fault_does_not_change_the_others() {
         let draw = |kept: Option<Vec<usize>>| {
-            let mut draws = FaultRngs::new(7, &PlanSubset { faults: kept, ..PlanSubset::default() });
+            let mut rngs = FaultRngs::new(7, &PlanSubset { faults: kept, ..PlanSubset::default() });
             let faults = [FaultKind::Transient, FaultKind::Change, FaultKind::Transient, FaultKind::Change];
             let drawn = faults.map(|fault| {
                 let mut rng = Rng::new(1);
-                draws.next(fault, &mut rng).map(|_| rng.draw())
+                rngs.next(fault, &mut rng).map(|_| rng.draw())
             });
-            (drawn, draws.places())
+            (drawn, rngs.places())
         };
         let (all, places) = draw(None);
         assert_eq!(places, [0, 1, 2, 3]);

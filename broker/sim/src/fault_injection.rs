@@ -2,7 +2,7 @@
 //! them before the run begins, so a failing run can be replayed with fewer faults.
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 
 use crate::Violation;
@@ -122,21 +122,21 @@ fn until(world: &World, for_us: u64) -> u64 {
 
 /// # Errors
 /// A member broke a rule.
-pub fn inject(world: &mut World, strike: &Fault) -> Result<(), Violation> {
-    match strike {
+pub fn inject(world: &mut World, fault: &Fault) -> Result<(), Violation> {
+    match fault {
         Fault::Kill { .. } | Fault::KillAll { .. } | Fault::Shutdown { .. } | Fault::Pause { .. } => {
-            return inject_process_fault(world, strike);
+            return inject_process_fault(world, fault);
         }
         Fault::Isolate { .. }
         | Fault::CutOneWay { .. }
         | Fault::CutPair { .. }
         | Fault::Flap { .. }
         | Fault::Slow { .. }
-        | Fault::Thin { .. } => inject_network_fault(world, strike),
+        | Fault::Thin { .. } => inject_network_fault(world, fault),
         Fault::Clock { member, offset_ms } => {
             world.record(format!("m{member}'s clock jumps to {offset_ms} ms beside the others'"));
             world.wall_offset_ms[*member] = *offset_ms;
-            world.archive.iter_mut().for_each(|archived| archived.audit.clock_jumps());
+            world.archive.iter_mut().for_each(|archived| archived.checker.clock_jumps());
         }
         Fault::CutClient { client } => world.cut_client(*client),
         Fault::Memory { who, for_us } => return world.inject_memory_pressure(who.find(world), *for_us),
@@ -158,15 +158,15 @@ pub fn inject(world: &mut World, strike: &Fault) -> Result<(), Violation> {
             let action = Box::new(crate::streams::replicas(*replicas, *promotes));
             world.schedule(world.now_us, Event::Admin { member: *member, action });
         }
-        Fault::Archive(strike) => archive::inject(world, *strike),
+        Fault::Archive(fault) => archive::inject(world, *fault),
         Fault::Heal => heal(world),
-        _ => inject_disk_fault(world, strike),
+        _ => inject_disk_fault(world, fault),
     }
     Ok(())
 }
 
-fn inject_process_fault(world: &mut World, strike: &Fault) -> Result<(), Violation> {
-    match strike {
+fn inject_process_fault(world: &mut World, fault: &Fault) -> Result<(), Violation> {
+    match fault {
         Fault::Kill { who, power_loss, down_us } => die(world, who.find(world), *power_loss, *down_us),
         Fault::KillAll { power_loss, down_us } => {
             for (member, down_us) in down_us.iter().enumerate() {
@@ -180,9 +180,9 @@ fn inject_process_fault(world: &mut World, strike: &Fault) -> Result<(), Violati
     Ok(())
 }
 
-fn inject_network_fault(world: &mut World, strike: &Fault) {
+fn inject_network_fault(world: &mut World, fault: &Fault) {
     let now = world.now_us;
-    match strike {
+    match fault {
         Fault::Isolate { who, for_us } => {
             let (member, until) = (who.find(world), until(world, *for_us));
             for other in (0..MEMBERS).filter(|other| *other != member) {
@@ -225,8 +225,8 @@ fn inject_network_fault(world: &mut World, strike: &Fault) {
     }
 }
 
-fn inject_disk_fault(world: &mut World, strike: &Fault) {
-    match strike {
+fn inject_disk_fault(world: &mut World, fault: &Fault) {
+    match fault {
         Fault::FailSync { who } => world.fail_disk(who.find(world)),
         Fault::FailReads { who, count } => world.fail_reads(who.find(world), *count),
         Fault::Rot { who, place, records, scrub_us } => world.rot(who.find(world), *place, *records, *scrub_us),
@@ -267,8 +267,8 @@ pub fn heal(world: &mut World) {
 /// on.
 fn change_policy(world: &mut World, rng: &mut Rng, member: usize) {
     let (kind, vhost, name) = (PolicyKind::User, "/".to_owned(), "p".to_owned());
-    let least = i64::from(world.min_in_sync);
-    let replicas = if least > 1 { MEMBERS as i64 } else { rng.range(1, MEMBERS as u64 + 1) as i64 };
+    let min = i64::from(world.min_in_sync);
+    let replicas = if min > 1 { MEMBERS as i64 } else { rng.range(1, MEMBERS as u64 + 1) as i64 };
     let mut definition = match rng.range(0, 4) {
         0 => Arguments::default(),
         1 if replicas == MEMBERS as i64 => Arguments::from([("ha-mode", Value::string("all"))]),
@@ -280,7 +280,7 @@ fn change_policy(world: &mut World, rng: &mut Rng, member: usize) {
         _ => Arguments::from([("ha-mode", Value::string("exactly")), ("ha-params", Value::I64(replicas))]),
     };
     if rng.chance(50) && !definition.is_empty() {
-        let copies = rng.range(least.max(1) as u64, replicas as u64 + 1) as i64;
+        let copies = rng.range(min.max(1) as u64, replicas as u64 + 1) as i64;
         definition.0.push(("min-in-sync-replicas".into(), Value::I64(copies)));
     }
     let action = if definition.is_empty() {

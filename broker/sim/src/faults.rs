@@ -25,12 +25,12 @@ pub struct FaultScenario {
     /// What happens to the cluster.
     pub what: &'static str,
     /// How the fault is simulated, and what is checked besides the invariants of every run; or why it is not simulated.
-    pub how: Coverage,
+    pub coverage: Coverage,
     /// After 95 of 100 such faults, a message that is published after the fault must be confirmed within this time.
     pub next_confirm_us: Option<u64>,
     /// For faults that only happen if the members do certain things: returns how often the fault happened in a run. The
     /// sum over all runs must be above 0.
-    pub must_strike: Option<fn(&Summary) -> u64>,
+    pub must_occur: Option<fn(&Summary) -> u64>,
 }
 
 /// How a fault is simulated, or why it is not.
@@ -53,13 +53,13 @@ use Coverage::{Elsewhere, OfMembership, Simulated};
 use clock_skew::clocks;
 use network::{NOTICED_US, cut_publisher, flapping, isolate_leader, non_transitive, one_way, slow_network};
 
-const fn fault(number: u8, what: &'static str, how: Coverage) -> FaultScenario {
-    FaultScenario { number, what, how, next_confirm_us: None, must_strike: None }
+const fn fault(number: u8, what: &'static str, coverage: Coverage) -> FaultScenario {
+    FaultScenario { number, what, coverage, next_confirm_us: None, must_occur: None }
 }
 
 /// A fault whose next confirm is bounded by the fault list.
-const fn bounded(number: u8, what: &'static str, next_confirm_us: u64, how: Coverage) -> FaultScenario {
-    FaultScenario { number, what, how, next_confirm_us: Some(next_confirm_us), must_strike: None }
+const fn bounded(number: u8, what: &'static str, next_confirm_us: u64, coverage: Coverage) -> FaultScenario {
+    FaultScenario { number, what, coverage, next_confirm_us: Some(next_confirm_us), must_occur: None }
 }
 
 /// The fault list, in its order.
@@ -155,7 +155,7 @@ pub const FAULTS: [FaultScenario; 35] = [
         Simulated("a new queue is empty; no replica of the old one is left", recreate),
     ),
     FaultScenario {
-        must_strike: Some(|summary| summary.transfers_cut),
+        must_occur: Some(|summary| summary.transfers_cut),
         ..fault(
             27,
             "a Raft snapshot is cut off at 10, 50, 90 %",
@@ -207,15 +207,15 @@ pub struct Draft {
     faults: Vec<TimedFault>,
     clients: Vec<Option<PlannedClient>>,
     faults_us: u64,
-    promises: Expectations,
+    expectations: Expectations,
     small_limits: bool,
     /// See [`Plan::upgrades_from`].
     upgrades_from: Option<MachineVersion>,
 }
 
 impl Draft {
-    fn at(&mut self, at_us: u64, strike: Fault) {
-        self.faults.push(TimedFault { at_us, fault: strike });
+    fn at(&mut self, at_us: u64, fault: Fault) {
+        self.faults.push(TimedFault { at_us, fault });
     }
 }
 
@@ -232,11 +232,11 @@ pub fn plan(number: u8, rng: &mut Rng) -> Plan {
         faults: Vec::new(),
         clients: vec![confirmed_producer(rng), confirmed_producer(rng), consumer("orders", rng.range(1, 50) as u16)],
         faults_us: 20 * SECOND_US,
-        promises: Expectations::default(),
+        expectations: Expectations::default(),
         small_limits: rng.chance(60),
         upgrades_from: None,
     };
-    if let Some(FaultScenario { how: Simulated(_, draw), .. }) = find(number) {
+    if let Some(FaultScenario { coverage: Simulated(_, draw), .. }) = find(number) {
         draw(rng, &mut draft);
     }
     draft.faults.sort_by_key(|timed| timed.at_us);
@@ -251,7 +251,7 @@ pub fn plan(number: u8, rng: &mut Rng) -> Plan {
         min_us: if draft.upgrades_from.is_some() { draft.faults_us + RISES_WITHIN_US } else { 0 },
         upgrades_from: draft.upgrades_from,
         archive: None,
-        promises: draft.promises,
+        expectations: draft.expectations,
     };
     if plan.has_model_clients() {
         plan.min_in_sync = 0; // These clients expect no publish to be refused.
@@ -278,8 +278,8 @@ const LEADER: FaultTarget = FaultTarget::LeaderOr(0);
 
 fn kill_leader(rng: &mut Rng, draft: &mut Draft) {
     for at in times(rng, draft, 4 * SECOND_US) {
-        let strike = Fault::Kill { who: LEADER, power_loss: false, down_us: rng.range(20_000, 2 * SECOND_US) };
-        draft.at(at, strike);
+        let fault = Fault::Kill { who: LEADER, power_loss: false, down_us: rng.range(20_000, 2 * SECOND_US) };
+        draft.at(at, fault);
     }
 }
 
@@ -432,8 +432,8 @@ fn full(rng: &mut Rng, draft: &mut Draft) {
     let who = if rng.chance(50) { LEADER } else { FaultTarget::Member(rng.index(MEMBERS)) };
     // Replicas hold the same data, so disks of equal size become full together. Then no member has space for
     // acknowledgements either.
-    let struck = if rng.chance(50) { (0..MEMBERS).map(FaultTarget::Member).collect() } else { vec![who] };
-    for who in struck {
+    let targets = if rng.chance(50) { (0..MEMBERS).map(FaultTarget::Member).collect() } else { vec![who] };
+    for who in targets {
         draft.at(SECOND_US, Fault::Full { who, for_us: 60 * SECOND_US });
     }
 }
@@ -455,11 +455,11 @@ fn memory(rng: &mut Rng, draft: &mut Draft) {
 fn stall(rng: &mut Rng, draft: &mut Draft) {
     if rng.chance(50) {
         draft.at(3 * SECOND_US, Fault::Stall { who: LEADER, each_us: 10 * SECOND_US, for_us: 10 * SECOND_US });
-        draft.promises.slowest_confirm_us = Some(NOTICED_US);
+        draft.expectations.slowest_confirm_us = Some(NOTICED_US);
     } else {
         let who = FaultTarget::FollowerAfter(rng.index(MEMBERS));
         draft.at(3 * SECOND_US, Fault::Stall { who, each_us: 10 * SECOND_US, for_us: 10 * SECOND_US });
-        draft.promises.slowest_confirm_us = Some(SECOND_US);
+        draft.expectations.slowest_confirm_us = Some(SECOND_US);
     }
 }
 
@@ -501,12 +501,12 @@ fn rolling_restart(rng: &mut Rng, draft: &mut Draft) {
     const EACH_S: u64 = 12;
     draft.faults_us = EACH_S * MEMBERS as u64 * SECOND_US;
     let first = rng.index(MEMBERS);
-    for turn in 0..MEMBERS {
-        let at = (1 + EACH_S * turn as u64) * SECOND_US;
+    for round in 0..MEMBERS {
+        let at = (1 + EACH_S * round as u64) * SECOND_US;
         draft.at(
             at,
             Fault::Shutdown {
-                who: FaultTarget::Member((first + turn) % MEMBERS),
+                who: FaultTarget::Member((first + round) % MEMBERS),
                 down_us: rng.range(200_000, 2 * SECOND_US),
             },
         );
@@ -556,13 +556,13 @@ fn poison(rng: &mut Rng, draft: &mut Draft) {
     }
     for at in times(rng, draft, 3 * SECOND_US) {
         let who = if rng.chance(60) { LEADER } else { FaultTarget::Member(rng.index(MEMBERS)) };
-        let strike = match rng.index(4) {
+        let fault = match rng.index(4) {
             0 => Fault::CutClient { client: rng.index(4) },
             1 => Fault::Isolate { who, for_us: rng.range(SECOND_US, 3 * SECOND_US) },
             2 => Fault::Pause { who, for_us: rng.range(300_000, 4 * SECOND_US) },
             _ => Fault::Kill { who, power_loss: rng.chance(50), down_us: down(rng) },
         };
-        draft.at(at, strike);
+        draft.at(at, fault);
     }
 }
 
@@ -578,8 +578,8 @@ fn no_target(rng: &mut Rng, draft: &mut Draft) {
         draft.at(SECOND_US, Fault::Confine { queue: DEAD_LETTER_QUEUE, member });
         let gone = Fault::Kill { who: FaultTarget::Member(member), power_loss: rng.chance(50), down_us: AWAY_US };
         draft.at(5 * SECOND_US, gone);
-        draft.promises.replicas_stay = false;
-        draft.promises.serves_within_us = MOVES_WITHIN_US;
+        draft.expectations.replicas_stay = false;
+        draft.expectations.serves_within_us = MOVES_WITHIN_US;
     } else {
         draft.at(AWAY_US, Fault::Open { queue: DEAD_LETTER_QUEUE });
     }

@@ -2,8 +2,8 @@
 //! promises to clients.
 
 mod clone_rejection;
-mod disk_usage;
 mod election_safety;
+mod garbage_collection;
 mod leases;
 mod metadata_visibility;
 mod min_in_sync;
@@ -11,13 +11,13 @@ mod no_false_divergence;
 mod payloads_present;
 mod raft_durability;
 mod replica_convergence;
-mod state_consistency;
+mod replica_self_checks;
 mod state_machine_safety;
 mod stream_checksums;
 mod unbounded_stream_warning;
 
 pub use clone_rejection::accepts_no_clone;
-pub use disk_usage::space_is_bounded;
+pub use garbage_collection::space_is_bounded;
 pub use metadata_visibility::changes_are_visible;
 pub use payloads_present::voters_have_contents;
 pub use replica_convergence::{converged, describe_unconverged, differences};
@@ -38,7 +38,7 @@ pub struct Invariants {
     /// Reads every frame on the links, and is checked after each round of a member.
     pub leases: leases::Leases,
     acknowledged: raft_durability::RaftDurability,
-    sound: state_consistency::StateConsistency,
+    sound: replica_self_checks::StateConsistency,
     /// The member whose disk is of another history than the others. Its replicas are not compared with theirs.
     pub of_other_history: Option<usize>,
 }

@@ -2,7 +2,7 @@
 //! link, as `JmsTemplate.receive()` does, and releases the rest of its prefetch. No message may reach the delivery
 //! limit. Nothing fails meanwhile, since the deliveries of a lost connection do count.
 
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::ApplyTo;
 
 use crate::Violation;

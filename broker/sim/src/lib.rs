@@ -28,13 +28,13 @@
 //! | `slow_members` | the same members with a slow disk, CPU or network: leaders leave a slow one, and do not wander |
 //! | `quotas` | workers without confirms under changing quotas: no job is gone without its results |
 //! | `jms_consumer` | a consumer that releases its prefetch after each message, under a delivery limit |
-//! | `mqtt_recovery` | a QoS 2 publisher that goes on in a cluster with an older state of its session |
-//! | `backup_restore` | a new cluster that is built from such copies, and whose messages are consumed |
+//! | `mqtt_qos2_after_restore` | a QoS 2 publisher that goes on in a cluster with an older state of its session |
+//! | `restore_into_new_cluster` | a new cluster that is built from such copies, and whose messages are consumed |
 //! | `restore_in_place` | a virtual host that is restored into that cluster, while its TTLs and delays end |
 //! | `cloned_disks` | copies of the disks that run beside their originals |
 //! | `diverged_replicas` | a cluster that starts from disks which were copied at different times |
 //! | `mutants` | planted bugs that the simulator must find |
-//! | `assertions` | fails a run in which an assertion of the broker is violated |
+//! | `broker_assertions` | fails a run in which an assertion of the broker is violated |
 //! | `expected_panics` | which panics a run expects, and does not print |
 //! | `raft_only` | replication and journal alone, for many more leader changes in the same time |
 //!
@@ -42,9 +42,8 @@
 //! the same code give the same run, event by event. `tests/scenarios/regressions.rs` names the bugs that were found.
 
 pub mod archive;
-mod assertions;
-pub mod backup_restore;
 pub mod backups;
+mod broker_assertions;
 pub mod broker_process;
 pub mod client;
 pub mod cloned_disks;
@@ -60,13 +59,14 @@ pub mod kafka;
 pub mod membership;
 pub mod minimize;
 pub mod model_clients;
-mod mqtt_recovery;
+mod mqtt_qos2_after_restore;
 pub mod mutants;
 pub mod network;
 mod overload;
 mod quotas;
 pub mod raft_only;
 pub mod restore_in_place;
+pub mod restore_into_new_cluster;
 pub mod rng;
 pub mod run;
 pub mod run_plan;

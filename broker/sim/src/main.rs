@@ -125,7 +125,7 @@ struct Arguments {
 fn simulated_fault(number: &str) -> Result<u8, String> {
     let fault = number.parse().ok().and_then(faults::find);
     match fault.ok_or_else(|| format!("the list has the faults 1 to {}", faults::FAULTS.len()))? {
-        FaultScenario { how: Coverage::Elsewhere(why), .. } => {
+        FaultScenario { coverage: Coverage::Elsewhere(why), .. } => {
             Err(format!("{why}; `make drill FAULT=list` lists what runs there"))
         }
         fault => Ok(fault.number),
@@ -161,7 +161,7 @@ impl Arguments {
             (None, None) => mutation.map_or(Profile::Mixed, Mutation::profile),
             (None, _) => Profile::Mixed,
         };
-        Run { profile, seed, cut: self.plan_subset(), mutation }
+        Run { profile, seed, subset: self.plan_subset(), mutation }
     }
 
     fn names_runs(&self) -> bool {
@@ -207,7 +207,7 @@ impl Arguments {
             | ProfileName::Kafka
             | ProfileName::Transactions
             | ProfileName::Shovels => fault
-                .filter(|fault| matches!(fault.how, Coverage::OfMembership(_)))
+                .filter(|fault| matches!(fault.coverage, Coverage::OfMembership(_)))
                 .map(|_| DynamicProfile::Members(Kind::Members)),
         }
     }

@@ -55,7 +55,7 @@ enum MembershipChange {
 struct MembershipRun<'a> {
     world: &'a mut World,
     rng: &'a mut Rng,
-    draws: &'a mut FaultRngs,
+    rngs: &'a mut FaultRngs,
     /// Machines that are members or join.
     members: Vec<usize>,
     spares: Vec<usize>,
@@ -100,24 +100,24 @@ pub fn run_seed(
     kind: Kind,
     seed: u64,
     mutation: Option<Mutation>,
-    draws: &mut FaultRngs,
+    rngs: &mut FaultRngs,
     live: Option<Watch>,
 ) -> Result<Summary, Box<Failure>> {
     let mut rng = Rng::new(seed ^ 0x006d_656d_6265_7273);
     let mut plan = Profile::Mixed.plan(seed);
     // Copies of confirmed messages are not counted, because a disk may be removed while a confirm is on its way.
     plan.min_in_sync = 0;
-    plan.promises.replicas_stay = false;
+    plan.expectations.replicas_stay = false;
     // A file that seven starts could not read counts as lost. If the whole log is unreadable, every start is refused,
     // and the member gets an empty disk after ten attempts.
-    plan.promises.new_disk_after = Some(10);
+    plan.expectations.new_disk_after = Some(10);
     if kind == Kind::Volumes {
         (plan.segment_bytes, plan.upgrades_from) = (full_volumes::SEGMENT_BYTES, None);
     }
-    in_world(seed, mutation, &mut rng, &plan, live, |world, rng| play(world, rng, draws, kind))
+    in_world(seed, mutation, &mut rng, &plan, live, |world, rng| play(world, rng, rngs, kind))
 }
 
-fn play(world: &mut World, rng: &mut Rng, draws: &mut FaultRngs, kind: Kind) -> Result<Summary, Violation> {
+fn play(world: &mut World, rng: &mut Rng, rngs: &mut FaultRngs, kind: Kind) -> Result<Summary, Violation> {
     if !matches!(kind, Kind::Growth | Kind::Volumes) && rng.chance(BOOTSTRAPPED_ALONE_PERCENT) {
         bootstrap_alone(world, rng)?
     } else {
@@ -131,18 +131,19 @@ fn play(world: &mut World, rng: &mut Rng, draws: &mut FaultRngs, kind: Kind) -> 
         add_workload(world, rng);
     }
     let members = (0..MEMBERS).collect();
-    let mut play = MembershipRun { world, rng, draws, members, spares, pending_change: None, damaged_at_us: 0, kind };
+    let mut scenario =
+        MembershipRun { world, rng, rngs, members, spares, pending_change: None, damaged_at_us: 0, kind };
     match kind {
-        Kind::Growth => play.grow()?,
-        Kind::Volumes => play.outgrow_volume()?,
+        Kind::Growth => scenario.grow()?,
+        Kind::Volumes => scenario.outgrow_volume()?,
         Kind::Halves => {
-            play.set_two_replicas()?;
-            play.change_members()?;
+            scenario.set_two_replicas()?;
+            scenario.change_members()?;
         }
-        _ => play.change_members()?,
+        _ => scenario.change_members()?,
     }
-    play.settle()?;
-    play.judge()
+    scenario.settle()?;
+    scenario.judge()
 }
 
 /// Bootstraps the cluster on the first machine. The others join once clients have declared their queues.
@@ -179,7 +180,7 @@ fn add_workload(world: &mut World, rng: &mut Rng) {
 
 impl MembershipRun<'_> {
     fn change_members(&mut self) -> Result<(), Violation> {
-        let end = self.world.now_us + self.draws.faults_us(CHANGES_US);
+        let end = self.world.now_us + self.rngs.faults_us(CHANGES_US);
         let mut next_change = self.world.now_us + self.rng.range(SECOND_US, 4 * SECOND_US);
         let mut next_fault = self.world.now_us + self.rng.range(3 * SECOND_US, 8 * SECOND_US);
         while self.world.now_us < end {
@@ -187,7 +188,7 @@ impl MembershipRun<'_> {
             while self.world.step(until)? {}
             let now = self.world.now_us;
             if now >= next_fault {
-                if let Some(rng) = self.draws.next(FaultKind::Transient, self.rng) {
+                if let Some(rng) = self.rngs.next(FaultKind::Transient, self.rng) {
                     self.inject_fault();
                     *self.rng = rng;
                 }
@@ -207,7 +208,7 @@ impl MembershipRun<'_> {
 
     /// Begins the next change, unless it is left out. Returns the time until the next call.
     fn next_change(&mut self) -> Result<u64, Violation> {
-        let Some(rng) = self.draws.next(FaultKind::Change, self.rng) else { return Ok(SECOND_US) };
+        let Some(rng) = self.rngs.next(FaultKind::Change, self.rng) else { return Ok(SECOND_US) };
         let pause_us = match self.kind {
             Kind::Policies => self.change_policy(),
             Kind::Halves => self.lose_one_disk().map(|()| SECOND_US),
@@ -294,11 +295,11 @@ impl MembershipRun<'_> {
     /// Continues the change `wish`. Requests it until there is an answer, and ends it once the metadata show the
     /// change.
     fn pursue_change(&mut self) -> Result<(), Violation> {
-        let Some(wish) = self.pending_change.clone() else { return Ok(()) };
-        let (MembershipChange::Add { asked, .. } | MembershipChange::Remove { asked, .. }) = &wish;
+        let Some(change) = self.pending_change.clone() else { return Ok(()) };
+        let (MembershipChange::Add { asked, .. } | MembershipChange::Remove { asked, .. }) = &change;
         let is_open = asked.is_some_and(|request| self.world.admin_response(request).is_none());
         let is_taken = asked.is_some_and(|request| self.world.admin_response(request).is_some_and(Result::is_ok));
-        match wish {
+        match change {
             MembershipChange::Add { member, .. } if is_taken && self.is_listed(member) => {
                 self.world.gateways.push(member);
                 self.pending_change = None;

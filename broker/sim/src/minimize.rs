@@ -18,14 +18,14 @@ const LONGEST_DYNAMIC_US: u64 = 100 * SECOND_US;
 pub fn minimize(run: &Run) -> Option<(Run, Failure)> {
     let plan = run.plan();
     let all = PlanSubset {
-        faults: Some(run.cut.faults.clone().unwrap_or_else(|| (0..plan.faults.len()).collect())),
-        clients: Some(run.cut.clients.clone().unwrap_or_else(|| (0..plan.clients.len()).collect())),
+        faults: Some(run.subset.faults.clone().unwrap_or_else(|| (0..plan.faults.len()).collect())),
+        clients: Some(run.subset.clients.clone().unwrap_or_else(|| (0..plan.clients.len()).collect())),
         faults_us: Some(plan.faults_us),
     };
-    let play = |cut: &PlanSubset| Run { cut: cut.clone(), ..run.clone() }.play(None).err();
-    let (cut, failure) = Search::of(&play, run.cut.clone(), all)?.play_on();
-    println!("minimize: replay it with: {}", command(&run.profile.arguments(), run.seed, run.mutation, &cut));
-    Some((Run { cut, ..run.clone() }, failure))
+    let play = |subset: &PlanSubset| Run { subset: subset.clone(), ..run.clone() }.play(None).err();
+    let (subset, failure) = Search::of(&play, run.subset.clone(), all)?.play_on();
+    println!("minimize: replay it with: {}", command(&run.profile.arguments(), run.seed, run.mutation, &subset));
+    Some((Run { subset, ..run.clone() }, failure))
 }
 
 /// As [`minimize`], for a run that draws its faults. It keeps all clients.
@@ -34,24 +34,27 @@ pub fn minimize_dynamic(
     drawn: DynamicProfile,
     seed: u64,
     mutation: Option<Mutation>,
-    cut: &PlanSubset,
+    subset: &PlanSubset,
 ) -> Option<(PlanSubset, Failure)> {
-    let play = |cut: &PlanSubset| drawn.play(seed, mutation, cut, None).err();
-    let all =
-        PlanSubset { faults: None, clients: Some(Vec::new()), faults_us: cut.faults_us.or(Some(LONGEST_DYNAMIC_US)) };
-    let (cut, failure) = Search::of(&play, cut.clone(), all)?.play_on();
-    println!("minimize: replay it with: {}", command(&format!("--profile {}", drawn.name()), seed, mutation, &cut));
-    Some((cut, failure))
+    let play = |subset: &PlanSubset| drawn.play(seed, mutation, subset, None).err();
+    let all = PlanSubset {
+        faults: None,
+        clients: Some(Vec::new()),
+        faults_us: subset.faults_us.or(Some(LONGEST_DYNAMIC_US)),
+    };
+    let (subset, failure) = Search::of(&play, subset.clone(), all)?.play_on();
+    println!("minimize: replay it with: {}", command(&format!("--profile {}", drawn.name()), seed, mutation, &subset));
+    Some((subset, failure))
 }
 
 /// The command that replays a run.
-fn command(profile: &str, seed: u64, mutation: Option<Mutation>, cut: &PlanSubset) -> String {
+fn command(profile: &str, seed: u64, mutation: Option<Mutation>, subset: &PlanSubset) -> String {
     let list = |kept: &[usize]| kept.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
     let mut words = vec!["holdfast-sim".to_owned(), profile.to_owned(), format!("--seed {seed}")];
     words.extend(mutation.map(|mutation| format!("--mutation {}", mutation.name())));
-    words.extend(cut.faults.as_ref().map(|kept| format!("--strikes {}", list(kept))));
-    words.extend(cut.clients.as_ref().map(|kept| format!("--clients {}", list(kept))));
-    words.extend(cut.faults_us.map(|us| format!("--faults-ms {}", us / 1000)));
+    words.extend(subset.faults.as_ref().map(|kept| format!("--strikes {}", list(kept))));
+    words.extend(subset.clients.as_ref().map(|kept| format!("--clients {}", list(kept))));
+    words.extend(subset.faults_us.map(|us| format!("--faults-ms {}", us / 1000)));
     words.join(" ")
 }
 
@@ -69,8 +72,8 @@ impl<'a> Search<'a> {
     /// run, except faults that are drawn during the run. The failure names these.
     fn of(play: &'a dyn Fn(&PlanSubset) -> Option<Box<Failure>>, best: PlanSubset, all: PlanSubset) -> Option<Self> {
         let failure = *play(&best)?;
-        let strikes = all.faults.or_else(|| Some(failure.drawn.clone()));
-        Some(Self { play, best, failure, all: PlanSubset { faults: strikes, ..all }, tries: 0 })
+        let fault_indexes = all.faults.or_else(|| Some(failure.drawn.clone()));
+        Some(Self { play, best, failure, all: PlanSubset { faults: fault_indexes, ..all }, tries: 0 })
     }
 
     fn play_on(mut self) -> (PlanSubset, Failure) {
@@ -78,8 +81,8 @@ impl<'a> Search<'a> {
         loop {
             let before = self.best.clone();
             self.shorten();
-            self.drop_some(Self::faults, |cut, kept| cut.faults = Some(kept));
-            self.drop_some(Self::clients, |cut, kept| cut.clients = Some(kept));
+            self.drop_some(Self::faults, |subset, kept| subset.faults = Some(kept));
+            self.drop_some(Self::clients, |subset, kept| subset.clients = Some(kept));
             if self.best == before || self.tries >= TRIES {
                 break;
             }
@@ -109,10 +112,10 @@ impl<'a> Search<'a> {
     }
 
     /// Accepts the smaller run if it fails, even with another failure.
-    fn try_subset(&mut self, cut: PlanSubset) -> bool {
+    fn try_subset(&mut self, subset: PlanSubset) -> bool {
         self.tries += 1;
-        let Some(failure) = (self.play)(&cut) else { return false };
-        (self.best, self.failure) = (cut, *failure);
+        let Some(failure) = (self.play)(&subset) else { return false };
+        (self.best, self.failure) = (subset, *failure);
         true
     }
 
@@ -135,9 +138,9 @@ impl<'a> Search<'a> {
             while start < places(self).len() && self.tries < TRIES {
                 let mut kept = places(self);
                 kept.drain(start..(start + size).min(kept.len()));
-                let mut cut = self.best.clone();
-                set(&mut cut, kept);
-                if !self.try_subset(cut) {
+                let mut subset = self.best.clone();
+                set(&mut subset, kept);
+                if !self.try_subset(subset) {
                     start += size;
                 }
             }

@@ -20,7 +20,7 @@ const WORKERS: u32 = 3;
 
 pub(crate) fn run_seed(seed: u64, mutation: Option<Mutation>, live: Option<Watch>) -> Result<Summary, Box<Failure>> {
     let mut plan = Profile::Small.plan(seed);
-    (plan.min_in_sync, plan.promises.replicas_stay, plan.upgrades_from) = (0, false, None);
+    (plan.min_in_sync, plan.expectations.replicas_stay, plan.upgrades_from) = (0, false, None);
     in_world(seed, mutation, &mut Rng::new(seed), &plan, live, |world, rng| {
         bootstrap(world)?;
         for id in 1..=WORKERS {

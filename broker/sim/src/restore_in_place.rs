@@ -3,8 +3,8 @@
 
 use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, ShortStr};
 use holdfast_engine::admin::{AdminAction, ImportedObject, ManagementAction};
-use holdfast_machines::arguments::{Arguments, Value};
 use holdfast_machines::codec::Message;
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{Binding, Destination};
 use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};

@@ -69,24 +69,24 @@ pub struct Run {
     pub profile: Profile,
     pub seed: u64,
     /// The parts of the plan that are kept.
-    pub cut: PlanSubset,
+    pub subset: PlanSubset,
     pub mutation: Option<Mutation>,
 }
 
 impl Run {
     #[must_use]
     pub fn new(profile: Profile, seed: u64) -> Self {
-        Self { profile, seed, cut: PlanSubset::default(), mutation: None }
+        Self { profile, seed, subset: PlanSubset::default(), mutation: None }
     }
 
     #[must_use]
     pub fn plan(&self) -> Plan {
         let mut plan = self.profile.plan(self.seed);
-        plan.restrict_to(&self.cut);
+        plan.restrict_to(&self.subset);
         if self.mutation.is_some_and(Mutation::is_panic) {
             // Panics continue after the other faults. The replica then waits for its checkpoint, and an idle simulated
             // disk does only one background task a second.
-            plan.promises.serves_within_us = plan.promises.serves_within_us.max(MOVES_WITHIN_US);
+            plan.expectations.serves_within_us = plan.expectations.serves_within_us.max(MOVES_WITHIN_US);
         }
         plan
     }
@@ -112,7 +112,7 @@ impl Run {
             }
             Profile::Dialects => {
                 let summary = play(world, &plan)?;
-                crate::mqtt_recovery::play(world, &plan, rng).map(|()| summary)
+                crate::mqtt_qos2_after_restore::play(world, &plan, rng).map(|()| summary)
             }
             _ => play(world, &plan),
         })
@@ -136,7 +136,7 @@ pub(crate) fn in_world(
     let mut world = World::new(rng, plan, mutation).map_err(|Violation(what)| fail(what, None))?;
     world.trace.live = live.is_some();
     world.watched = live.and_then(|watch| watch.group);
-    crate::assertions::judge(play(&mut world, rng), mutation).map_err(|Violation(what)| fail(what, Some(&world)))
+    crate::broker_assertions::judge(play(&mut world, rng), mutation).map_err(|Violation(what)| fail(what, Some(&world)))
 }
 
 pub(crate) fn add_clients(world: &mut World, plan: &Plan) {
@@ -158,8 +158,8 @@ fn play(world: &mut World, plan: &Plan) -> Result<Summary, Violation> {
         world.fault_injected();
     }
     while world.step(start_us + plan.faults_us)? {}
-    if let Some(most) = plan.promises.term_climb {
-        terms_climbed(world, &terms_before, most)?;
+    if let Some(max) = plan.expectations.term_climb {
+        terms_climbed(world, &terms_before, max)?;
     }
     if archive::has_successor(world) {
         return archive::take_over(world, plan);
@@ -243,11 +243,11 @@ fn all_ready(world: &World) -> bool {
 pub(crate) fn terms_climbed(
     world: &World,
     before: &std::collections::BTreeMap<u64, u64>,
-    most: u64,
+    max: u64,
 ) -> Result<(), Violation> {
     for (group, term) in world.highest_terms() {
         let first = before.get(&group).copied().unwrap_or(1);
-        if term > first + most {
+        if term > first + max {
             return Err(Violation(format!("the term of group {group} went from {first} to {term} under the faults")));
         }
     }
@@ -280,7 +280,7 @@ pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), Violation> {
     let damage = world.full_scrub()?;
     let life = |world: &World| world.corrupted_member().map(|member| world.processes[member].life);
     let told = life(world);
-    while world.step(healed_us + plan.promises.serves_within_us)? {}
+    while world.step(healed_us + plan.expectations.serves_within_us)? {}
     // An earlier disk fault can still end the process. The next one knows nothing of the damage until its scrub.
     if life(world) == told {
         world.is_repaired(&damage)?;
@@ -296,15 +296,15 @@ pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), Violation> {
                 client.queue,
                 world.member_of(place).unwrap_or(MEMBERS),
                 client.waits_for(),
-                plan.promises.serves_within_us / 1000
+                plan.expectations.serves_within_us / 1000
             )));
         }
-        if let Some(most) = plan.promises.slowest_confirm_us.filter(|most| client.slowest_confirm_us > *most) {
+        if let Some(max) = plan.expectations.slowest_confirm_us.filter(|max| client.slowest_confirm_us > *max) {
             return Err(Violation(format!(
                 "client {} waited {} ms for a confirm; {} ms are promised",
                 client.id,
                 client.slowest_confirm_us / 1000,
-                most / 1000
+                max / 1000
             )));
         }
     }
@@ -384,10 +384,10 @@ pub(crate) fn judge(world: &World, plan: &Plan) -> Result<Summary, Violation> {
         summary.consumed += verdict.consumed;
         summary.unknown += verdict.unknown;
     }
-    let most = world.ledgers.get(POISONED).map_or(0, crate::ledger::Ledger::max_returns);
-    if most > DELIVERY_LIMIT {
+    let max = world.ledgers.get(POISONED).map_or(0, crate::ledger::Ledger::max_returns);
+    if max > DELIVERY_LIMIT {
         return Err(Violation(format!(
-            "a message came again {most} times after a consumer had returned it, and its queue's delivery limit is {DELIVERY_LIMIT}"
+            "a message came again {max} times after a consumer had returned it, and its queue's delivery limit is {DELIVERY_LIMIT}"
         )));
     }
     if world.now_us < plan.min_us {

@@ -127,7 +127,7 @@ pub struct Plan {
     /// at their first restart.
     pub upgrades_from: Option<MachineVersion>,
     pub archive: Option<ArchivePlan>,
-    pub promises: Expectations,
+    pub expectations: Expectations,
 }
 
 /// The parts of a plan that are kept. By default, everything is kept.
@@ -207,7 +207,7 @@ impl Plan {
     #[must_use]
     pub fn required_copies(&self) -> usize {
         let asked = usize::from(self.min_in_sync);
-        match self.promises.replicas_stay
+        match self.expectations.replicas_stay
             && (self.has_model_clients() || self.clients.iter().flatten().any(|it| it.queue == STOMP_QUEUE))
         {
             true => asked.max(MEMBERS / 2 + 1),
@@ -223,19 +223,19 @@ impl Plan {
     }
 
     /// Removes the parts that `cut` does not keep.
-    pub fn restrict_to(&mut self, cut: &PlanSubset) {
-        if let Some(kept) = &cut.faults {
+    pub fn restrict_to(&mut self, subset: &PlanSubset) {
+        if let Some(kept) = &subset.faults {
             let mut place = 0..;
             self.faults.retain(|_| place.next().is_some_and(|place| kept.contains(&place)));
         }
-        if let Some(kept) = &cut.clients {
+        if let Some(kept) = &subset.clients {
             for (place, client) in self.clients.iter_mut().enumerate() {
                 if !kept.contains(&place) {
                     *client = None;
                 }
             }
         }
-        if let Some(faults_us) = cut.faults_us {
+        if let Some(faults_us) = subset.faults_us {
             self.faults_us = faults_us;
             self.faults.retain(|timed| timed.at_us < faults_us);
         }
@@ -274,7 +274,7 @@ fn small(rng: &mut Rng) -> Plan {
         min_us: 0,
         upgrades_from: None,
         archive: None,
-        promises: Expectations::default(),
+        expectations: Expectations::default(),
     }
 }
 
@@ -322,7 +322,7 @@ fn mixed(rng: &mut Rng) -> Plan {
         min_us: 60 * SECOND_US,
         upgrades_from: None,
         archive: None,
-        promises: Expectations {
+        expectations: Expectations {
             replicas_stay: !has_policies,
             serves_within_us: if has_policies { MOVES_WITHIN_US } else { SERVES_WITHIN_US },
             ..Expectations::default()
@@ -341,26 +341,26 @@ fn rot(rng: &mut Rng) -> Plan {
     clients.push(producer("events", rng.range(5, 20)));
     clients.push(consumer("events", rng.range(1, 50) as u16));
     let who = FaultTarget::Member(rng.index(MEMBERS));
-    let mut strikes = faults::mixed_faults(rng, clients.len(), faults_us, 8 * SECOND_US, false);
-    strikes.retain(|timed| !matches!(timed.fault, Fault::Rot { .. }));
+    let mut timed_faults = faults::mixed_faults(rng, clients.len(), faults_us, 8 * SECOND_US, false);
+    timed_faults.retain(|timed| !matches!(timed.fault, Fault::Rot { .. }));
     let mut at_us = rng.range(SECOND_US, 3 * SECOND_US);
     while at_us < faults_us {
-        strikes.push(TimedFault { at_us, fault: faults::rot_while_running(rng, who) });
+        timed_faults.push(TimedFault { at_us, fault: faults::rot_while_running(rng, who) });
         at_us += rng.range(SECOND_US, 4 * SECOND_US);
     }
-    strikes.sort_by_key(|timed| timed.at_us);
+    timed_faults.sort_by_key(|timed| timed.at_us);
     Plan {
         has_small_limits: rng.chance(60),
         min_in_sync: [0, 0, 2][rng.index(3)],
         segment_bytes: 64 << 10,
         clients,
-        faults: strikes,
+        faults: timed_faults,
         faults_us,
         quiet_us: SECOND_US,
         min_us: 0,
         upgrades_from: None,
         archive: None,
-        promises: Expectations::default(),
+        expectations: Expectations::default(),
     }
 }
 
@@ -369,7 +369,7 @@ fn storm(rng: &mut Rng) -> Plan {
     let mut plan = mixed(rng);
     plan.faults = faults::storm_faults(rng, plan.clients.len(), plan.faults_us);
     // The run waits for members that lost their disks, and for the copies of their replicas.
-    plan.promises =
+    plan.expectations =
         Expectations { serves_within_us: MOVES_WITHIN_US, new_disk_after: Some(3), ..Expectations::default() };
     plan
 }
@@ -403,19 +403,19 @@ fn clients(rng: &mut Rng, seed: u64) -> Plan {
     if seed % 2 == 1 {
         clients.push(exact(Program::Grouped));
     }
-    let strikes = faults::client_faults(rng, clients.len(), faults_us, has_dead_letters);
+    let timed_faults = faults::client_faults(rng, clients.len(), faults_us, has_dead_letters);
     Plan {
         has_small_limits: rng.chance(60),
         min_in_sync: 0,
         segment_bytes: 64 << 10,
         clients,
-        faults: strikes,
+        faults: timed_faults,
         faults_us,
         quiet_us: SECOND_US,
         min_us: 0,
         upgrades_from: None,
         archive: None,
-        promises: Expectations {
+        expectations: Expectations {
             // In a run with dead letters, a policy moves one of the dead-letter queues to a single member.
             replicas_stay: !has_dead_letters,
             serves_within_us: if has_dead_letters { MOVES_WITHIN_US } else { SERVES_WITHIN_US },

@@ -61,7 +61,7 @@ impl Outcome {
 
     #[must_use]
     pub fn is_repaired_in_place(&self) -> bool {
-        let (repaired, copied) = (self.sum(|one| one.repairs.repaired), self.sum(|one| one.repairs.copied_anew));
+        let (repaired, copied) = (self.sum(|one| one.repairs.repaired), self.sum(|one| one.repairs.copied_again));
         let is_good = repaired * 100 >= (repaired + copied) * Self::MIN_REPAIRED_PERCENT && repaired > 0;
         if !is_good {
             println!("sim: {repaired} replicas were repaired in place and {copied} copied anew");
@@ -73,14 +73,14 @@ impl Outcome {
         (self.passed.len() as f64 * 60.0 / self.seconds.max(0.001)) as u64
     }
 
-    fn is_fast_enough(&self, least: u64) -> bool {
+    fn is_fast_enough(&self, min: u64) -> bool {
         let seen = self.seeds_per_minute();
-        if seen < least {
+        if seen < min {
             println!(
-                "sim: {seen} seeds in a minute, and {least} are asked for: is the machine busy with something else?"
+                "sim: {seen} seeds in a minute, and {min} are asked for: is the machine busy with something else?"
             );
         }
-        seen >= least
+        seen >= min
     }
 }
 
@@ -203,7 +203,7 @@ fn report(outcome: &Outcome, name: &str) {
         ("found_damaged", outcome.sum(|summary| summary.repairs.found)),
         ("repaired", outcome.sum(|summary| summary.repairs.repaired)),
         ("repacked_bytes", outcome.sum(|summary| summary.repairs.repacked_bytes)),
-        ("copied_anew", outcome.sum(|summary| summary.repairs.copied_anew)),
+        ("copied_anew", outcome.sum(|summary| summary.repairs.copied_again)),
     ];
     let words: Vec<String> = stats.iter().map(|(name, value)| format!("{value} {}", name.replace('_', " "))).collect();
     println!("{name}: {:.1} s: {}", outcome.seconds, words.join(", "));
@@ -255,7 +255,7 @@ pub fn find(campaign: &Campaign, mutation: Mutation) -> Option<Failure> {
     let profile = mutation.profile();
     let play = |seed| match mutation.dynamic_profile() {
         Some(drawn) => drawn.play(seed, Some(mutation), &PlanSubset::default(), None),
-        None => Run { profile, seed, cut: PlanSubset::default(), mutation: Some(mutation) }.play(None),
+        None => Run { profile, seed, subset: PlanSubset::default(), mutation: Some(mutation) }.play(None),
     };
     campaign.play(play, false).failures.into_iter().next()
 }
@@ -270,7 +270,7 @@ pub fn sim_faults(campaign: &Campaign) -> bool {
     let mut failures = Vec::new();
     for fault in &FAULTS {
         let (number, what) = (fault.number, fault.what);
-        let (asserted, outcome) = match fault.how {
+        let (asserted, outcome) = match fault.coverage {
             Coverage::Simulated(asserted, _) => {
                 (asserted, campaign.play(|seed| Run::new(Profile::Fault(number), seed).play(None), false))
             }
@@ -286,8 +286,8 @@ pub fn sim_faults(campaign: &Campaign) -> bool {
         };
         let (passed, failed) = (outcome.passed.len(), outcome.failures.len());
         let gap_ms = outcome.service_gap_us(95) / 1000;
-        let late = fault.next_confirm_us.filter(|most| outcome.service_gap_us(95) > *most);
-        let is_idle = fault.must_strike.is_some_and(|struck| outcome.sum(struck) == 0);
+        let late = fault.next_confirm_us.filter(|max| outcome.service_gap_us(95) > *max);
+        let is_idle = fault.must_occur.is_some_and(|occurrences| outcome.sum(occurrences) == 0);
         let seen = if gap_ms == 0 { "–".to_owned() } else { format!("{gap_ms} ms") };
         println!("| {number}. {what} | {} | {passed} | {seen} | {asserted} |", passed + failed);
         rows.push(format!(
@@ -303,9 +303,9 @@ pub fn sim_faults(campaign: &Campaign) -> bool {
         if is_idle {
             failures.push(format!("fault {number}: it struck in none of the runs; play more SEEDS"));
         }
-        if let Some(most) = late {
+        if let Some(max) = late {
             failures
-                .push(format!("fault {number}: next confirm after {gap_ms} ms (p95), {} ms are promised", most / 1000));
+                .push(format!("fault {number}: next confirm after {gap_ms} ms (p95), {} ms are promised", max / 1000));
         }
     }
     write("sim-faults", &format!("{{\n  \"faults\": [\n{}\n  ]\n}}\n", rows.join(",\n")));

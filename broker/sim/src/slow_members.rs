@@ -130,10 +130,10 @@ fn one_is_slow_among_other_faults(
     slow_down(world, slow, cause, rng);
     wait(world, 3)?;
     let began_us = world.now_us;
-    let mut strikes = faults::mixed_faults(rng, world.clients.len().max(1), OTHER_FAULTS_US, 3 * SECOND_US, false);
+    let mut timed_faults = faults::mixed_faults(rng, world.clients.len().max(1), OTHER_FAULTS_US, 3 * SECOND_US, false);
     // Damage must be in the plan of a run.
-    strikes.retain(|timed| !matches!(timed.fault, fault_injection::Fault::Rot { .. }));
-    for timed in strikes {
+    timed_faults.retain(|timed| !matches!(timed.fault, fault_injection::Fault::Rot { .. }));
+    for timed in timed_faults {
         while world.step(began_us + timed.at_us)? {}
         fault_injection::inject(world, &timed.fault)?;
     }

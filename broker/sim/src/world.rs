@@ -1,15 +1,15 @@
 //! The discrete-event loop of one run: three machines, a network, clients, and a queue of events in virtual time.
 
-mod archive_jobs;
-mod backup_holds;
+mod archive_io;
 mod bit_rot;
 mod client_connections;
 mod cpu_model;
-mod cross_cluster;
-mod disk_faults;
+mod cross_cluster_traffic;
+mod disk_writes_and_faults;
 mod invariant_checks;
 mod operator;
 mod peer_connections;
+mod pin_backup_files;
 mod process_pauses;
 
 use std::cell::RefCell;
@@ -31,7 +31,7 @@ use crate::client::Client;
 use crate::disk::SimDisk;
 use crate::invariants::Invariants;
 use crate::ledger::Ledger;
-use crate::model_clients::shared_model::SharedModel;
+use crate::model_clients::shared_routing_model::SharedModel;
 use crate::mutants::Mutation;
 use crate::network::{Conditions, Link};
 use crate::rng::Rng;
@@ -39,7 +39,7 @@ use crate::run_plan::Plan;
 
 pub use bit_rot::{Repairs, RotTarget};
 pub use cpu_model::{Core, Speed, Starvation};
-pub use cross_cluster::{FIRST_INBOUND_CONNECTION, Outbound};
+pub use cross_cluster_traffic::{FIRST_INBOUND_CONNECTION, Outbound};
 
 pub const MEMBERS: usize = 3;
 /// What a right wall clock shows at the virtual time 0.
@@ -101,13 +101,13 @@ pub enum Event {
     /// A full disk has space again.
     DiskFreed { member: usize },
     /// The files of a hold were read.
-    HoldRead { member: usize, life: u64, described: Box<backup_holds::Described> },
+    HoldRead { member: usize, life: u64, described: Box<pin_backup_files::Described> },
     /// A process that took too much memory takes less.
     MemoryFreed { member: usize },
     /// Something arrives from another cluster.
     Arrival { member: usize, life: u64, input: Box<Input> },
     /// A step of the archive.
-    Archive(archive_jobs::ArchiveEvent),
+    Archive(archive_io::ArchiveEvent),
     /// A member scrubs its sealed segments. `again` is the number of later scrubs.
     Scrub { member: usize, life: u64, again: u8 },
 }
@@ -177,7 +177,7 @@ pub struct World {
     refusals: u32,
     new_disk_after: Option<u32>,
     /// The planned interruption of the next Raft snapshot.
-    transfer_cut: Option<disk_faults::TransferCut>,
+    transfer_cut: Option<disk_writes_and_faults::TransferCut>,
     /// Number of interrupted Raft snapshots.
     pub transfers_cut: u64,
     /// Whether no policy moves replicas in this run.
@@ -268,10 +268,10 @@ impl World {
             damaged: None,
             rot: bit_rot::Rot::new(plan.has_rot()),
             refusals: 0,
-            new_disk_after: plan.promises.new_disk_after,
+            new_disk_after: plan.expectations.new_disk_after,
             transfer_cut: None,
             transfers_cut: 0,
-            replicas_stay: plan.promises.replicas_stay,
+            replicas_stay: plan.expectations.replicas_stay,
             touched: vec![false; MEMBERS],
             majority_lost_us: None,
             were_all_down: false,
@@ -346,9 +346,12 @@ impl World {
             Err(why) => return Err(why),
         }
         self.trace.record(now, format!("m{member} starts"));
-        self.archive.iter_mut().for_each(|archived| archived.audit.member_starts());
+        self.archive.iter_mut().for_each(|archived| archived.checker.member_starts());
         self.expire_holds(member, true);
-        self.schedule(now + disk_faults::IDLE_US, Event::IdleJournal { member, life: self.processes[member].life });
+        self.schedule(
+            now + disk_writes_and_faults::IDLE_US,
+            Event::IdleJournal { member, life: self.processes[member].life },
+        );
         self.touched[member] = true;
         if self.running() * 2 > MEMBERS
             && let Some(lost_us) = self.majority_lost_us.take()

@@ -2,5 +2,5 @@
 //! tests, the end-to-end cases and `kubectl holdfast drill` use it.
 
 pub mod ledger;
-pub mod load;
+pub mod producers_and_consumers;
 pub mod tcp_proxy;

@@ -60,7 +60,7 @@ enum Method {
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
-    let writer = Writer { connection, output, manner: arguments.manner };
+    let writer = Writer { connection, output, options: arguments.manner };
     let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
     let schedules = connection.list(&ListParams::default()).await?;
     let manifest = manifest(&arguments, &cluster, &schedules, Timestamp::now())?;
@@ -68,9 +68,9 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     // A user who may not read the volumes can still ask for a backup.
     if backup.spec.template.method == BackupMethod::VolumeSnapshot
         && let Ok(classes) = Classes::read(&connection.client, &cluster.names()).await
-        && let Some(doubt) = classes.likely_failure(&backup)
+        && let Some(warning) = classes.likely_failure(&backup)
     {
-        warn(&format!("this backup will probably fail: {doubt}"));
+        warn(&format!("this backup will probably fail: {warning}"));
     }
     writer.wait_and_report(writer.create(&manifest).await?, stage).await
 }

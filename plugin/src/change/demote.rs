@@ -36,7 +36,7 @@ pub struct Arguments {
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
-    let writer = Writer { connection, output, manner: arguments.manner };
+    let writer = Writer { connection, output, options: arguments.manner };
     let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
     let (_, successor) = arguments.peer.find(connection, &cluster).await?;
     let (name, record) = (cluster.name_any(), fencing_record(&successor)?);

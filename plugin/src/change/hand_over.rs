@@ -33,7 +33,7 @@ pub struct Arguments {
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
-    let (writer, wanted) = (Writer { connection, output, manner: arguments.manner }, !arguments.take_back);
+    let (writer, wanted) = (Writer { connection, output, options: arguments.manner }, !arguments.take_back);
     let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
     let fields = fields(wanted, &cluster)?;
     writer.warn_of_git_ops(&cluster, &["spec", "archive", "handOver"]);

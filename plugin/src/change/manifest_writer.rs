@@ -9,7 +9,7 @@ use kube::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{ChangeOptions, DryRun, git_ops};
+use super::{ChangeOptions, DryRun, gitops_warning};
 use crate::{
     kube_client::{Connection, Kind, describe_error},
     output::{Output, note, warn},
@@ -68,18 +68,18 @@ fn of_write(error: kube::Error) -> anyhow::Error {
 pub struct Writer<'a> {
     pub connection: &'a Connection,
     pub output: Output,
-    pub manner: ChangeOptions,
+    pub options: ChangeOptions,
 }
 
 impl Writer<'_> {
     pub fn is_dry(self) -> bool {
-        self.manner.dry_run.is_some()
+        self.options.dry_run.is_some()
     }
 
     /// Creates the object. Returns None after a dry run.
     pub async fn create<K: Kind>(self, manifest: &Manifest) -> Result<Option<K>> {
         let what = format!("{} '{}'", manifest.kind, manifest.name());
-        if self.manner.dry_run != Some(DryRun::Client) {
+        if self.options.dry_run != Some(DryRun::Client) {
             let how = PostParams { dry_run: self.is_dry(), field_manager: Some(FIELD_MANAGER.into()) };
             let path = K::url_path(&(), Some(&self.connection.namespace));
             let request = kube::core::Request::new(path).create(&how, serde_json::to_vec(manifest)?)?;
@@ -95,7 +95,7 @@ impl Writer<'_> {
 
     /// Warns if Argo CD or Flux would set the field at this path back.
     pub fn warn_of_git_ops(self, object: &impl Resource, path: &[&str]) {
-        if let Some(warning) = git_ops::warning(object.meta(), path).filter(|_| !self.is_dry()) {
+        if let Some(warning) = gitops_warning::warning(object.meta(), path).filter(|_| !self.is_dry()) {
             warn(&warning);
         }
     }
@@ -116,7 +116,7 @@ impl Writer<'_> {
 
     async fn merge<K: Kind>(self, object: &K, part: Manifest, done: &str) -> Result<Option<K>> {
         let (name, kind) = (object.name_any(), K::kind(&()));
-        if self.manner.dry_run != Some(DryRun::Client) {
+        if self.options.dry_run != Some(DryRun::Client) {
             let how =
                 PatchParams { dry_run: self.is_dry(), field_manager: Some(FIELD_MANAGER.into()), ..Default::default() };
             // The UID keeps the change from an object that has taken the name since the user was asked.

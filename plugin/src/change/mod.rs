@@ -1,21 +1,21 @@
 //! The commands that write a resource or a field, as a GitOps commit would, and wait for the operator to act on it.
 //!
 //! Each command's file says what is written, and which [`wait::Stage`] a status means. `manifest_writer` and `wait` do the
-//! rest, and `git_ops` finds who else writes a field.
+//! rest, and `gitops_warning` finds who else writes a field.
 
 pub mod backup;
 mod bucket_options;
-mod copied_spec;
 pub mod demote;
-mod git_ops;
+mod gitops_warning;
 pub mod hand_over;
-pub mod maintain;
 mod manifest_writer;
 mod peer_cluster;
 pub mod promote;
 pub mod recover;
 pub mod restart_replace;
 pub mod restore;
+mod restored_cluster_spec;
+pub mod start_maintenance_now;
 pub mod switchover;
 #[cfg(test)]
 mod tests;

@@ -52,7 +52,7 @@ impl Arguments {
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
-    let (writer, how) = (Writer { connection, output, manner: arguments.manner }, arguments.mode());
+    let (writer, how) = (Writer { connection, output, options: arguments.manner }, arguments.mode());
     let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
     let name = cluster.name_any();
     if arguments.check {

@@ -43,7 +43,7 @@ pub struct Arguments {
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
-    let writer = Writer { connection, output, manner: arguments.manner };
+    let writer = Writer { connection, output, options: arguments.manner };
     let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
     if let Some(warning) = has_quorum_warning(&cluster).filter(|_| writer.is_dry()) {
         warn(&warning);

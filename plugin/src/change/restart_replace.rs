@@ -37,12 +37,12 @@ pub struct ReplaceArguments {
 }
 
 pub async fn restart(connection: &Connection, output: Output, arguments: RestartArguments) -> Result<Exit> {
-    let writer = Writer { connection, output, manner: arguments.manner };
+    let writer = Writer { connection, output, options: arguments.manner };
     Request::restart(&arguments, Timestamp::now()).make(writer, arguments.cluster.as_deref()).await
 }
 
 pub async fn replace(connection: &Connection, output: Output, arguments: ReplaceArguments) -> Result<Exit> {
-    let writer = Writer { connection, output, manner: arguments.manner };
+    let writer = Writer { connection, output, options: arguments.manner };
     Request::replace(&arguments, Timestamp::now()).make(writer, arguments.cluster.as_deref()).await
 }
 

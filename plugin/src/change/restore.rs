@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 use super::{
     ChangeOptions,
     bucket_options::BucketOptions,
-    condition_text, copied_spec, deadline_seconds,
+    condition_text, deadline_seconds,
     manifest_writer::{Manifest, Writer, pruned, timestamped_name},
     promote::{cluster_stage, is_standby},
+    restored_cluster_spec,
     wait::Stage,
 };
 use crate::{
@@ -104,7 +105,7 @@ pub struct Arguments {
 }
 
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
-    let writer = Writer { connection, output, manner: arguments.manner };
+    let writer = Writer { connection, output, options: arguments.manner };
     let backup: Option<MessageQueueBackup> = match arguments.backup_object() {
         Some(name) => Some(connection.get(name).await?),
         None => None,
@@ -238,7 +239,7 @@ pub(super) fn spec_like_original(arguments: &Arguments, original: &MessageQueueC
     }
     let defaults: MessageQueueClusterSpec = serde_json::from_value(json!({}))?;
     let mut spec = pruned(json!(original.spec), &json!(defaults));
-    let left_out = copied_spec::detach(&mut spec);
+    let left_out = restored_cluster_spec::detach(&mut spec);
     if !left_out.is_empty() {
         note(&format!("Left out of the spec of '{}': {}.", original.name_any(), left_out.join(", ")));
     }

@@ -31,7 +31,7 @@ pub struct Arguments {
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
     let primary = connection.cluster(arguments.cluster.as_deref()).await?;
     let (peer, mut standby) = arguments.peer.find(connection, &primary).await?;
-    let here = Writer { connection, output, manner: arguments.manner };
+    let here = Writer { connection, output, options: arguments.manner };
     let there = Writer { connection: &peer, ..here };
     check_pair(&primary, &standby)?;
     let serves = |cluster: &MessageQueueCluster| promote::stage(Promote::Switchover, cluster);
@@ -67,7 +67,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         }
     }
     let Some(primary) = here.set(&primary, hand_over).await? else { return Ok(Exit::Done) };
-    if here.manner.wait {
+    if here.options.wait {
         let handed_over = here.follow(primary, |cluster| hand_over::stage(true, cluster)).await;
         if handed_over.exit != Exit::Done {
             return here.report(handed_over);

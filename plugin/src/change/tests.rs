@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{
-    backup, git_ops, hand_over, maintain, promote, recover, restore,
+    backup, gitops_warning, hand_over, promote, recover, restore, start_maintenance_now,
     wait::{Stage, ending},
 };
 use crate::{Command, Program, output::Exit};
@@ -433,8 +433,10 @@ fn argo_cd_and_flux_are_known_by_their_fields_and_their_marks() {
         (owning("kubectl", "f:promote"), None),
     ];
     for (metadata, expected) in table {
-        let warning =
-            git_ops::warning(&serde_json::from_value(metadata).expect("metadata"), &["spec", "standby", "promote"]);
+        let warning = gitops_warning::warning(
+            &serde_json::from_value(metadata).expect("metadata"),
+            &["spec", "standby", "promote"],
+        );
         assert_eq!(warning.as_ref().and_then(|text| text.split(',').next()), expected);
     }
 }
@@ -444,7 +446,7 @@ fn maintain_follows_only_the_work_that_it_has_started() {
     let stage = |ticket: &str, conditions: &[&str]| {
         let mut cluster: MessageQueueCluster = object("orders", json!({}), seen(json!({}), conditions));
         cluster.metadata.annotations = Some([("holdfast.dev/start-maintenance".into(), ticket.into())].into());
-        maintain::stage(&cluster)
+        start_maintenance_now::stage(&cluster)
     };
     let (ticket, ready) = ("2/2026-12-24T09:00:00Z", "Ready=True AllMembersReady");
     let waiting = [ready, "MaintenancePending=True WaitingForMaintenance"];

@@ -47,8 +47,8 @@ pub struct Outcome<K> {
 pub type Observation = Result<Stage, String>;
 
 /// The end, if a change has been seen like this for so long.
-pub fn ending(sight: &Observation, lasted: Duration) -> Option<(Exit, String)> {
-    match sight {
+pub fn ending(observation: &Observation, lasted: Duration) -> Option<(Exit, String)> {
+    match observation {
         Ok(Stage::Ended(exit, message)) => Some((*exit, message.clone())),
         Ok(Stage::Stuck(exit, message)) if lasted >= STUCK => Some((*exit, message.clone())),
         Ok(Stage::Unseen) if lasted >= SILENCE => {
@@ -68,7 +68,7 @@ impl Writer<'_> {
         stage: impl Fn(&K) -> Stage,
     ) -> Result<Exit> {
         let Some(object) = written else { return Ok(Exit::Done) };
-        self.report(match self.manner.wait {
+        self.report(match self.options.wait {
             true => self.follow(object, stage).await,
             false => Outcome { exit: Exit::Done, message: reference(&object), object },
         })
@@ -76,12 +76,12 @@ impl Writer<'_> {
 
     pub async fn follow<K: Kind>(self, mut object: K, stage: impl Fn(&K) -> Stage) -> Outcome<K> {
         let mut display = Display::new();
-        let late = format!("still going after {:?}", self.manner.timeout);
+        let late = format!("still going after {:?}", self.options.timeout);
         let (exit, message) = tokio::select! {
             biased;
             end = watch(self.connection, &mut object, stage, &mut display) => end,
             () = interrupted() => (Exit::Interrupted, "interrupted".into()),
-            () = sleep(self.manner.timeout) => (Exit::Unfinished, late),
+            () = sleep(self.options.timeout) => (Exit::Unfinished, late),
             () = operator_stays_away(self.connection) => (Exit::Unfinished, ABSENT.into()),
         };
         let message = match exit {
@@ -113,12 +113,12 @@ async fn watch<K: Kind>(
     stage: impl Fn(&K) -> Stage,
     display: &mut Display,
 ) -> (Exit, String) {
-    let (mut sight, mut since): (Observation, _) = (Ok(stage(object)), Instant::now());
+    let (mut observation, mut since): (Observation, _) = (Ok(stage(object)), Instant::now());
     loop {
-        if let Some(end) = ending(&sight, since.elapsed()) {
+        if let Some(end) = ending(&observation, since.elapsed()) {
             return end;
         }
-        display.show(match &sight {
+        display.show(match &observation {
             Ok(Stage::Unseen) => "Waiting for the operator",
             Ok(Stage::Going(text) | Stage::Stuck(_, text) | Stage::Ended(_, text)) | Err(text) => text,
         });
@@ -131,11 +131,11 @@ async fn watch<K: Kind>(
             Ok(_) => Ok(Stage::Ended(Exit::Bad, format!("Somebody has deleted {}.", reference(object)))),
             Err(error) => Err(format!("{error:#}")),
         };
-        let kind = |sight: &Observation| sight.as_ref().ok().map(std::mem::discriminant);
-        if kind(&next) != kind(&sight) {
+        let kind = |observation: &Observation| observation.as_ref().ok().map(std::mem::discriminant);
+        if kind(&next) != kind(&observation) {
             since = Instant::now();
         }
-        sight = next;
+        observation = next;
     }
 }
 

@@ -68,7 +68,7 @@ impl Members {
         ensure!(pods_of(&cluster) == self.pods(), "the cluster has other members than when the drill began");
         // The queues may be many. The replicas come last, so that they are fresh when a pod is removed.
         let queues = self.all[0].ask(calls::GetQueues { limit: ALL }).await?.queues;
-        let mut look = ClusterState {
+        let mut state = ClusterState {
             cluster,
             observed: ObservedCluster::default(),
             groups: Vec::new(),
@@ -78,11 +78,11 @@ impl Members {
         // No call is dropped when another fails: kubectl may end a forward whose connection is cut.
         for (member, answers) in self.all.iter().zip(join_all(self.all.iter().map(|it| self.answers(it))).await) {
             let (facts, groups, holds) = answers?;
-            look.observed.members.insert(number(&member.pod), facts);
-            look.groups.extend(groups);
-            look.backups.extend(holds.into_iter().map(|hold| hold.id));
+            state.observed.members.insert(number(&member.pod), facts);
+            state.groups.extend(groups);
+            state.backups.extend(holds.into_iter().map(|hold| hold.id));
         }
-        Ok(look)
+        Ok(state)
     }
 
     async fn answers(&self, member: &Member) -> Result<(MemberFacts, Vec<RaftGroupInfo>, Vec<Hold>)> {

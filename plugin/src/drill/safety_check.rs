@@ -157,13 +157,13 @@ fn needs(group: &RaftGroupInfo, pod: &str) -> Option<Blocker> {
     if !group.leading || !voters().any(|replica| replica.name == pod) {
         return None;
     }
-    let (subject, voters, least) = (subject(group), voters().count(), group.min_in_sync_replicas);
+    let (subject, voters, min) = (subject(group), voters().count(), group.min_in_sync_replicas);
     match group.impact_of_stopping(pod) {
         StopImpact::TooFewVoters => Some(Blocker::Lasting(format!(
             "{subject} would lose its majority without {pod}, which has 1 of its {voters} replicas: give it three or more"
         ))),
-        _ if least >= voters => Some(Blocker::Lasting(format!(
-            "{subject} would refuse publishes without {pod}, since its minInSyncReplicas is {least} of {voters} replicas: \
+        _ if min >= voters => Some(Blocker::Lasting(format!(
+            "{subject} would refuse publishes without {pod}, since its minInSyncReplicas is {min} of {voters} replicas: \
              lower that, or give it more replicas"
         ))),
         StopImpact::TooFewInSync { left, needed } => Some(Blocker::Passing(format!(

@@ -9,7 +9,7 @@ use futures::future::{join_all, try_join_all};
 use holdfast::api::v1alpha1::MessageQueueCluster;
 use holdfast_admin::{Queue, percent_encoded};
 use holdfast_load::ledger::Ledger;
-use holdfast_load::load::{
+use holdfast_load::producers_and_consumers::{
     Consumer, Endpoints, Producer, ProducerConnections, connect, fixed_endpoints, wait_until_drained, within,
 };
 use holdfast_load::tcp_proxy::{Encryption, TcpProxy};
@@ -49,7 +49,7 @@ struct Listener {
     pod: String,
     uri: String,
     forward: ReconnectingForward,
-    _relay: Option<TcpProxy>,
+    _proxy: Option<TcpProxy>,
 }
 
 impl Listeners {
@@ -64,7 +64,7 @@ impl Listeners {
             let address = relay.as_ref().map_or(forward.address, TcpProxy::address);
             // A forward may stay open although its pod has gone. Then only heartbeats end its connections.
             let uri = format!("amqp://{login}@{address}/{}?heartbeat=5", percent_encoded(vhost));
-            anyhow::Ok(Listener { pod, uri, forward, _relay: relay })
+            anyhow::Ok(Listener { pod, uri, forward, _proxy: relay })
         };
         let all = try_join_all(pods_of(cluster).into_iter().map(reach)).await?;
         Ok(Self { all, user: user.name, vhost: vhost.to_owned() })

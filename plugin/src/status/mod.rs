@@ -9,7 +9,7 @@ mod report;
 #[cfg(test)]
 mod tests;
 mod text_output;
-mod topology;
+mod unready_resources;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,9 +29,9 @@ pub use self::text_output::span;
 use crate::{
     admin_client::{ALL, Broker, Brokers},
     kube_client::{Connection, Kind, Refusal, object_name},
-    link_status::{self, Link},
     operator_liveness::Operator,
     output::{Exit, Output, warn},
+    shovel_federation_status::{self, Link},
 };
 
 #[derive(Args)]
@@ -91,7 +91,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         related(connection, |it: &MessageQueueBackupSchedule| it.spec.cluster.name == name),
         related(connection, |it: &MessageQueueRestore| it.spec.cluster.name == name),
         related(connection, |it: &MessageQueueRecovery| it.spec.cluster.name == name),
-        topology::unready(connection, &names),
+        unready_resources::unready(connection, &names),
     );
     let report =
         report::of(&Facts { cluster, pods, operator, answers, backups, schedules, restores, recoveries, topology });
@@ -136,7 +136,7 @@ async fn ask(connection: &Connection, names: &Names, pods: &[Pod]) -> Result<Res
     }
     let mut links_down = None;
     if let Some((broker, _)) = answered.iter().find(|(_, answer)| answer.health.quorum) {
-        links_down = link_status::down(broker).await.inspect_err(|error| warn(&format!("{error:#}"))).ok();
+        links_down = shovel_federation_status::down(broker).await.inspect_err(|error| warn(&format!("{error:#}"))).ok();
     }
     let answers = asked.into_iter().map(|it| it.map(|(_, answer)| answer).map_err(|error| format!("{error:#}")));
     Ok(Responses { queues, links_down, ..Responses::of(running.into_iter().zip(answers).collect(), pods) })

@@ -19,10 +19,10 @@ pub struct QueueAtRisk {
 }
 
 /// The number of replicated queues, and those at risk; stopped ones first.
-pub(super) fn queues(answers: &Responses) -> (usize, Vec<QueueAtRisk>) {
+pub(super) fn queues(responses: &Responses) -> (usize, Vec<QueueAtRisk>) {
     // Only the leader knows who is in sync. A former leader has a lower term.
     let mut groups: BTreeMap<u64, (&RaftGroupInfo, Vec<&str>)> = BTreeMap::new();
-    for (member, answer) in &answers.members {
+    for (member, answer) in &responses.members {
         for group in answer.iter().flat_map(|answer| &answer.groups) {
             let (best, holders) = groups.entry(group.id).or_insert((group, Vec::new()));
             holders.push(member);
@@ -33,17 +33,17 @@ pub(super) fn queues(answers: &Responses) -> (usize, Vec<QueueAtRisk>) {
     }
     let mut found = Vec::new();
     for (group, holders) in groups.values() {
-        let Some((stopped, why)) = risk(group, holders, &answers.unreached) else { continue };
+        let Some((stopped, why)) = risk(group, holders, &responses.unreached) else { continue };
         let metadata = (group.id == 0).then(|| METADATA.to_owned());
         let names = group.queues.iter().cloned().chain(metadata);
         found.extend(names.map(|name| QueueAtRisk { name, stopped, why: why.clone() }));
     }
     let mut count = groups.values().map(|(group, _)| group.queues.len()).sum();
-    for queue in answers.queues.iter().filter(|queue| queue.group.is_some_and(|id| !groups.contains_key(&id))) {
+    for queue in responses.queues.iter().filter(|queue| queue.group.is_some_and(|id| !groups.contains_key(&id))) {
         let name = format!("{}/{}", queue.vhost, queue.name);
         found.push(QueueAtRisk {
             name,
-            stopped: answers.unreached.is_empty(),
+            stopped: responses.unreached.is_empty(),
             why: "no member with a replica answers".into(),
         });
         count += 1;

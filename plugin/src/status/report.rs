@@ -15,8 +15,8 @@ use serde::Serialize;
 use super::{Facts, is_ready, queues_at_risk, queues_at_risk::QueueAtRisk};
 use crate::{
     change::promote::is_standby,
-    link_status::Link,
     operator_liveness::{ABSENT, Operator},
+    shovel_federation_status::Link,
 };
 
 const STANDING_BY: &str = "standing by";

@@ -245,7 +245,7 @@ fn objects_of_topology_are_named_if_they_are_for_this_cluster_and_not_ready() {
         let status = json!({ "conditions": [condition("Ready", ready, "Some", "why")] });
         let object = json!({ "metadata": { "name": "q", "namespace": namespace }, "spec": { "cluster": cluster }, "status": status });
         let (object, mut facts) = (serde_json::from_value(object).expect("an object"), well());
-        facts.topology.extend(topology::finding("Queue", &object, &facts.cluster.names()));
+        facts.topology.extend(unready_resources::finding("Queue", &object, &facts.cluster.names()));
         assert_eq!(
             shown(&facts).contains(&format!("Some: Queue {namespace}/q: why")),
             is_named,
@@ -261,7 +261,7 @@ fn dormant_topology_waits_for_nothing() {
     let object =
         json!({ "metadata": { "namespace": "shop" }, "spec": { "cluster": { "name": "orders" } }, "status": status });
     let object = serde_json::from_value(object).expect("an object");
-    assert_eq!(topology::finding("Queue", &object, &well().cluster.names()), None);
+    assert_eq!(unready_resources::finding("Queue", &object, &well().cluster.names()), None);
 }
 
 #[test]
@@ -286,7 +286,7 @@ fn links_that_are_down_are_named() {
         { "vhost": "shop", "name": "east", "kind": "exchange", "resource": "events", "state": "blocked" },
     ]);
     let mut facts = well();
-    answers(&mut facts).links_down = link_status::down_among(all).ok();
+    answers(&mut facts).links_down = shovel_federation_status::down_among(all).ok();
     let expected = "Links that are down:
   shovel 'out' in '/': down: no access
   upstream 'east' of exchange 'events' in 'shop': blocked";

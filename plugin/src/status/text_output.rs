@@ -65,15 +65,15 @@ fn list(title: &str, lines: impl ExactSizeIterator<Item = String>) -> Option<Str
 fn member(Member { status, answers, replica_bytes, .. }: &Member) -> Vec<String> {
     let known = |text: Option<String>| text.unwrap_or("-".into());
     // The stats of a member that is away are those of an earlier time.
-    let figure = |text: Option<String>| known(text.filter(|_| answers.unwrap_or(status.ready)));
+    let stat = |text: Option<String>| known(text.filter(|_| answers.unwrap_or(status.ready)));
     vec![
         known(status.zone.clone()),
         status.name.clone(),
         known(status.state.clone()),
-        figure(Some(status.leaders.to_string())),
-        figure(Some(status.replicas.to_string())),
-        figure(replica_bytes.map(size)),
-        figure(status.disk_used_percent.map(|percent| format!("{percent}%"))),
+        stat(Some(status.leaders.to_string())),
+        stat(Some(status.replicas.to_string())),
+        stat(replica_bytes.map(size)),
+        stat(status.disk_used_percent.map(|percent| format!("{percent}%"))),
         known(status.version.clone()),
         known(status.node.clone()),
     ]

@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::redact;
-use crate::{link_status::Link, output::printable};
+use crate::{output::printable, shovel_federation_status::Link};
 
 /// The summary repeats this file.
 pub const LINKS_DOWN: &str = "health/links-down.json";

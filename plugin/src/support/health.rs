@@ -9,8 +9,8 @@ use super::bundle::{Content, Found, LINKS_DOWN};
 use super::objects::namespaced_name;
 use crate::admin_client::{ALL, Brokers, METRICS_PORT, metrics};
 use crate::kube_client::Connection;
-use crate::link_status;
 use crate::port_forward::Forward;
+use crate::shovel_federation_status;
 
 /// The names of those pods that are members.
 pub fn members(names: &Names, pods: &[Value]) -> Vec<String> {
@@ -55,7 +55,10 @@ async fn answers(brokers: &Brokers, pod: &str) -> Vec<Found> {
     }
     if health["metadataLeader"] == pod {
         routes.push(("rebalance", "rebalance".to_owned()));
-        found.push((LINKS_DOWN.to_owned(), link_status::down(&broker).await.map(|links| Content::Value(json!(links)))));
+        found.push((
+            LINKS_DOWN.to_owned(),
+            shovel_federation_status::down(&broker).await.map(|links| Content::Value(json!(links))),
+        ));
     }
     found.push((format!("health/{pod}/health.json"), Ok(Content::Value(health))));
     for (name, route) in routes {

@@ -6,7 +6,7 @@ use kube::{KubeSchema, core::Rule};
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::{ExternalTrafficPolicy, ServiceType, TrafficDistribution, schema};
+use super::{ExternalTrafficPolicy, ServiceType, TrafficDistribution, custom_schemas};
 
 /// What a Service can have a port for.
 pub const LISTENER_KEYS: [&str; 14] = [
@@ -57,11 +57,11 @@ pub struct AdditionalService {
     pub hostnames: Vec<String>,
     /// As in `service`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::annotations")]
+    #[schemars(schema_with = "custom_schemas::annotations")]
     pub annotations: BTreeMap<String, String>,
     /// As in `service`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::labels")]
+    #[schemars(schema_with = "custom_schemas::labels")]
     pub labels: BTreeMap<String, String>,
     /// By listener, as in `service`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -146,7 +146,7 @@ pub struct IssuerSpec {
     pub scope_claims: Vec<String>,
     /// The scopes that each role or group stands for, with their prefix.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "super::schema::scope_lists")]
+    #[schemars(schema_with = "super::custom_schemas::scope_lists")]
     pub scope_aliases: BTreeMap<String, Vec<String>>,
     /// Whether a connection is closed when its token expires. Default: `Close`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -188,7 +188,7 @@ pub struct ConsoleClientSpec {
     pub scopes: Vec<String>,
     /// Further parameters of the authorization request, such as `audience` or `resource`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "super::schema::annotations")]
+    #[schemars(schema_with = "super::custom_schemas::annotations")]
     pub parameters: BTreeMap<String, String>,
 }
 
@@ -230,7 +230,7 @@ pub struct LdapSpec {
     /// The scopes of each group, by its DN. Without groups, the cluster's user of the same name has the permissions,
     /// and needs the tag `auth:ldap`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "super::schema::scope_lists")]
+    #[schemars(schema_with = "super::custom_schemas::scope_lists")]
     pub groups: BTreeMap<String, Vec<String>>,
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use super::schema;
+use super::custom_schemas;
 
 /// Labels and annotations for all objects of a cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
@@ -13,10 +13,10 @@ pub struct InheritedMetadata {
     /// The operator's own labels, and those of `pod` and `listeners.service`, take precedence. Keys that begin with
     /// `holdfast.dev/` are rejected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::labels")]
+    #[schemars(schema_with = "custom_schemas::labels")]
     pub labels: BTreeMap<String, String>,
     /// The same rules apply as for `labels`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::annotations")]
+    #[schemars(schema_with = "custom_schemas::annotations")]
     pub annotations: BTreeMap<String, String>,
 }

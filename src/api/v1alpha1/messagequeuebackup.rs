@@ -180,7 +180,7 @@ pub struct VolumeSnapshotSpec {
 
     /// Labels for the snapshots, besides the operator's own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "super::schema::labels")]
+    #[schemars(schema_with = "super::custom_schemas::labels")]
     pub labels: BTreeMap<String, String>,
 }
 

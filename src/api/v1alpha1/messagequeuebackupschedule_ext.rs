@@ -18,7 +18,7 @@ impl MessageQueueBackupSchedule {
     pub fn is_idle(&self) -> bool {
         let mut conditions = self.status.iter().flat_map(|status| &status.conditions);
         let ready = conditions.find(|condition| condition.type_ == ConditionType::Ready.to_string());
-        let resting = Self::IDLE_REASONS.map(|reason| reason.to_string());
-        ready.is_some_and(|ready| resting.contains(&ready.reason))
+        let idle_reasons = Self::IDLE_REASONS.map(|reason| reason.to_string());
+        ready.is_some_and(|ready| idle_reasons.contains(&ready.reason))
     }
 }

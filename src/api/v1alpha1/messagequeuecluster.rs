@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::{
     ArchiveSpec, BootstrapSpec, DefaultUserSpec, DefinitionsSpec, DemoteSpec, InheritedMetadata, LimitsSpec,
-    MessageQueueClusterStatus, ServiceSpec, ShovelsSpec, StandbySpec, TopologySpec, schema,
+    MessageQueueClusterStatus, ServiceSpec, ShovelsSpec, StandbySpec, TopologySpec, custom_schemas,
 };
 
 /// A replicated message broker for AMQP, Kafka, MQTT and STOMP: members spread over zones, each on a volume of its own.
@@ -149,7 +149,7 @@ pub struct MessageQueueClusterSpec {
     /// have a `name` by that name, other lists as a whole. `{$patch: delete}` removes a field. The broker's
     /// container is named `broker`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::free_object")]
+    #[schemars(schema_with = "custom_schemas::free_object")]
     pub pod: Option<Value>,
 
     /// Labels and annotations for all objects of the cluster, with its pods and volume claims.
@@ -396,11 +396,11 @@ pub enum PeerCompression {
 pub struct ResourcesSpec {
     /// The resources that each broker requests, such as `cpu: 500m`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::quantities")]
+    #[schemars(schema_with = "custom_schemas::quantities")]
     pub requests: BTreeMap<String, Value>,
     /// The most that each broker may use, such as `memory: 1Gi`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::quantities")]
+    #[schemars(schema_with = "custom_schemas::quantities")]
     pub limits: BTreeMap<String, Value>,
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ClusterArchiveStatus, EarlierArchive, StandbyStatus, bootstrap::RestoreStatus, definitions::DefinitionsStatus,
-    progress::ProgressStatus,
+    progress_status::ProgressStatus,
 };
 
 /// The state of the cluster. Only the operator writes it.

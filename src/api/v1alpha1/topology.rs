@@ -51,18 +51,18 @@ macro_rules! kind {
     };
 }
 
-mod access;
 mod cel_rules;
 mod policies;
-mod routing;
+mod queues_and_exchanges;
 mod shovel_federation;
 mod topic;
+mod vhosts_users_permissions;
 
-pub use access::*;
 pub use policies::*;
-pub use routing::*;
+pub use queues_and_exchanges::*;
 pub use shovel_federation::*;
 pub use topic::*;
+pub use vhosts_users_permissions::*;
 
 /// Arguments, or the definition of a policy.
 pub type Table = serde_json::Map<String, serde_json::Value>;

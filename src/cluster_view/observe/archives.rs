@@ -10,9 +10,9 @@ use super::{
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Reason},
     broker_admin::{ArchiveStatus, HandOverStage, SourceProgress},
-    cluster_view::archives::{own_archive, source_archive},
+    cluster_view::archive_settings::{own_archive, source_archive},
     pods::archive_mounts::{Access, MountedArchive, NeededSecret},
-    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
 };
 
 impl ObservedCluster {

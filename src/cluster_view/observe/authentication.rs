@@ -10,8 +10,8 @@ use super::missing_references::{Kind, read_keys, secrets_come_with_pods};
 use crate::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueClusterSpec, Reason},
     api_error::describe_error,
-    cluster_view::authentication::{Authentication, SecretKey},
-    reconciler::{Context, Error, blocker::Blocker, elapsed},
+    cluster_view::authentication_settings::{Authentication, SecretKey},
+    reconciler::{Context, Error, blocked_reason::Blocker, elapsed},
 };
 
 const READ_EVERY: Duration = Duration::from_secs(60);

@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn a_schedule_is_overdue_once_a_backup_has_missed_its_deadline() {
         let last = |at: &str| json!({ "lastCompleted": { "name": "b", "at": at } });
-        let resting = |reason: &str| {
+        let idle = |reason: &str| {
             json!({ "conditions": [{
                 "type": "Ready", "status": "True", "reason": reason, "message": "",
                 "lastTransitionTime": "2026-11-20T12:00:00Z",
@@ -94,8 +94,8 @@ mod tests {
             ("* * * * *", last("2026-11-21T03:02:10Z"), "2026-11-21T03:12:00Z", None),
             ("* * * * *", last("2026-11-21T03:02:10Z"), "2026-11-21T03:14:00Z", Some("2026-11-21T03:03:00Z")),
             ("nonsense", json!({}), "2026-11-24T12:00:00Z", None),
-            ("0 3 * * *", resting("Hibernated"), "2026-11-24T12:00:00Z", None),
-            ("0 3 * * *", resting("Scheduled"), "2026-11-24T12:00:00Z", Some("2026-11-21T03:00:00Z")),
+            ("0 3 * * *", idle("Hibernated"), "2026-11-24T12:00:00Z", None),
+            ("0 3 * * *", idle("Scheduled"), "2026-11-24T12:00:00Z", Some("2026-11-21T03:00:00Z")),
             ("0 3 * * *", json!({ "resumedAt": "2026-11-24T11:51:00Z" }), "2026-11-24T12:00:00Z", None),
             (
                 "0 3 * * *",

@@ -17,7 +17,7 @@ use crate::{
     api::v1alpha1::{Decision, MessageQueueCluster},
     broker_admin::{ADMIN_PORT, AdminError, Endpoint, Health},
     certificates::{self, KeyedCertificate},
-    reconciler::{Context, Error, blocker::Blocker},
+    reconciler::{Context, Error, blocked_reason::Blocker},
 };
 
 /// What the operator remembers of a cluster between passes. Without it, some decisions take a little longer.
@@ -83,7 +83,7 @@ impl ClusterHistory {
         let lacking: u64 = groups().map(|groups| groups.under_replicated).sum();
         let is_behind = lacking > 0 || groups().any(|groups| groups.lagging > 0);
         // Groups that come and go must not restart the time, so compare with the least number since then.
-        let known = self.lacking.filter(|(least, _)| lacking >= *least);
+        let known = self.lacking.filter(|(min, _)| lacking >= *min);
         self.lacking = is_behind.then_some(known.unwrap_or((lacking, now)));
         self.lacking.map(|(_, since)| since)
     }
@@ -217,7 +217,7 @@ fn client_certificate(
     observed: &ObservedCluster,
     now: Timestamp,
 ) -> Result<Option<Arc<ClientConfig>>, Error> {
-    let authority = observed.secrets.usable_ca();
+    let ca = observed.secrets.usable_ca();
     let lost = observed.ca_lost().is_some();
     let uid = mqc.uid().unwrap_or_default();
     ctx.with_cluster_state(&uid, |memory| {
@@ -225,15 +225,15 @@ fn client_certificate(
         if let (true, Some((.., config))) = (lost, &memory.client) {
             return Ok(Some(config.clone()));
         }
-        let Some(authority) = authority else { return Ok(None) };
+        let Some(ca) = ca else { return Ok(None) };
         if let Some((of, made, config)) = &memory.client
-            && *of == authority
+            && *of == ca
             && now.duration_since(*made).as_hours() < 24 * 200
         {
             return Ok(Some(config.clone()));
         }
-        let config = certificates::client_config(&authority, &ca_name(mqc), now)?;
-        memory.client = Some((authority, now, config.clone()));
+        let config = certificates::client_config(&ca, &ca_name(mqc), now)?;
+        memory.client = Some((ca, now, config.clone()));
         Ok(Some(config))
     })
 }

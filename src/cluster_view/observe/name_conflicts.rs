@@ -17,7 +17,7 @@ use kube::{
 use super::{super::members, MemberFacts, ObservedCluster, SecretFacts};
 use crate::{
     api::v1alpha1::{MessageQueueCluster, OPTIONAL_ANNOTATION, Reason},
-    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::ownership::{Ownership, controller_of, ownership_of},
     secrets::text,
 };
@@ -87,11 +87,11 @@ impl ObservedCluster {
         let is_trusted = |secret: &Secret| {
             controller_of(&secret.metadata).is_none() && trusted.is_some() && text(secret, "tls.crt") == trusted
         };
-        let authority = match read.ca {
-            Some(authority) if is_trusted(&authority) => Some(authority),
+        let ca = match read.ca {
+            Some(ca) if is_trusted(&ca) => Some(ca),
             other => own(other),
         };
-        SecretFacts { ca: authority, tls, user, identity, given_user: read.given_user }
+        SecretFacts { ca, tls, user, identity, given_user: read.given_user }
     }
 }
 

@@ -9,7 +9,7 @@ use super::ObservedCluster;
 use crate::{
     api::v1alpha1::{ArchiveRecovery, MessageQueueCluster, Reason, RecoverySource, VERIFICATION_LABEL, object_labels},
     broker_admin::{AdminError, RestoreProgress},
-    reconciler::{Context, Error, blocker::Blocker},
+    reconciler::{Context, Error, blocked_reason::Blocker},
     resources::{
         jobs::observe::{LoaderFacts, loaders},
         volume_snapshots::{self, BackupSnapshots, Source},

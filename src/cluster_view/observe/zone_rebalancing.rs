@@ -52,9 +52,9 @@ pub(super) async fn observe(
     let zone_of = |member: u32| present_zone(&names, member, observed);
     let size = |zone: &str| observed.members.keys().filter(|member| zone_of(**member) == Some(zone)).count();
     let fullest = observed.members.keys().filter_map(|member| Some((size(zone_of(*member)?), *member))).max();
-    let Some((most @ 2.., member)) = fullest else { return RebalanceFacts::default() };
-    let has_room = |zone: &String| is_allowed(mqc, zone) && size(zone) + 2 <= most;
-    if !spec.zones.is_empty() && !spec.zones.iter().any(has_room) {
+    let Some((max @ 2.., member)) = fullest else { return RebalanceFacts::default() };
+    let has_capacity = |zone: &String| is_allowed(mqc, zone) && size(zone) + 2 <= max;
+    if !spec.zones.is_empty() && !spec.zones.iter().any(has_capacity) {
         return RebalanceFacts::default();
     }
     let failures = mqc.status_or_default().rebalance_failures;
@@ -62,7 +62,7 @@ pub(super) async fn observe(
         since = in_service(mqc, &nodes.unwrap_or_default(), &since, now);
         let is_due = |(zone, since): &(&String, &Timestamp)| {
             let retry = failures.get(*zone).and_then(|failure| failure.retry_at.parse::<Timestamp>().ok());
-            has_room(zone) && elapsed(**since, now).as_secs() >= after as u64 && retry.is_none_or(|at| at <= now)
+            has_capacity(zone) && elapsed(**since, now).as_secs() >= after as u64 && retry.is_none_or(|at| at <= now)
         };
         let rank = |zone: &&String| (failures.get(*zone).map(|failure| failure.count), size(zone));
         since.iter().filter(is_due).map(|(zone, _)| zone).min_by_key(rank).cloned()

@@ -10,7 +10,7 @@ use kube::{
 };
 
 use super::{
-    archive_method, build,
+    backup_to_archive, build,
     observe::{BackedUpFacts, BrokerFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep, HOLD},
 };
@@ -20,7 +20,7 @@ use crate::{
         UNFINISHED_FINALIZER,
     },
     broker_admin::{AdminError, ArchiveBackup, Barrier, BarrierRequest},
-    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
         finalizer,
         volume_snapshots::{member_selection, volume_snapshots},
@@ -68,7 +68,7 @@ pub async fn apply(
         BackupStep::Begin { .. } if observed.writer.is_some() => {
             finalizer::set(ctx, backup, UNFINISHED_FINALIZER, true).await.map(|()| Found::Nothing)
         }
-        BackupStep::Keep => archive_method::request_backup(ctx, backup, observed.writer.as_ref(), now).await,
+        BackupStep::Keep => backup_to_archive::request_backup(ctx, backup, observed.writer.as_ref(), now).await,
         BackupStep::Wait(_) | BackupStep::Begin { .. } | BackupStep::Await(_) => Ok(Found::Nothing),
         BackupStep::Complete => hand_over(ctx, backup, observed).await,
         BackupStep::TakeBarrier { hold } => take_barrier(ctx, backup, observed, *hold).await,

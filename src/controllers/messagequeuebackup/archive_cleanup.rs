@@ -11,7 +11,7 @@ use kube::{
 
 use crate::{
     api::v1alpha1::{MessageQueueBackup, MessageQueueCluster, Reason, UNFINISHED_FINALIZER},
-    backup_recovery::archive_leader::{ArchiveWriter, LeaderLookup},
+    backup_recovery::find_archive_writer::{ArchiveWriter, LeaderLookup},
     reconciler::{Context, Error, ErrorContext, elapsed, status::publish_event},
     resources::{finalizer, outcome_annotation::is_copied_backup},
 };
@@ -36,8 +36,8 @@ pub async fn finalize(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp
             return Ok(Some(Action::await_change()));
         }
         let writer = ArchiveWriter::find(ctx, name, cluster.as_ref(), now).await?;
-        let scheduler = writer.leader_for(backup);
-        let failure = match &scheduler {
+        let archive_leader = writer.leader_for(backup);
+        let failure = match &archive_leader {
             LeaderLookup::Leader(leader) => {
                 ctx.brokers.release_archive_backup(&leader.endpoint, &archived.name).await.err().map(|e| e.to_string())
             }
@@ -45,7 +45,7 @@ pub async fn finalize(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp
         };
         if let Some(why) = failure {
             let is_late = deleted.is_some_and(|at| elapsed(at.0, now) >= DELETION_TIMEOUT);
-            if !is_late && !matches!(scheduler, LeaderLookup::Gone(_)) {
+            if !is_late && !matches!(archive_leader, LeaderLookup::Gone(_)) {
                 tracing::info!("cannot release the unfinished backup yet: {why}");
                 return Ok(Some(Action::requeue(AGAIN)));
             }

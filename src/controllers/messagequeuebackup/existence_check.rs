@@ -15,7 +15,7 @@ use crate::{
         BACKUP_UID_LABEL, BackupIntegrity, BackupPhase, ConditionType, MessageQueueBackup, MessageQueueBackupStatus,
         MessageQueueCluster, Reason,
     },
-    backup_recovery::archive_leader::ArchiveWriter,
+    backup_recovery::find_archive_writer::ArchiveWriter,
     reconciler::{
         Context, Error, ErrorContext,
         conditions::{ConditionState, ConditionStatus, merged},
@@ -38,16 +38,16 @@ pub async fn check(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -
         return Ok(Action::await_change());
     }
     let own = format!("{BACKUP_UID_LABEL}={}", backup.uid().unwrap_or_default());
-    let remains = match backup.archived() {
+    let integrity = match backup.archived() {
         Some(_) => ArchiveWriter::find(ctx, name, cluster.as_ref(), now).await?.integrity(backup, now),
         None => backup.integrity(&gone(ctx, &namespace, &own, std::slice::from_ref(backup)).await?),
     };
     let before = backup.status_or_default();
-    let after = next(backup, &remains, now);
+    let after = next(backup, &integrity, now);
     if after != before {
         write_status(ctx, backup, &after).await?;
-        if let Some(message) = remains.loss() {
-            publish_event(ctx, &backup.object_ref(&()), EventType::Warning, reason(&remains), &message).await;
+        if let Some(message) = integrity.loss() {
+            publish_event(ctx, &backup.object_ref(&()), EventType::Warning, reason(&integrity), &message).await;
         }
     }
     Ok(if after.phase == BackupPhase::Completed { Action::requeue(POLL_INTERVAL) } else { Action::await_change() })
@@ -58,9 +58,9 @@ fn reason(loss: &BackupIntegrity) -> Reason {
 }
 
 /// The status after a check of the snapshots. Pure.
-fn next(backup: &MessageQueueBackup, remains: &BackupIntegrity, now: Timestamp) -> MessageQueueBackupStatus {
+fn next(backup: &MessageQueueBackup, integrity: &BackupIntegrity, now: Timestamp) -> MessageQueueBackupStatus {
     let mut status = backup.status_or_default();
-    let Some(message) = remains.loss() else {
+    let Some(message) = integrity.loss() else {
         // Nothing is missing. If snapshots were missing at an earlier check, somebody has created them again.
         let is_noted = status.conditions.iter().any(|c| c.reason == Reason::SnapshotMissing.to_string());
         if is_noted {
@@ -69,9 +69,9 @@ fn next(backup: &MessageQueueBackup, remains: &BackupIntegrity, now: Timestamp) 
         }
         return status;
     };
-    let verdict = ConditionState::new(ConditionStatus::False, reason(remains), message);
+    let verdict = ConditionState::new(ConditionStatus::False, reason(integrity), message);
     let mut verdicts = vec![(ConditionType::Ready, verdict.clone())];
-    if remains.is_nothing() {
+    if integrity.is_nothing() {
         status.phase = BackupPhase::Failed;
         verdicts.push((ConditionType::Stalled, ConditionState { status: ConditionStatus::True, ..verdict }));
     }

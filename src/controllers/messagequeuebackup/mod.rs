@@ -14,15 +14,15 @@ use crate::{
 
 mod apply;
 mod archive_cleanup;
-mod archive_method;
+mod backup_to_archive;
 pub mod build;
 pub mod existence_check;
 pub mod observe;
-pub mod orphaned_holds;
 pub mod plan;
 pub mod recreated_object;
 pub mod snapshot_classes;
 mod status;
+pub mod unpin_deleted_backups;
 pub mod verification;
 mod watch;
 

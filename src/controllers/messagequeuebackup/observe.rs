@@ -14,10 +14,10 @@ use crate::{
     api::v1alpha1::{
         BACKUP_UID_LABEL, BackupMethod, BackupPhase, MessageQueueBackup, MessageQueueCluster, Names, SnapshotStatus,
     },
-    backup_recovery::archive_leader::{ArchiveWriter, not_primary},
+    backup_recovery::find_archive_writer::{ArchiveWriter, not_primary},
     broker_admin::{Endpoint, Health},
     cluster_view::observe::brokers_of,
-    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
         outcome_annotation::is_copied_backup,
         volume_snapshots::{snapshot_kind, volume_snapshots},

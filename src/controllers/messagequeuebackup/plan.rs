@@ -5,12 +5,12 @@ use std::{collections::BTreeSet, time::Duration};
 use jiff::Timestamp;
 
 use super::{
-    archive_method,
+    backup_to_archive,
     observe::{BackedUpFacts, ObservedBackup, SnapshotFacts},
 };
 use crate::{
     api::v1alpha1::{BackupPhase, HoldUntil, MessageQueueBackup, MessageQueueBackupStatus, Reason, SnapshotStatus},
-    reconciler::{blocker::Blocker, elapsed},
+    reconciler::{blocked_reason::Blocker, elapsed},
 };
 
 /// Time between passes while brokers hold files. Short, so that they release the files soon after the last snapshot was
@@ -77,7 +77,7 @@ pub fn plan(backup: &MessageQueueBackup, observed: &ObservedBackup, now: Timesta
     observed.record_snapshots(&mut status.snapshots, now);
     let left = time_left(backup, now);
     if let (BackupPhase::Archiving, Some(writer)) = (status.phase, &observed.writer) {
-        return BackupPlan { step: archive_method::step(backup, writer, now), next: SOON };
+        return BackupPlan { step: backup_to_archive::step(backup, writer, now), next: SOON };
     }
     let (step, next) = match status.phase {
         BackupPhase::Pending => pending(backup, &status, observed, now),

@@ -137,11 +137,11 @@ async fn find_data(
     let (age, problem) = (elapsed(created(backup, now), now), copies.problem());
     let is_importing = !copies.unfinished.is_empty() && copies.why_incomplete().is_some();
     let timeout = if is_importing { backup.spec.template.deadline().max(TIMEOUT) } else { TIMEOUT };
-    let missing = |truth: ConditionStatus| {
+    let missing = |condition_status: ConditionStatus| {
         let advice = format!(
             "to import missing snapshots, give the output of `kubectl holdfast export --to-namespace {namespace}` to `kubectl create -n {namespace} -f`"
         );
-        ConditionState::new(truth, Reason::SnapshotMissing, of_copy(&format!("{problem}; {advice}")))
+        ConditionState::new(condition_status, Reason::SnapshotMissing, of_copy(&format!("{problem}; {advice}")))
     };
     Ok(if !problem.is_empty() && age < timeout {
         let waits = vec![

@@ -11,7 +11,7 @@ use kube::{
 
 use crate::{
     api::v1alpha1::{LEFT_ANNOTATION, MessageQueueBackup, Names, Reason, SnapshotMembers},
-    reconciler::{Error, ErrorContext, blocker::Blocker},
+    reconciler::{Error, ErrorContext, blocked_reason::Blocker},
     resources::volume_snapshots::{member_selection::COPIES, snapshot_kind},
 };
 

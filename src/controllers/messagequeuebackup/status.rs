@@ -5,7 +5,7 @@ use kube::{Resource, runtime::events::EventType};
 
 use super::{
     apply::{Found, StepOutcome},
-    archive_method,
+    backup_to_archive,
     observe::{BackedUpFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep},
 };
@@ -18,7 +18,7 @@ use crate::{
     formats::pluralize::counted,
     reconciler::{
         Context, Error,
-        blocker::Blocker,
+        blocked_reason::Blocker,
         conditions::{ConditionState, ConditionStatus, merged},
         status::{publish_event, write_status},
     },
@@ -81,7 +81,7 @@ pub fn next(
             begin(&mut status, backup, observed, *attempt, asked, now)
         }
         (_, Found::Kept(kept)) => {
-            archive_method::record(&mut status, kept);
+            backup_to_archive::record(&mut status, kept);
             status.phase = BackupPhase::Completed;
             status.completed_at = Some(now.to_string());
         }
@@ -135,7 +135,7 @@ fn begin(
     status.started_at.get_or_insert_with(|| now.to_string());
     if let Some(writer) = &observed.writer {
         status.phase = BackupPhase::Archiving;
-        status.archive = archive_method::location(backup, writer);
+        status.archive = backup_to_archive::location(backup, writer);
     } else {
         status.phase = BackupPhase::Barrier;
         for member in asked.iter().filter(|member| observed.classes.skips(member)) {
@@ -212,7 +212,7 @@ pub fn completed(status: &MessageQueueBackupStatus) -> ConditionState {
 
 fn contents(status: &MessageQueueBackupStatus) -> String {
     if let Some(archive) = &status.archive {
-        return archive_method::described(archive, &status.left_out);
+        return backup_to_archive::described(archive, &status.left_out);
     }
     let totals = status.totals.unwrap_or_default();
     format!(

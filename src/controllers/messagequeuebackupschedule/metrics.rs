@@ -89,14 +89,14 @@ struct Facts<'a> {
     schedule: &'a MessageQueueBackupSchedule,
     status: MessageQueueBackupScheduleStatus,
     /// None while no backups are due: the schedule is suspended or invalid, or the cluster is hibernated.
-    calendar: Option<CronSchedule>,
+    cron: Option<CronSchedule>,
 }
 
 impl<'a> Facts<'a> {
     fn of(schedule: &'a MessageQueueBackupSchedule) -> Self {
         let rests = schedule.spec.suspend || schedule.is_idle();
-        let calendar = if rests { None } else { CronSchedule::of(&schedule.spec).ok() };
-        Self { schedule, status: schedule.status.clone().unwrap_or_default(), calendar }
+        let cron = if rests { None } else { CronSchedule::of(&schedule.spec).ok() };
+        Self { schedule, status: schedule.status.clone().unwrap_or_default(), cron }
     }
 
     /// 1 for True, 0 for False, None for Unknown.
@@ -124,7 +124,7 @@ impl<'a> Facts<'a> {
         let since = last.or(asked.map(|condition| condition.last_transition_time.0))?;
         let mut due = since.max(self.resumed().unwrap_or(since));
         for _ in 0..verification.every.max(1) {
-            due = self.calendar.as_ref()?.next(due)?;
+            due = self.cron.as_ref()?.next(due)?;
         }
         let to_verify = Duration::from_secs(verification.how.deadline_seconds.max(1) as u64);
         later(due, self.schedule.spec.backup.deadline() + to_verify)

@@ -9,9 +9,9 @@ use crate::{
         MessageQueueCluster, MessageQueueRestore, RecoverySource, RestoreSource, SCHEDULE_LABEL,
         SINCE_VERIFIED_ANNOTATION, UNFINISHED_FINALIZER, VerificationResult, VerificationStatus,
     },
-    backup_recovery::archive_leader::{ArchiveWriter, LeaderLookup, not_primary},
+    backup_recovery::find_archive_writer::{ArchiveWriter, LeaderLookup, not_primary},
     broker_admin::Endpoint,
-    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
         finalizer, jobs::observe::lacks_manifest, outcome_annotation::is_copied_backup, volume_snapshots::gone,
     },
@@ -163,7 +163,7 @@ pub async fn observe(
 /// What unfinished restores and new clusters read.
 pub async fn sources_in_use(ctx: &Context, schedule: &MessageQueueBackupSchedule) -> Result<Vec<SourceInUse>, Error> {
     let namespace = schedule.namespace().unwrap_or_default();
-    let _turn = ctx.memory.listing_clusters.lock().await;
+    let _guard = ctx.memory.listing_clusters.lock().await;
     let mut needed = open_restores(ctx, &namespace).await?;
     let clusters = Api::<MessageQueueCluster>::namespaced(ctx.client.clone(), &namespace)
         .list(&ListParams::default())
@@ -197,7 +197,7 @@ fn names(source: &SourceInUse, backup: &MessageQueueBackup) -> bool {
         })
 }
 
-fn facts(backup: &MessageQueueBackup, needed: &[SourceInUse], remains: BackupIntegrity) -> BackupFacts {
+fn facts(backup: &MessageQueueBackup, needed: &[SourceInUse], integrity: BackupIntegrity) -> BackupFacts {
     let mut status = backup.status_or_default();
     // Earlier releases took a blank volume for damage.
     if let Some(verification) = &mut status.verification
@@ -208,12 +208,12 @@ fn facts(backup: &MessageQueueBackup, needed: &[SourceInUse], remains: BackupInt
     let ready = status.conditions.iter().find(|c| c.type_ == ConditionType::Ready.to_string());
     // Do not rely on the backup's status alone. The schedule decides from these facts which backups it deletes for
     // good, and the backup's own controller checks the snapshots only every ten minutes.
-    let loss = remains.loss();
+    let loss = integrity.loss();
     BackupFacts {
         name: backup.name_any(),
         created: backup.metadata.creation_timestamp.as_ref().map(|time| time.0),
         phase: if loss.is_some() { BackupPhase::Failed } else { status.phase },
-        has_something: status.phase == BackupPhase::Completed && !remains.is_nothing(),
+        has_something: status.phase == BackupPhase::Completed && !integrity.is_nothing(),
         completed: status.completed_at.as_ref().and_then(|at| at.parse().ok()),
         is_verified: backup.spec.verification.is_some(),
         cluster_id: status.cluster.map(|cluster| cluster.cluster_id).unwrap_or_default(),

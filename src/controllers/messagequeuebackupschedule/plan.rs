@@ -17,7 +17,7 @@ use crate::{
         BackupPhase, ConcurrencyPolicy, MessageQueueBackupSchedule, Reason, RetentionSpec, VerificationResult,
     },
     formats::cron_schedule::{CronSchedule, CronScheduleError},
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
 };
 
 /// The longest time between two passes. If somebody changes the clock, a backup may be due earlier than expected.
@@ -64,24 +64,24 @@ pub enum DeletionCause {
 
 pub fn plan(
     schedule: &MessageQueueBackupSchedule,
-    calendar: Result<&CronSchedule, &CronScheduleError>,
+    cron: Result<&CronSchedule, &CronScheduleError>,
     observed: &ObservedSchedule,
     now: Timestamp,
 ) -> SchedulePlan {
     let spec = &schedule.spec;
-    let calendar = match calendar {
-        Ok(calendar) => calendar,
+    let cron = match cron {
+        Ok(cron) => cron,
         Err(error) => {
             let problem = Some(Blocker { reason: Reason::InvalidSpec, message: error.to_string() });
             return SchedulePlan { problem, next: LONGEST, ..SchedulePlan::default() };
         }
     };
-    let next_due = calendar.next(now);
+    let next_due = cron.next(now);
     let mut plan = SchedulePlan { next_due, next: wait(next_due, now), ..SchedulePlan::default() };
     if spec.suspend {
         return SchedulePlan { next_due: None, next: LONGEST, ..plan };
     }
-    (plan.remove, plan.unreleased) = releasable(surplus(schedule, calendar, observed, now), observed);
+    (plan.remove, plan.unreleased) = releasable(surplus(schedule, cron, observed, now), observed);
     if next_due.is_none() {
         let message = format!("schedule: '{}' names a day that never comes", spec.schedule);
         plan.problem = Some(Blocker { reason: Reason::InvalidSpec, message });
@@ -99,7 +99,7 @@ pub fn plan(
     if observed.stands_aside.is_some() {
         return SchedulePlan { stands_aside: observed.stands_aside.clone(), next_due: None, ..plan };
     }
-    let Some(due) = due(schedule, calendar, now) else { return plan };
+    let Some(due) = due(schedule, cron, now) else { return plan };
     plan.acted_on = Some(due);
     // An earlier pass may have created the backup without recording it in the status.
     let name = format!("{}-{}", schedule.name_any(), due.strftime("%Y%m%d%H%M%S"));
@@ -170,13 +170,13 @@ pub fn at_work(observed: &ObservedSchedule) -> impl Iterator<Item = &String> {
 }
 
 /// The last due time, if it was not handled.
-fn due(schedule: &MessageQueueBackupSchedule, calendar: &CronSchedule, now: Timestamp) -> Option<Timestamp> {
+fn due(schedule: &MessageQueueBackupSchedule, cron: &CronSchedule, now: Timestamp) -> Option<Timestamp> {
     let created = schedule.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
     let status = schedule.status.clone().unwrap_or_default();
     let last = status.last_schedule_time.and_then(|at| at.parse::<Timestamp>().ok());
     match last {
-        None if schedule.spec.immediate => Some(calendar.due(created, now).unwrap_or(created)),
-        last => calendar.due(last.unwrap_or(created), now),
+        None if schedule.spec.immediate => Some(cron.due(created, now).unwrap_or(created)),
+        last => cron.due(last.unwrap_or(created), now),
     }
 }
 
@@ -196,7 +196,7 @@ fn is_in_use(backup: &BackupFacts) -> bool {
 
 fn surplus(
     schedule: &MessageQueueBackupSchedule,
-    calendar: &CronSchedule,
+    cron: &CronSchedule,
     observed: &ObservedSchedule,
     now: Timestamp,
 ) -> Vec<(String, DeletionCause)> {
@@ -218,7 +218,7 @@ fn surplus(
     // complete. Its presence says that a verification is still due.
     let is_owed = |name: &str| unverified(observed).is_some_and(|backup| backup.name == name);
     let in_use = |name: &str| is_owed(name) || good.iter().any(|backup| backup.name == name && is_in_use(backup));
-    let (rules, day) = (&schedule.spec.retention, |at: Timestamp| calendar.day(at));
+    let (rules, day) = (&schedule.spec.retention, |at: Timestamp| cron.day(at));
     // A backup without a verdict displaces no verified one.
     let is = |name: &str, so: fn(&BackupFacts) -> bool| good.iter().any(|backup| backup.name == name && so(backup));
     let judged: Vec<Candidate<'_>> =
@@ -288,9 +288,9 @@ mod tests {
     }
 
     fn planned(schedule: &MessageQueueBackupSchedule, backups: Vec<BackupFacts>, now: &str) -> SchedulePlan {
-        let calendar = CronSchedule::of(&schedule.spec);
+        let cron = CronSchedule::of(&schedule.spec);
         let observed = ObservedSchedule { has_cluster: true, backups, ..ObservedSchedule::default() };
-        plan(schedule, calendar.as_ref(), &observed, at(now))
+        plan(schedule, cron.as_ref(), &observed, at(now))
     }
 
     fn backup(name: &str, phase: BackupPhase, day: &str) -> BackupFacts {
@@ -471,8 +471,8 @@ mod tests {
     #[test]
     fn a_schedule_without_its_cluster_makes_no_backup() {
         let schedule = schedule(json!({}), None);
-        let calendar = CronSchedule::of(&schedule.spec);
-        let plan = plan(&schedule, calendar.as_ref(), &ObservedSchedule::default(), at("21T04:00:00"));
+        let cron = CronSchedule::of(&schedule.spec);
+        let plan = plan(&schedule, cron.as_ref(), &ObservedSchedule::default(), at("21T04:00:00"));
         assert_eq!((plan.create, plan.acted_on), (None, None));
         assert_eq!(plan.problem.map(|problem| problem.reason), Some(Reason::ClusterMissing));
     }

@@ -14,13 +14,13 @@ use kube::{
 use serde_json::json;
 
 use super::{
-    super::messagequeuebackup::orphaned_holds,
+    super::messagequeuebackup::unpin_deleted_backups,
     archive_calls, automatic_recovery,
     build::Children,
     canary, default_user,
     observe::{DefinitionsFile, ObservedCluster},
-    paused_links,
-    plan::{BootstrapGuard, ClusterPlan, restore::Restore},
+    paused_shovel_federation,
+    plan::{BootstrapGuard, ClusterPlan, snapshot_restore::Restore},
     prune, remove_member, remove_pod,
     validate::Validation,
     volume_sizes::Resize,
@@ -30,14 +30,14 @@ use crate::{
     api_error::describe_error,
     broker_admin::{AdminError, Credentials, Endpoint},
     formats::pluralize::counted,
-    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::jobs::delete_jobs,
     secrets::copied_secret,
 };
 
 mod live_updates;
 mod objects;
-mod restart_baseline;
+mod rollout_restart_baseline;
 
 use objects::Written;
 
@@ -111,7 +111,7 @@ pub async fn apply(
         let written = objects::write(ctx, mqc, observed, &children, &mut outcome).await?;
         outcome.applied = written.failed_claims.is_empty() && written.failed_secrets.is_empty();
         outcome.check(prune::delete(ctx, mqc, validation.cluster.as_ref(), observed).await);
-        let marked = restart_baseline::mark(ctx, &mqc.names(), observed, &outcome.written_members).await;
+        let marked = rollout_restart_baseline::mark(ctx, &mqc.names(), observed, &outcome.written_members).await;
         outcome.check(marked);
         let connection =
             children.shared.iter().find(|it| it.resource.kind == "Secret" && it.name == mqc.connection_secret());
@@ -121,7 +121,7 @@ pub async fn apply(
             outcome.check(copied_secret::drop_former(ctx, before, rendered, &[]).await.map(drop));
         }
         if outcome.applied && outcome.written_members == plan.write {
-            outcome.check(super::demotion::unmark_volumes(ctx, mqc, observed, plan).await);
+            outcome.check(super::demote_to_standby::unmark_volumes(ctx, mqc, observed, plan).await);
         }
         resize_volumes(ctx, &children, &mut outcome).await;
         Box::pin(live_updates::apply(ctx, mqc, observed, plan, &children, &mut outcome)).await;
@@ -142,7 +142,7 @@ pub async fn apply(
         let told = call_brokers(ctx, mqc, observed, plan, &children, &mut outcome).await;
         told.and(sync_users(ctx, mqc, observed, plan, &children, &written, &mut outcome).await)?;
         if let (BootstrapGuard::Bootstrapped { .. }, Some(cluster)) = (&plan.guard, &validation.cluster) {
-            paused_links::resume(ctx, cluster, observed, &mut outcome).await;
+            paused_shovel_federation::resume(ctx, cluster, observed, &mut outcome).await;
         }
         if let (Some(step), Some(cluster)) = (&plan.leave, &validation.cluster) {
             remove_member::leave(ctx, cluster, observed, step, &mut outcome).await?;
@@ -151,7 +151,7 @@ pub async fn apply(
         move_leaders(ctx, mqc, observed, plan, &mut outcome).await;
         let answering = observed.members.values().filter(|member| member.health().is_some());
         let endpoints: Vec<&Endpoint> = answering.filter_map(|member| member.endpoint.as_ref()).collect();
-        orphaned_holds::release(ctx, mqc, &endpoints, (ctx.clock)()).await;
+        unpin_deleted_backups::release(ctx, mqc, &endpoints, (ctx.clock)()).await;
         // The next pod must get its new template. A pod that stops at once must have left the Service.
         if let Some(removal) = &plan.removal
             && !written.blocks_pods

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Reason},
     broker_admin::{AdminError, ApplySourceRequest, SourceOrder, Until},
-    reconciler::{Context, blocker::Blocker},
+    reconciler::{Context, blocked_reason::Blocker},
 };
 
 pub async fn send(

@@ -15,7 +15,7 @@ use crate::{
     backup_recovery::forced_recovery::{self, NotPrepared, PreparedRecovery, execute, while_frozen},
     broker_admin::{Endpoint, QuorumLoss, RecoveryPlan},
     formats::pluralize::counted,
-    reconciler::{Context, Error, blocker::Blocker},
+    reconciler::{Context, Error, blocked_reason::Blocker},
 };
 
 /// A message names at most this many queues, and counts the others.

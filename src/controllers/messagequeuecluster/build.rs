@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, OPTIONAL_ANNOTATION},
-    cluster_view::authentication::KEYS,
+    cluster_view::authentication_settings::KEYS,
     reconciler::Error,
     resources::rendered_object::Object,
 };
@@ -27,9 +27,9 @@ mod live_updates;
 mod pod_spec;
 mod restore_jobs;
 mod secrets;
-mod services;
+mod services_and_policies;
 mod stateful_set;
-mod volumes;
+mod volume_claim_metadata;
 
 pub use secrets::Secrets;
 pub use stateful_set::CONFIG_FILE;
@@ -66,11 +66,17 @@ pub fn build(
         return Ok(Children { namespace: mqc.namespace_or_default(), ..Children::default() });
     };
     let secrets = secrets::keep_or_generate(cluster, observed, plan, now)?;
-    let mut shared = vec![services::account(cluster), services::nodes(cluster), services::clients(cluster)];
-    shared.extend(services::management(cluster));
-    shared.extend(cluster.listeners.additional_services.iter().filter_map(|it| services::additional(cluster, it)));
-    shared.extend(services::network_policy(cluster));
-    shared.extend(services::disruption_budget(cluster, observed, plan));
+    let mut shared = vec![
+        services_and_policies::account(cluster),
+        services_and_policies::nodes(cluster),
+        services_and_policies::clients(cluster),
+    ];
+    shared.extend(services_and_policies::management(cluster));
+    shared.extend(
+        cluster.listeners.additional_services.iter().filter_map(|it| services_and_policies::additional(cluster, it)),
+    );
+    shared.extend(services_and_policies::network_policy(cluster));
+    shared.extend(services_and_policies::disruption_budget(cluster, observed, plan));
     shared.extend(secrets.objects(cluster, observed, plan));
     shared.extend(service_account_keys(cluster, observed));
     // An object is not written if its name is taken. The status reports that.
@@ -79,7 +85,8 @@ pub fn build(
         let last_good = plan.rollout.keep_last_good.get(n).and_then(|_| cluster.with_last_good());
         (*n, stateful_set::objects(last_good.as_ref().unwrap_or(cluster), observed, *n, plan.leaf.id()))
     });
-    let (mut members, mut volumes) = (BTreeMap::from_iter(members), volumes::objects(cluster, observed, plan));
+    let (mut members, mut volumes) =
+        (BTreeMap::from_iter(members), volume_claim_metadata::objects(cluster, observed, plan));
     for object in shared.iter_mut().chain(members.values_mut().flatten()).chain(&mut volumes) {
         cluster.template.inherited.add_to(&mut object.body);
     }

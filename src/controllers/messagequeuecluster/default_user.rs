@@ -14,7 +14,7 @@ use super::{
 use crate::{
     api::v1alpha1::{Binding, MessageQueueCluster, MessageQueueClusterStatus, Reason},
     broker_admin::{AdminError, Credentials, Endpoint, ManagementRequest},
-    cluster_view::authentication::stores_verifiers,
+    cluster_view::authentication_settings::stores_verifiers,
     reconciler::{Context, Error},
     secrets::text,
 };

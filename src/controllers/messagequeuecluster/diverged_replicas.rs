@@ -4,7 +4,7 @@
 use super::{observe::ObservedCluster, validate::ValidatedCluster};
 use crate::{
     api::v1alpha1::{MessageQueueClusterStatus, Reason},
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
 };
 
 /// Names the diverged replicas of the members that respond, and the remedy.
@@ -15,10 +15,10 @@ pub fn found(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<B
     let (name, namespace) = (&cluster.names.cluster, &cluster.names.namespace);
     let reported = observed.health().find_map(|(_, health)| health.diverged_without_quorum.as_ref());
     // Older brokers do not report this, and others only after some seconds.
-    let is_on_most =
+    let is_on_majority =
         |queue: &&String| diverged().filter(|(_, it)| it.names.contains(queue)).count() * 2 > cluster.members.len();
-    let on_most = || diverged().flat_map(|(_, replicas)| &replicas.names).find(is_on_most).cloned();
-    let remedy = match reported.map(ToString::to_string).or_else(on_most) {
+    let on_majority = || diverged().flat_map(|(_, replicas)| &replicas.names).find(is_on_majority).cloned();
+    let remedy = match reported.map(ToString::to_string).or_else(on_majority) {
         Some(stopped) => format!(
             "The other replicas of {stopped} have no quorum, so discard nothing. Start all members; if they run, continue with one history: kubectl holdfast recover {name} -n {namespace}"
         ),

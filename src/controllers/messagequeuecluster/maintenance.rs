@@ -2,7 +2,7 @@
 //!
 //! While a restart waits, all later steps see the last good template, as after a rollback. So new and repaired members
 //! get what the others run, and Services and Secrets name only ports that exist. A member that cannot run is the
-//! exception; see [`early_update`].
+//! exception; see [`update_broken_members`].
 
 use jiff::Timestamp;
 
@@ -17,13 +17,13 @@ use crate::{
     cluster_view::deferred_changes::DeferredChanges,
     reconciler::{
         Context, Error,
-        blocker::Blocker,
+        blocked_reason::Blocker,
         conditions::{ConditionState, ConditionStatus},
     },
 };
 
 mod certificate_expiry;
-pub(super) mod early_update;
+pub(super) mod update_broken_members;
 mod windows;
 
 pub async fn defer(
@@ -60,7 +60,7 @@ pub async fn defer(
             let outdated = observed
                 .members
                 .iter()
-                .filter(|(_, it)| it.stateful_set.is_some() && !early_update::has_template(it, &new));
+                .filter(|(_, it)| it.stateful_set.is_some() && !update_broken_members::has_template(it, &new));
             cluster.deferred.causes = outdated.map(|(number, _)| (*number, cause.clone())).collect();
             None
         }
@@ -94,8 +94,8 @@ pub async fn defer(
         format!("{work} will wait until {until}{also}; to start now: kubectl holdfast maintain {name} -n {namespace}");
     if let Some(unchanged) = unchanged {
         if let Some(spec) = last_good_spec(&unchanged) {
-            let changed = || early_update::cluster(mqc, &spec, observed, &ctx.settings);
-            early_update::add_to(&mut waiting, &unchanged, changed, observed, leaf.id(), now);
+            let changed = || update_broken_members::cluster(mqc, &spec, observed, &ctx.settings);
+            update_broken_members::add_to(&mut waiting, &unchanged, changed, observed, leaf.id(), now);
             // Clients must go on trusting the certificate that members serve, also if it is renewed meanwhile.
             let running = MessageQueueCluster { spec, ..mqc.clone() };
             observed.client_tls = client_tls::read(ctx, &running, &observed.secrets).await?;
@@ -140,8 +140,8 @@ fn restart(
     let good = cluster.with_last_good();
     let (old, new) =
         (good.as_ref().map(|it| it.current_inputs(leaf)).unwrap_or_default(), cluster.current_inputs(leaf));
-    let in_turn = observed.members.values().filter(|member| !member.is_ahead_of(&old));
-    let mut written = in_turn.filter_map(|member| member.stateful_set.as_ref()?.inputs.as_ref());
+    let in_order = observed.members.values().filter(|member| !member.is_ahead_of(&old));
+    let mut written = in_order.filter_map(|member| member.stateful_set.as_ref()?.inputs.as_ref());
     let is_waking = observed.members.values().all(|it| it.stateful_set.as_ref().is_none_or(|set| set.replicas == 0));
     if is_waking || written.clone().any(|inputs| new.contains(inputs)) {
         return Restart::Continues;
@@ -151,8 +151,8 @@ fn restart(
     let Some(mut good) = good.filter(|_| !is_updating) else {
         return Restart::Begins("the spec changed before all members were ready with the previous one".into());
     };
-    let mut outdated = observed.members.values().filter(|member| !early_update::has_template(member, &new));
-    if outdated.all(|member| early_update::why_down(member, now).is_some()) {
+    let mut outdated = observed.members.values().filter(|member| !update_broken_members::has_template(member, &new));
+    if outdated.all(|member| update_broken_members::why_down(member, now).is_some()) {
         return Restart::Begins("no member can run with the previous template".into());
     }
     good.rollout.canary = good.rollout.canary.filter(|_| good.template.canary.is_some());

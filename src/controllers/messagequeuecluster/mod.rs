@@ -6,7 +6,7 @@ use kube::runtime::controller::Action;
 
 use crate::{
     api::v1alpha1::MessageQueueCluster,
-    cluster_view::{archives, drained_zones, observe, storage_class, validate, volume_sizes},
+    cluster_view::{archive_settings, drained_zones, observe, storage_class_change, validate, volume_sizes},
     reconciler::{Context, Error},
 };
 
@@ -16,12 +16,12 @@ mod automatic_recovery;
 pub mod build;
 mod canary;
 mod default_user;
-mod demotion;
+mod demote_to_standby;
 mod diverged_replicas;
 mod maintenance;
 mod metrics;
-mod openshift;
-mod paused_links;
+mod openshift_uid_default;
+mod paused_shovel_federation;
 pub mod plan;
 mod prune;
 mod remove_member;
@@ -41,12 +41,12 @@ pub async fn reconcile(mqc: Arc<MessageQueueCluster>, ctx: Arc<Context>) -> Resu
     let started = std::time::Instant::now();
 
     let mut observed = observe::observe(&ctx, &mqc, now).await?;
-    Box::pin(openshift::record_pod_ids(&ctx, &mut mqc, &observed)).await?;
+    Box::pin(openshift_uid_default::record_pod_ids(&ctx, &mut mqc, &observed)).await?;
     let mut validation = validate::validate(&mqc, &observed, &ctx.settings);
     plan::pod_resize::prepare(&mut validation, &observed, now);
     Box::pin(maintenance::defer(&ctx, &mqc, &mut validation, &mut observed, now)).await?;
     let mut plan = plan::plan(&mqc, &validation, &observed, &uuid::Uuid::new_v4().to_string(), now);
-    if let Some(next) = demotion::step(&ctx, &mqc, &validation, &observed, &mut plan, now).await? {
+    if let Some(next) = demote_to_standby::step(&ctx, &mqc, &validation, &observed, &mut plan, now).await? {
         return Ok(Action::requeue(next));
     }
     let mut outcome = match build::build(&mqc, &validation, &observed, &plan, now) {

@@ -20,39 +20,39 @@ use crate::{
     broker_admin::ExpectedMember,
     cluster_view::volume_auto_grow,
     formats::digest::hex_digest,
-    reconciler::{blocker::Blocker, elapsed},
+    reconciler::{blocked_reason::Blocker, elapsed},
     secrets::text,
 };
 
 mod archive_restore;
-mod archive_source;
 mod archives;
 mod bootstrap_guard;
 pub mod canary_rollout;
-pub mod demotion;
-mod hand_over;
+mod choose_member_to_remove;
+pub mod demotion_preconditions;
+mod hand_over_to_standby;
 pub mod live_updates;
 mod member_removal;
 mod member_replacement;
 pub mod pod_resize;
 pub mod quorum_recovery;
+mod read_source_archive;
 mod requested_restart;
-pub mod restore;
 mod rolling_restart;
-mod scale_down;
+pub mod snapshot_restore;
 mod standby;
 mod storage_class_change;
 mod zone_rebalancing;
 
-pub use archive_source::{Reader, SourceStep};
 pub use archives::ArchivePlan;
 pub use bootstrap_guard::BootstrapGuard;
 use canary_rollout::RolloutPlan;
-pub use hand_over::HandOverStep;
+pub use hand_over_to_standby::HandOverStep;
 pub use member_removal::{MemberRemoval, RemovalStep};
 use quorum_recovery::Recovery;
-use restore::Restore;
+pub use read_source_archive::{Reader, SourceStep};
 pub use rolling_restart::{PODLESS, PodRemoval, others_unfit, others_unready};
+use snapshot_restore::Restore;
 pub use zone_rebalancing::RebalanceStep;
 
 /// Time between passes while something is in progress.
@@ -146,7 +146,7 @@ pub fn plan(
     let status = mqc.status_or_default();
     let interval = cluster.health.interval();
     let of_snapshots = status.restore.as_ref().filter(|restore| restore.archive.is_none());
-    let restore = restore::restore(cluster, of_snapshots, observed);
+    let restore = snapshot_restore::restore(cluster, of_snapshots, observed);
     let (mut archives, guard) = archives::plan(mqc, cluster, observed, restore.is_some(), fresh_id);
     if cluster.paused {
         return ClusterPlan { archives, ..hands_off(guard, interval) };
@@ -394,13 +394,13 @@ pub(super) fn leaf(cluster: &ValidatedCluster, observed: &ObservedCluster, now: 
 
 /// The hash for [`NAMES_ANNOTATION`].
 pub fn certified_names(cluster: &ValidatedCluster, observed: &ObservedCluster) -> String {
-    let authority = observed.secrets.ca.as_ref().and_then(|s| text(s, "tls.crt")).unwrap_or_default();
-    certified(cluster, &authority)
+    let ca = observed.secrets.ca.as_ref().and_then(|s| text(s, "tls.crt")).unwrap_or_default();
+    certified(cluster, &ca)
 }
 
 /// As [`certified_names`], for a CA whose Secret is not written yet.
-pub fn certified(cluster: &ValidatedCluster, authority: &str) -> String {
-    hex_digest(&format!("{:?}{authority}", cluster.certificate_names()))
+pub fn certified(cluster: &ValidatedCluster, ca: &str) -> String {
+    hex_digest(&format!("{:?}{ca}", cluster.certificate_names()))
 }
 
 /// Members whose leaders are moved away. Their pod is being deleted or their node is being emptied, and another member

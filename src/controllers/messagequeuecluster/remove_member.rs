@@ -36,12 +36,12 @@ pub async fn leave(
     ctx: &Context,
     cluster: &ValidatedCluster,
     observed: &ObservedCluster,
-    leave: &MemberRemoval,
+    removal: &MemberRemoval,
     outcome: &mut ApplyOutcome,
 ) -> Result<(), Error> {
-    match &leave.step {
-        RemovalStep::Ask { others } => ask(ctx, cluster, observed, &leave.name, others, outcome).await,
-        RemovalStep::Delete { keep_volume } => delete(ctx, cluster, observed, leave, *keep_volume, outcome).await,
+    match &removal.step {
+        RemovalStep::Ask { others } => ask(ctx, cluster, observed, &removal.name, others, outcome).await,
+        RemovalStep::Delete { keep_volume } => delete(ctx, cluster, observed, removal, *keep_volume, outcome).await,
         // Delete the disruption budget, because the budget of a single member would block every drain of its node.
         RemovalStep::Forget if cluster.members.len() == 1 && cluster.wants_disruption_budget => {
             let name = cluster.names.client_service();
@@ -118,12 +118,12 @@ async fn delete(
     ctx: &Context,
     cluster: &ValidatedCluster,
     observed: &ObservedCluster,
-    leave: &MemberRemoval,
+    removal: &MemberRemoval,
     keep_volume: bool,
     outcome: &mut ApplyOutcome,
 ) -> Result<(), Error> {
     let (names, Some(remains)) = (&cluster.names, &observed.leaving.remains) else { return Ok(()) };
-    let name = leave.name.as_str();
+    let name = removal.name.as_str();
     let (claim, member) = (Names::claim(name), name.strip_suffix("-0").unwrap_or(name));
     if let Some(volume) = &remains.volume {
         let api = Api::<PersistentVolumeClaim>::namespaced(ctx.client.clone(), &names.namespace);
@@ -144,7 +144,7 @@ async fn delete(
             ),
             false => format!("volume {claim} is deleted"),
         };
-        let what = match leave.replaced_because.is_some() {
+        let what = match removal.replaced_because.is_some() {
             true => format!("the replacement of {name} is complete: its replicas are on the other members"),
             false => format!("{name} has left the cluster"),
         };

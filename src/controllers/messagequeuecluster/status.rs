@@ -12,7 +12,7 @@ use super::{
     apply::ApplyOutcome,
     default_user, diverged_replicas, drained_zones,
     observe::{MemberFacts, ObservedCluster},
-    paused_links,
+    paused_shovel_federation,
     plan::{BootstrapGuard, ClusterPlan, RebalanceStep, RemovalStep, canary_rollout},
     validate::{ValidatedCluster, Validation},
 };
@@ -24,7 +24,7 @@ use crate::{
     },
     reconciler::{
         Context, Error,
-        blocker::Blocker,
+        blocked_reason::Blocker,
         conditions::merged,
         elapsed, installed_crds,
         status::{event, publish, write_status},
@@ -33,11 +33,11 @@ use crate::{
 
 mod archives;
 pub mod conditions;
-mod definitions;
+mod definitions_not_imported;
 mod ignored_fields;
 mod planned_downtime;
 mod progress;
-mod skipped_recovery;
+mod skipped_restore_warning;
 
 use conditions::{ArchiveFindings, ConditionInputs};
 
@@ -231,7 +231,8 @@ pub fn next(
     record_rebalancing(&mut status, mqc, plan);
     status.requests = observed.requests.status.clone();
     status.diverged_members = diverged_replicas::members(&status, observed);
-    let definitions = cluster.and_then(|cluster| definitions::not_in_effect(cluster, &status, observed, outcome));
+    let definitions =
+        cluster.and_then(|cluster| definitions_not_imported::not_in_effect(cluster, &status, observed, outcome));
     // A standby imports them once it is promoted.
     let definitions =
         definitions.filter(|(reason, _)| plan.archives.standby.is_none() || *reason == Reason::DefinitionsRefused);
@@ -240,7 +241,7 @@ pub fn next(
     let in_effect = progress::in_effect(mqc, &status);
     let asked_for = progress::digest(&mqc.spec);
     let changed = in_effect.as_ref() != Some(&asked_for);
-    let mut picture = ConditionInputs {
+    let mut inputs = ConditionInputs {
         cluster,
         blockers: &validation.blockers,
         observed,
@@ -263,17 +264,17 @@ pub fn next(
     };
     // A request adds work without a new generation.
     let former = status.progress.take().filter(|_| !observed.requests.has_new);
-    if let (Some(cluster), true) = (cluster, conditions::is_being_changed(&picture)) {
+    if let (Some(cluster), true) = (cluster, conditions::is_being_changed(&inputs)) {
         let progress = progress::next(former, mqc.metadata.generation, cluster, observed, plan, now);
-        picture.stuck_since = progress::stuck_since(&progress, now);
-        picture.waking &= picture.stuck_since.is_none();
+        inputs.stuck_since = progress::stuck_since(&progress, now);
+        inputs.waking &= inputs.stuck_since.is_none();
         status.progress = Some(progress);
     }
-    status.applied_spec = if conditions::is_in_effect(&picture) { Some(asked_for) } else { in_effect };
-    let mut verdicts = conditions::all(&picture);
+    status.applied_spec = if conditions::is_in_effect(&inputs) { Some(asked_for) } else { in_effect };
+    let mut verdicts = conditions::all(&inputs);
     verdicts.extend(ignored_fields::condition(&mqc.spec));
-    verdicts.extend(cluster.and_then(|cluster| paused_links::paused(mqc, cluster, observed, outcome)));
-    verdicts.extend(skipped_recovery::condition(mqc, &status));
+    verdicts.extend(cluster.and_then(|cluster| paused_shovel_federation::paused(mqc, cluster, observed, outcome)));
+    verdicts.extend(skipped_restore_warning::condition(mqc, &status));
     status.conditions = merged(&status.conditions, verdicts, mqc.metadata.generation, now);
     status
 }
@@ -363,12 +364,12 @@ fn restore(before: Option<RestoreStatus>, plan: &ClusterPlan, now: Timestamp) ->
     let Some(restore) = &plan.restore else { return before };
     let Some(source) = &restore.source else { return before.filter(|_| !restore.forgotten) };
     let same = before.filter(|before| before.barrier == source.barrier);
-    let most = |now: u64, before: Option<i64>| i64::try_from(now).unwrap_or(i64::MAX).max(before.unwrap_or(0));
+    let max = |now: u64, before: Option<i64>| i64::try_from(now).unwrap_or(i64::MAX).max(before.unwrap_or(0));
     Some(RestoreStatus {
         barrier: source.barrier.clone(),
         manifest_sha256: source.manifest_sha256.clone(),
-        bytes_present: most(restore.progress.bytes_present, same.as_ref().map(|s| s.bytes_present)),
-        bytes_needed: most(restore.progress.bytes_needed, same.as_ref().map(|s| s.bytes_needed)),
+        bytes_present: max(restore.progress.bytes_present, same.as_ref().map(|s| s.bytes_present)),
+        bytes_needed: max(restore.progress.bytes_needed, same.as_ref().map(|s| s.bytes_needed)),
         damaged: restore.damaged.clone(),
         left_out: source.missing.clone(),
         started_at: same.and_then(|s| s.started_at).or_else(|| Some(now.to_string())),

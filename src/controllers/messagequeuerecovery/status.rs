@@ -79,9 +79,9 @@ pub fn forecast(plan: &RecoveryPlan, from: &[&Endpoint]) -> RecoveryForecast {
         })
         .collect();
     let (queues, losing) = (plan.plan.groups.iter().map(|group| group.queues.len() as i64).sum(), losses.len() as i64);
-    let mut room = MAX_NAMES;
-    let losses = as_many_as_fit(losses, &mut room);
-    let unharmed = as_many_as_fit(plan.unharmed(), &mut room);
+    let mut budget = MAX_NAMES;
+    let losses = as_many_as_fit(losses, &mut budget);
+    let unharmed = as_many_as_fit(plan.unharmed(), &mut budget);
     RecoveryForecast {
         from: from.iter().map(|endpoint| endpoint.member.clone()).collect(),
         missing: plan.plan.absent.clone(),
@@ -96,11 +96,11 @@ pub fn forecast(plan: &RecoveryPlan, from: &[&Endpoint]) -> RecoveryForecast {
 
 /// The first of the texts that fit into `budget` bytes of JSON, which is reduced by their length. If one does not fit,
 /// no budget is left for others.
-fn as_many_as_fit(texts: impl IntoIterator<Item = String>, room: &mut usize) -> Vec<String> {
+fn as_many_as_fit(texts: impl IntoIterator<Item = String>, budget: &mut usize) -> Vec<String> {
     let fits = |text: &String| {
         // Each text has quotation marks and a comma.
-        let left = room.checked_sub(json!(text).to_string().len() + 1);
-        *room = left.unwrap_or(0);
+        let left = budget.checked_sub(json!(text).to_string().len() + 1);
+        *budget = left.unwrap_or(0);
         left.is_some()
     };
     texts.into_iter().take_while(fits).collect()
@@ -109,15 +109,15 @@ fn as_many_as_fit(texts: impl IntoIterator<Item = String>, room: &mut usize) -> 
 pub fn next(
     recovery: &MessageQueueRecovery,
     mut status: MessageQueueRecoveryStatus,
-    said: &StepReport,
+    step_report: &StepReport,
     now: Timestamp,
 ) -> MessageQueueRecoveryStatus {
     let is_done = status.phase == RecoveryPhase::Completed;
     let truth = |is: bool| if is { ConditionStatus::True } else { ConditionStatus::False };
-    let message = said.despite(recovery.spec.approve.as_deref(), status.plan_hash.as_deref());
-    let verdict = |is| ConditionState::new(truth(is), said.reason, message.clone());
+    let message = step_report.despite(recovery.spec.approve.as_deref(), status.plan_hash.as_deref());
+    let verdict = |is| ConditionState::new(truth(is), step_report.reason, message.clone());
     let mut verdicts = vec![(ConditionType::Ready, verdict(is_done))];
-    match (status.phase, said.reason) {
+    match (status.phase, step_report.reason) {
         (RecoveryPhase::Completed, _) => {}
         (RecoveryPhase::Failed, _) | (_, Reason::ApprovalNeeded) => {
             verdicts.push((ConditionType::Stalled, verdict(true)))

@@ -8,7 +8,7 @@ use crate::{
     api::v1alpha1::{
         ArchiveReading, BROKER_CONTAINER, MessageQueueRestore, Names, RESTORE_UID_LABEL, SnapshotReading, object_labels,
     },
-    backup_recovery::jobs::{
+    backup_recovery::restore_jobs::{
         BrokerJob, admin_args,
         archive::{self, Scratch},
         backup_args, job,

@@ -15,7 +15,7 @@ use crate::{
         observe::{MemberFacts, ObservedCluster, StatefulSetFacts},
         validate::{ValidatedCluster, validate},
     },
-    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
         jobs::observe::{Loaders, loaders},
         volume_snapshots::BackupSnapshots,

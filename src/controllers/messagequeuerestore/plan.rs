@@ -17,7 +17,7 @@ use crate::{
     },
     cluster_view::validate::ValidatedCluster,
     formats::digest::hex_digest,
-    reconciler::{blocker::Blocker, elapsed},
+    reconciler::{blocked_reason::Blocker, elapsed},
     resources::{
         jobs::observe::{LoaderFacts, TOO_OLD},
         volume_snapshots::{

@@ -12,7 +12,7 @@ use crate::{
     formats::pluralize::counted,
     reconciler::{
         Context, Error,
-        blocker::Blocker,
+        blocked_reason::Blocker,
         conditions::{ConditionState, ConditionStatus, merged},
         installed_crds::is_undeclared_field,
         status::{publish_event, write_status},
@@ -42,13 +42,13 @@ pub async fn report(
         (written, _) => written?,
     }
     let reference = restore.object_ref(&());
-    for (type_, reason, note) in news(restore, &before, &after) {
+    for (type_, reason, note) in new_events(restore, &before, &after) {
         publish_event(ctx, &reference, type_, reason, &note).await;
     }
     Ok(())
 }
 
-fn news(
+fn new_events(
     restore: &MessageQueueRestore,
     before: &MessageQueueRestoreStatus,
     after: &MessageQueueRestoreStatus,
@@ -57,30 +57,34 @@ fn news(
         status.snapshots.iter().filter_map(|reading| reading.error.clone()).collect()
     };
     let known = errors(before);
-    let mut news: Vec<_> = errors(after)
+    let mut new_events: Vec<_> = errors(after)
         .into_iter()
         .filter(|error| !known.contains(error))
         .map(|error| (EventType::Warning, Reason::SnapshotUnusable, error))
         .collect();
     if before.started_at.is_none() && after.started_at.is_some() {
-        news.push((EventType::Normal, Reason::Restoring, in_progress(restore)));
+        new_events.push((EventType::Normal, Reason::Restoring, in_progress(restore)));
     }
     match (&before.failure, &after.failure) {
         (None, Some(failure)) => {
-            news.push((EventType::Warning, Reason::RestoreFailed, format!("{}: {}", failure.reason, failure.message)));
+            new_events.push((
+                EventType::Warning,
+                Reason::RestoreFailed,
+                format!("{}: {}", failure.reason, failure.message),
+            ));
         }
         // Partial data that could not be removed gets an Event of its own. One Event has no space for both messages,
         // and the object may soon be gone.
         (Some(failure), Some(after)) if after != failure => {
             let left = after.message.strip_prefix(&format!("{}; ", failure.message)).unwrap_or(&after.message);
-            news.push((EventType::Warning, Reason::LeftInPart, left.to_owned()));
+            new_events.push((EventType::Warning, Reason::LeftInPart, left.to_owned()));
         }
         _ => {}
     }
     if after.phase == RestorePhase::Completed {
-        news.push((EventType::Normal, Reason::Restored, done(restore, after)));
+        new_events.push((EventType::Normal, Reason::Restored, done(restore, after)));
     }
-    news
+    new_events
 }
 
 /// The next status. Pure.

@@ -12,18 +12,18 @@ use serde_json::json;
 
 use super::{
     Pass, SOON,
-    access_restrictions::{self, Unapplied},
     kinds::{Comparison, Inputs, Key, Listed, Listing, Password, Request, Source, limits::WITH_QUOTAS, path},
-    link_status::LinkStates,
     locked,
     management_client::{Cluster, Listings},
     operator_users,
     ownership_rules::{self, ClaimOutcome, OwnershipClaim},
     permission_user_change,
     resource::{Stage, TopologyResource},
-    shovel_queues,
+    restrict_before_granting::{self, Unapplied},
+    shovel_federation_status::LinkStates,
+    shovel_queue_creation_order,
     status_writer::Interruption,
-    team_limits, topic_defaults, user_credentials,
+    team_vhost_limits, topic_defaults, user_credentials,
 };
 use crate::{
     api::v1alpha1::{
@@ -33,7 +33,7 @@ use crate::{
     broker_admin::AdminError,
     reconciler::{
         Error,
-        blocker::Blocker,
+        blocked_reason::Blocker,
         conditions::{ConditionState, ConditionStatus},
     },
 };
@@ -71,11 +71,11 @@ pub(super) async fn stage(
     claims.retain(|claim| pass.has_budget_for(claim.object));
     // These wait until the winners have declared their broker objects.
     let (twins, claims): (Vec<_>, Vec<_>) = claims.into_iter().partition(may_be_twin);
-    let winners = claims.iter().filter(|it| matches!(it.standing, ClaimOutcome::Wins));
+    let winners = claims.iter().filter(|it| matches!(it.outcome, ClaimOutcome::Wins));
     let needed = winners.flat_map(listings_of).collect();
     let sent = Mutex::new(Vec::new());
     let unapplied = match claims.iter().any(|it| it.object.broker_object.may_grant_more(&it.user, &listings.listed)) {
-        true => access_restrictions::unapplied(pass, cluster, listings).await?,
+        true => restrict_before_granting::unapplied(pass, cluster, listings).await?,
         false => Vec::new(),
     };
     let work = StageContext { unapplied, ..StageContext::reading(pass, cluster, listings, needed).await? };
@@ -94,11 +94,11 @@ pub(super) async fn stage(
 
 /// A twin is a further object of the same kind and namespace whose spec is in effect too. It declares nothing.
 /// Topics and super streams count as one kind.
-fn may_be_twin(OwnershipClaim { object, standing, .. }: &OwnershipClaim) -> bool {
+fn may_be_twin(OwnershipClaim { object, outcome, .. }: &OwnershipClaim) -> bool {
     let is_alike = |it: &TopologyResource| {
         std::ptr::eq(it.kind, object.kind) || it.broker_object.is_partitioned() && object.broker_object.is_partitioned()
     };
-    matches!(standing, ClaimOutcome::Follows(it) if it.namespace == object.namespace && is_alike(it))
+    matches!(outcome, ClaimOutcome::Follows(it) if it.namespace == object.namespace && is_alike(it))
 }
 
 fn listings_of(OwnershipClaim { object, user, .. }: &OwnershipClaim) -> Vec<Listing> {
@@ -124,8 +124,8 @@ impl<'w> StageContext<'w> {
     /// Adds the object to `sent` if the cluster has taken requests for it.
     async fn follow<'a>(&self, claim: OwnershipClaim<'a>, sent: &Mutex<Vec<DesiredObject<'a>>>) -> Result<(), Error> {
         let may_be_twin = may_be_twin(&claim);
-        let OwnershipClaim { object, user, standing } = claim;
-        let done = match standing {
+        let OwnershipClaim { object, user, outcome } = claim;
+        let done = match outcome {
             ClaimOutcome::Loses(why) => return self.pass.give_up(object, why).await,
             ClaimOutcome::Open(hold) => Err(hold),
             ClaimOutcome::Wins => self.declare(object, user).await.map(|wanted| locked(sent).extend(wanted)),
@@ -167,17 +167,19 @@ impl<'w> StageContext<'w> {
 
     fn team_limits(&self, object: &TopologyResource) -> Option<&VhostLimits> {
         let vhost = (object.kind.stage == Stage::Vhosts).then(|| object.broker_object.key("").vhost)??;
-        team_limits::of(self.cluster, &vhost, self.listed)
+        team_vhost_limits::of(self.cluster, &vhost, self.listed)
     }
 
     fn check_needs(&self, object: &TopologyResource, user: &str) -> Result<(), Interruption> {
-        let (thing, cluster) = (&object.broker_object, self.cluster);
-        if let Some(too_old) = thing.feature().and_then(|_| cluster.too_old_for(&thing.key(user).to_string())) {
+        let (broker_object, cluster) = (&object.broker_object, self.cluster);
+        if let Some(too_old) =
+            broker_object.feature().and_then(|_| cluster.too_old_for(&broker_object.key(user).to_string()))
+        {
             return Err(Interruption::Stalled(too_old));
         }
         let of_team = self.team_limits(object).filter(|_| cluster.machine_version < WITH_QUOTAS);
         if let Some(field) =
-            thing.unsupported_field(cluster.machine_version).or(of_team.map(|_| "limits in spec.topology"))
+            broker_object.unsupported_field(cluster.machine_version).or(of_team.map(|_| "limits in spec.topology"))
         {
             let advice = "set the cluster's spec.version, or its spec.image, to a newer one";
             return Err(Interruption::stalled(
@@ -185,7 +187,11 @@ impl<'w> StageContext<'w> {
                 format!("the brokers are too old for {field}: {advice}"),
             ));
         }
-        thing.needs(user).iter().find(|it| self.listed.row(it).is_none()).map_or(Ok(()), |it| Err(waiting_for(it)))
+        broker_object
+            .needs(user)
+            .iter()
+            .find(|it| self.listed.row(it).is_none())
+            .map_or(Ok(()), |it| Err(waiting_for(it)))
     }
 
     /// None if the broker object is as it should be.
@@ -198,19 +204,19 @@ impl<'w> StageContext<'w> {
         let (key, mut title) = (object.broker_object.key(&user), object.broker_object.title(&user));
         self.check_needs(object, &user)?;
         if object.broker_object.may_grant_more(&user, listed) {
-            access_restrictions::admit(cluster, &self.unapplied, object, &user)?;
+            restrict_before_granting::admit(cluster, &self.unapplied, object, &user)?;
         }
         let wanted = self.gather(object, user).await?;
         // The user of a permission is another one if its object was replaced.
-        let is_same_thing = object.status().username == wanted.status(cluster).username;
+        let is_same_broker_object = object.status().username == wanted.status(cluster).username;
         let (was_ready, was_held) =
-            (object.is_ready_in(&cluster.uid) && is_same_thing, object.owns_object_in(&cluster.uid));
+            (object.is_ready_in(&cluster.uid) && is_same_broker_object, object.owns_object_in(&cluster.uid));
         let is_first =
-            !was_held || !is_same_thing || object.has_ready_reason(Reason::Declaring) || object.is_rejected();
+            !was_held || !is_same_broker_object || object.has_ready_reason(Reason::Declaring) || object.is_rejected();
         let mut status = wanted.status(cluster);
         let (mut requests, difference) = match wanted.compare(listed)? {
             Comparison::CannotChange(why) => {
-                if is_first && shovel_queues::replace(pass, cluster, object, status).await? {
+                if is_first && shovel_queue_creation_order::replace(pass, cluster, object, status).await? {
                     return Ok(Some(wanted));
                 }
                 // The resource's own declaration has failed, so somebody else has made this broker object.
@@ -226,7 +232,8 @@ impl<'w> StageContext<'w> {
         let is_missing = listed.row(&key).is_none();
         if is_missing {
             topic_defaults::add_to(&mut requests, cluster, object)?;
-            status.declared_queues = shovel_queues::left_to(pass, cluster, object, &wanted.inputs(), listed)?;
+            status.declared_queues =
+                shovel_queue_creation_order::left_to(pass, cluster, object, &wanted.inputs(), listed)?;
         }
         status.grant_pending |= is_missing && key.listing == Listing::Vhosts;
         if status.grant_pending {
@@ -235,7 +242,7 @@ impl<'w> StageContext<'w> {
         pass.set_finalizer(object, true).await?;
         if requests.is_empty() {
             self.report_ready(&wanted).await?;
-        } else if !was_held || !is_same_thing {
+        } else if !was_held || !is_same_broker_object {
             let declaring = Blocker { reason: Reason::Declaring, message: format!("declaring {title}") };
             pass.report(object, status, ConditionType::Reconciling, &declaring).await?;
         }
@@ -257,7 +264,7 @@ impl<'w> StageContext<'w> {
         if let Err(error) = operator_users::send(pass.ctx, cluster, object, &requests).await {
             if let AdminError::Refused { status, .. } = error {
                 let is_closed = matches!(status, 400 | 413)
-                    && access_restrictions::fail_closed(pass, cluster, object, &wanted.user, listed).await;
+                    && restrict_before_granting::fail_closed(pass, cluster, object, &wanted.user, listed).await;
                 if is_closed {
                     title += ", so all routing keys are denied until you correct or delete this object";
                 }

@@ -11,11 +11,11 @@ use std::{
 
 use super::{
     AT_ONCE, Pass, SOON,
-    argo_cd::{self, Prunings},
+    argo_cd_deletion_grace::{self, Prunings},
+    close_queues_before_delete::{self, Closed, Queues},
     delete::{self, Counted, PendingDeletion},
     kinds::{Key, Listed, Routes},
     management_client::{Cluster, Listings},
-    queue_closing::{self, Closed, Queues},
     resource::{Stage, TopologyResource},
     status_writer::Interruption,
     tombstones::Purpose,
@@ -62,7 +62,7 @@ pub(super) async fn run(
     }
     let all = by_vhost(pass.objects.iter().map(|it| &**it));
     let renewed = renew_for_other_vhosts(pass, &leaving);
-    let grace = argo_cd::grace(&cluster.object);
+    let grace = argo_cd_deletion_grace::grace(&cluster.object);
     for (vhost, mut objects) in by_vhost(leaving.iter().map(|it| it.object)) {
         let prunings = Prunings::among(&objects, grace);
         objects.retain(|it| !renewed.contains(&it.uid));
@@ -100,7 +100,7 @@ pub(super) async fn due_restrictions<'a>(
         users.filter(|it| it.would_delete_in(&cluster.uid)).filter_map(|it| it.status().username).collect();
     let mut due: Vec<&TopologyResource> =
         leaving.iter().filter(|it| !going.contains(&it.user)).map(|it| it.object).collect();
-    let grace = argo_cd::grace(&cluster.object);
+    let grace = argo_cd_deletion_grace::grace(&cluster.object);
     let prunings = Prunings::among(&due, grace);
     let released = take_pruned(pass, cluster, &mut due, &prunings);
     let when = format!("{} s after the last deletion, unless a resource adopts it", grace.as_secs());
@@ -197,7 +197,8 @@ impl<'a> Batch<'a> {
         let of_parts = exchanges.flat_map(|it| it.broker_object.listings()).copied();
         let needed = Routes::LISTINGS.into_iter().chain(of_parts).collect();
         listings.read(pass.ctx, cluster, needed).await?;
-        let mut routes = Routes::new(vhost, &queue_closing::count(pass.ctx, cluster, vhost).await?, &listings.listed);
+        let mut routes =
+            Routes::new(vhost, &close_queues_before_delete::count(pass.ctx, cluster, vhost).await?, &listings.listed);
         // Only queues that are about to be deleted are closed.
         let fates = self.decide(&routes, &listings.listed);
         let guarded = fates
@@ -217,7 +218,9 @@ impl<'a> Batch<'a> {
     /// The deleted objects whose messages stay, including those of the previous wave.
     fn retainers(&self) -> Vec<&'a TopologyResource> {
         let began = self.objects.iter().filter_map(|it| it.deleted).min().unwrap_or(self.pass.now);
-        let grace = |it: &TopologyResource| if it.is_of_argo_cd { argo_cd::grace(&self.cluster.object) } else { GRACE };
+        let grace = |it: &TopologyResource| {
+            if it.is_of_argo_cd { argo_cd_deletion_grace::grace(&self.cluster.object) } else { GRACE }
+        };
         let is_recent =
             |it: &TopologyResource| it.gone.or(it.deleted).is_some_and(|at| elapsed(at, began) <= grace(it));
         let living: HashSet<Key> = self.living().map(|it| it.broker_object.key("")).collect();
@@ -252,7 +255,7 @@ impl<'a> Batch<'a> {
         let mut kept: Vec<Key> = self.retainers().into_iter().flat_map(|it| queues_of(it, routes)).collect();
         kept.retain(|queue| !living.contains(queue) && !forced.contains(queue));
         let needed = routes.needed_by(kept.iter().filter(|queue| routes.messages(queue) > Some(0)));
-        let in_doubt = routes.needed_by(kept.iter().filter(|queue| routes.messages(queue).is_none()));
+        let possibly_needed = routes.needed_by(kept.iter().filter(|queue| routes.messages(queue).is_none()));
         let in_use = routes.needed_by(living.iter().filter(|queue| routes.messages(queue) != Some(0)));
         let fate = |object: &TopologyResource| {
             let own = if object.broker_object.keeps_messages() { queues_of(object, routes) } else { Vec::new() };
@@ -269,7 +272,9 @@ impl<'a> Batch<'a> {
                     "{key} stays: it is on the route of the messages kept in queue {:?}",
                     queue.name()
                 ))
-            } else if let Some(queue) = uncounted.or_else(|| parts.iter().find_map(|it| in_doubt.get(it).copied())) {
+            } else if let Some(queue) =
+                uncounted.or_else(|| parts.iter().find_map(|it| possibly_needed.get(it).copied()))
+            {
                 DeletionDecision::Wait(format!("{queue} does not say whether it holds messages"))
             } else if parts.iter().any(|part| in_use.contains_key(part)) && self.may_renew(object) {
                 DeletionDecision::Postpone
@@ -283,16 +288,16 @@ impl<'a> Batch<'a> {
     async fn carry_out(&self, routes: &mut Routes, listed: &Listed, closed: &Closed) -> Result<(), Error> {
         let Self { pass, cluster, vhost, .. } = *self;
         if closed.is_any() {
-            routes.count(vhost, &queue_closing::count(pass.ctx, cluster, vhost).await?);
+            routes.count(vhost, &close_queues_before_delete::count(pass.ctx, cluster, vhost).await?);
         }
         let (routes, now) = (&*routes, (pass.ctx.clock)());
         let fates = self.decide(routes, listed);
         let has_route = |queue: &Key| routes.is_source(queue) && routes.messages(queue) > Some(0);
-        for scheduler in self.retainers() {
-            let is_first = scheduler.has_finalizer() && self.objects.iter().any(|it| it.uid == scheduler.uid);
-            let is_renewed = !scheduler.has_finalizer() && self.may_renew(scheduler);
-            if (is_first || is_renewed) && queues_of(scheduler, routes).iter().any(has_route) {
-                pass.tombstones.record(scheduler, Purpose::Kept, now);
+        for retainer in self.retainers() {
+            let is_first = retainer.has_finalizer() && self.objects.iter().any(|it| it.uid == retainer.uid);
+            let is_renewed = !retainer.has_finalizer() && self.may_renew(retainer);
+            if (is_first || is_renewed) && queues_of(retainer, routes).iter().any(has_route) {
+                pass.tombstones.record(retainer, Purpose::Kept, now);
             }
         }
         let (mut going, mut postponed, mut others) = (Vec::new(), Vec::new(), Vec::new());

@@ -9,12 +9,13 @@ use kube::{Resource, runtime::events::EventType};
 use serde_json::{Value, json};
 
 use super::{
-    Pass, SOON, delayed_deletion,
+    Pass, SOON,
+    close_queues_before_delete::Closed,
+    delayed_deletion,
     kinds::{Deletion, Listing, Routes},
     management_client::{Cluster, Listings},
     operator_users,
     ownership_rules::{self, ClaimOutcome, OwnershipClaim},
-    queue_closing::Closed,
     resource::{Stage, TopologyResource},
     status_writer::Interruption,
     tombstones::Purpose,
@@ -22,7 +23,7 @@ use super::{
 use crate::{
     api::v1alpha1::Reason,
     broker_admin::AdminError,
-    reconciler::{Error, blocker::Blocker, status::publish_event},
+    reconciler::{Error, blocked_reason::Blocker, status::publish_event},
 };
 
 /// A deleted resource that is the last one for its broker object, and may delete it.
@@ -51,7 +52,7 @@ pub(super) async fn stage<'a>(
     let (mut later, mut now, mut staying, mut restrictions) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for claim in ownership_rules::of(pass, cluster, listings, objects).await? {
         let object = claim.object;
-        let deletes = matches!(claim.standing, ClaimOutcome::Wins) && object.would_delete_in(&cluster.uid);
+        let deletes = matches!(claim.outcome, ClaimOutcome::Wins) && object.would_delete_in(&cluster.uid);
         match deletes {
             _ if !object.is_deleting() => {}
             true if object.kind.stage.carries_messages() => later.push(PendingDeletion { object, user: claim.user }),
@@ -87,9 +88,9 @@ pub(super) fn record_if_retained(pass: &Pass, object: &TopologyResource, cluster
 
 /// Releases an object that deletes nothing.
 async fn leave(pass: &Pass<'_>, cluster: &Cluster, claim: OwnershipClaim<'_>) -> Result<(), Error> {
-    let OwnershipClaim { object, user, standing } = claim;
+    let OwnershipClaim { object, user, outcome } = claim;
     let title = object.broker_object.title(&user);
-    match standing {
+    match outcome {
         ClaimOutcome::Follows(heir) if !heir.is_deleting() => {
             let note = format!("{title} stays, since {heir} also describes it");
             pass.publish_event(object, EventType::Normal, Reason::Kept, &note).await;
@@ -153,7 +154,7 @@ pub(super) async fn why_vhost_stays(
     listings.read(pass.ctx, cluster, BTreeSet::from(LIMITING)).await?;
     // Limits from the cluster's spec return with the virtual host.
     let has_team_limits =
-        key.vhost.as_ref().is_some_and(|it| super::team_limits::of(cluster, it, &listings.listed).is_some());
+        key.vhost.as_ref().is_some_and(|it| super::team_vhost_limits::of(cluster, it, &listings.listed).is_some());
     let lost = LIMITING.into_iter().filter(|listing| *listing != Listing::VhostLimits || !has_team_limits);
     let mut rows = lost.flat_map(|listing| listings.listed.rows(listing));
     if rows.any(|row| row["vhost"].as_str() == key.vhost.as_deref() && row["value"] != json!({})) {

@@ -18,17 +18,17 @@ use crate::api::v1alpha1::topology::{DeclaredQueue, Ownership, SecretTemplate, T
 
 mod access_restriction;
 mod bindings;
+mod broker_object_lists;
 mod comparison;
 mod exchanges;
 mod invalid_spec;
 pub(super) mod limits;
-mod listing;
 mod management_request;
-mod message_routes;
 mod passwords;
 mod permissions;
 mod policies;
 mod queues;
+mod routes_still_in_use;
 mod shovel_federation;
 mod super_streams;
 #[cfg(test)]
@@ -38,12 +38,12 @@ mod users;
 mod vhosts;
 
 pub use access_restriction::Restriction;
+pub use broker_object_lists::{Key, Listed, Listing};
 pub use comparison::Comparison;
 pub use invalid_spec::{InvalidSpec, UriProblem};
-pub use listing::{Key, Listed, Listing};
 pub use management_request::{Request, path};
-pub use message_routes::Routes;
 pub use passwords::{Imported, Password};
+pub use routes_still_in_use::Routes;
 
 /// An object of one of the kinds.
 pub trait TopologyKind:
@@ -193,9 +193,9 @@ pub trait BrokerObject: ToJson + Send + Sync {
 
 /// Why a team with these virtual hosts may not have the broker object. Whose a user is, and where a link may connect,
 /// cannot be told from a spec.
-pub fn refusal_for_team(thing: &dyn BrokerObject, vhosts: &[String]) -> Option<String> {
-    thing.forbidden_for_teams().or_else(|| {
-        let vhost = thing.key("").vhost.filter(|vhost| !vhosts.contains(vhost))?;
+pub fn refusal_for_team(broker_object: &dyn BrokerObject, vhosts: &[String]) -> Option<String> {
+    broker_object.forbidden_for_teams().or_else(|| {
+        let vhost = broker_object.key("").vhost.filter(|vhost| !vhosts.contains(vhost))?;
         Some(format!(
             "the cluster's spec.topology does not give this namespace the virtual host {vhost:?}, only {vhosts:?}"
         ))

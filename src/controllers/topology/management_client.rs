@@ -17,10 +17,10 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, Reason},
-    backup_recovery::archive_leader::not_primary,
+    backup_recovery::find_archive_writer::not_primary,
     broker_admin::{AdminError, Credentials, Endpoint, ManagementRequest},
-    cluster_view::{authentication, observe::brokers_of, shovels},
-    reconciler::{Context, Error, ErrorContext, Namespaces, blocker::Blocker},
+    cluster_view::{authentication_settings, observe::brokers_of, shovel_settings},
+    reconciler::{Context, Error, ErrorContext, Namespaces, blocked_reason::Blocker},
 };
 
 pub(super) enum Availability {
@@ -116,7 +116,7 @@ impl Availability {
         let observed = brokers_of(ctx, &object, now).await?;
         let member = observed.quorum_member().and_then(|(number, _)| observed.members.get(&number));
         let secrets = &observed.secrets;
-        let (Some(endpoint), Some(authority), Some(connection), Some(user)) = (
+        let (Some(endpoint), Some(ca), Some(connection), Some(user)) = (
             member.and_then(|member| member.endpoint.clone()),
             secrets.usable_ca(),
             secrets.user.clone(),
@@ -124,14 +124,15 @@ impl Availability {
         ) else {
             return down(Reason::ClusterNotAvailable, "does not serve");
         };
-        let old = observed.health().find(|(_, health)| !health.features.iter().any(|it| it == shovels::FEATURE));
+        let old =
+            observed.health().find(|(_, health)| !health.features.iter().any(|it| it == shovel_settings::FEATURE));
         let given = status.binding.as_ref().and_then(|binding| binding.username.clone());
         Ok(Self::Up(Box::new(Cluster {
             default_users: given.into_iter().chain([user.name]).collect(),
             old_member: old.map(|(_, health)| health.name.clone()),
             machine_version: observed.health().filter_map(|(_, it)| it.machine_version).max().unwrap_or_default(),
-            stores_verifiers: authentication::stores_verifiers(&observed),
-            key: authority.key,
+            stores_verifiers: authentication_settings::stores_verifiers(&observed),
+            key: ca.key,
             selected: SelectedTeams::add_to(ctx, &mut object).await?,
             object,
             uid,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Pass, locked, resource::TopologyResource, status_writer::Interruption};
 use crate::{
     api::v1alpha1::{ConditionType, Reason},
-    reconciler::{blocker::Blocker, elapsed},
+    reconciler::{blocked_reason::Blocker, elapsed},
 };
 
 const EXPECTED_FOR: Duration = Duration::from_secs(60);
@@ -21,8 +21,8 @@ const REASONS: [Reason; 6] = [
 ];
 
 /// The time of the condition `Reconciling` records since when the object has waited, also across restarts.
-pub(super) fn stalled_if_overdue(pass: &Pass, object: &TopologyResource, hold: Interruption) -> Interruption {
-    let why = match hold {
+pub(super) fn stalled_if_overdue(pass: &Pass, object: &TopologyResource, interruption: Interruption) -> Interruption {
+    let why = match interruption {
         Interruption::Waits(why) if REASONS.contains(&why.reason) && !object.is_deleting() => why,
         other => return other,
     };

@@ -9,20 +9,20 @@
 //! | `management_client` | whether the cluster can be asked, and the requests to it |
 //! | `ownership_rules` | which resource may have a broker object |
 //! | `selected_namespaces` | the teams that a label selector chooses |
-//! | `team_limits` | the limits that the cluster's spec gives teams |
+//! | `team_vhost_limits` | the limits that the cluster's spec gives teams |
 //! | `topic_defaults` | the defaults that the cluster's spec gives new topics |
 //! | `declare`, `delete` | a stage of a pass |
-//! | `delayed_deletion`, `queue_closing` | the deletion of what routes or holds messages |
-//! | `argo_cd` | the longer grace period for what Argo CD prunes |
+//! | `delayed_deletion`, `close_queues_before_delete` | the deletion of what routes or holds messages |
+//! | `argo_cd_deletion_grace` | the longer grace period for what Argo CD prunes |
 //! | `missing_references` | when an object that waits for something it names is stalled |
-//! | `access_restrictions` | topic permissions and limits come before the access that they narrow |
+//! | `restrict_before_granting` | topic permissions and limits come before the access that they narrow |
 //! | `permission_user_change` | permissions whose user has changed |
 //! | `tombstones` | deleted objects that still matter |
-//! | `shovel_queues`, `link_status` | the queues that a shovel declares; whether links run |
+//! | `shovel_queue_creation_order`, `shovel_federation_status` | the queues that a shovel declares; whether links run |
 //! | `metrics` | the number of stalled objects |
 //! | `operator_users` | the users that the operator acts as |
 //! | `secret_cache`, `user_credentials` | Secrets that objects name; a user's password and connection Secret |
-//! | `standby_users` | connection Secrets before a promotion |
+//! | `standby_user_secrets` | connection Secrets before a promotion |
 //! | `copied_user_secrets` | connection Secrets that were copied from another namespace |
 //! | `status_writer` | finalizer, status and Events |
 //!
@@ -40,31 +40,31 @@ use jiff::Timestamp;
 
 use crate::{
     api::v1alpha1::ConditionType,
-    reconciler::{Context, Error, Namespaces, blocker::Blocker, elapsed, reconcile_state::locked},
+    reconciler::{Context, Error, Namespaces, blocked_reason::Blocker, elapsed, reconcile_state::locked},
 };
 
-mod access_restrictions;
-mod argo_cd;
+mod argo_cd_deletion_grace;
+mod close_queues_before_delete;
 mod copied_user_secrets;
 mod declare;
 mod delayed_deletion;
 mod delete;
 pub mod kinds;
-mod link_status;
 mod management_client;
 mod metrics;
 mod missing_references;
 mod operator_users;
 mod ownership_rules;
 mod permission_user_change;
-mod queue_closing;
 mod resource;
+mod restrict_before_granting;
 mod secret_cache;
 mod selected_namespaces;
-mod shovel_queues;
-mod standby_users;
+mod shovel_federation_status;
+mod shovel_queue_creation_order;
+mod standby_user_secrets;
 mod status_writer;
-mod team_limits;
+mod team_vhost_limits;
 mod tombstones;
 mod topic_defaults;
 mod user_credentials;
@@ -134,11 +134,11 @@ impl Reconciler {
         let (now, secrets) = ((ctx.clock)(), &self.secrets);
         secrets.begin_pass(now);
         let down_since = *locked(&self.down_since);
-        let reach = Availability::of(ctx, &self.cluster, &self.watched, now).await?;
-        self.tombstones.load(ctx, reach.uid()).await?;
-        let argo_cd_grace = match &reach {
-            Availability::Up(cluster) => argo_cd::grace(&cluster.object),
-            _ => argo_cd::DEFAULT_GRACE,
+        let availability = Availability::of(ctx, &self.cluster, &self.watched, now).await?;
+        self.tombstones.load(ctx, availability.uid()).await?;
+        let argo_cd_grace = match &availability {
+            Availability::Up(cluster) => argo_cd_deletion_grace::grace(&cluster.object),
+            _ => argo_cd_deletion_grace::DEFAULT_GRACE,
         };
         let with_tombstones = self.tombstones.added_to(objects, argo_cd_grace, now);
         let pass = Pass {
@@ -153,11 +153,11 @@ impl Reconciler {
             unanswered: Mutex::default(),
             next_within: Mutex::new(IDLE_INTERVAL),
         };
-        if !matches!(reach, Availability::OfAnotherOperator) {
+        if !matches!(availability, Availability::OfAnotherOperator) {
             copied_user_secrets::redirect(&pass).await?;
         }
         let mut all: Vec<&TopologyResource> = objects.iter().map(Arc::as_ref).collect();
-        match &reach {
+        match &availability {
             Availability::OfAnotherOperator => {}
             Availability::Unwatched(why) => {
                 // An operator that watches both namespaces may look after these objects.
@@ -169,7 +169,7 @@ impl Reconciler {
             }
             Availability::Dormant { uid, why, standby } => {
                 if let Some(standby) = standby {
-                    all = standby_users::prepare(&pass, standby, all, why).await?;
+                    all = standby_user_secrets::prepare(&pass, standby, all, why).await?;
                 }
                 pass.rest(all, uid, why).await?
             }
@@ -203,7 +203,7 @@ impl Pass<'_> {
                 self.stage_has_failed(cluster, objects, error).await?;
             }
             if stage == Stage::Vhosts
-                && let Err(error) = team_limits::reconcile(self, cluster, &mut listings).await
+                && let Err(error) = team_vhost_limits::reconcile(self, cluster, &mut listings).await
             {
                 self.stage_has_failed(cluster, Vec::new(), error).await?;
             }
@@ -227,7 +227,7 @@ impl Pass<'_> {
         }
         let (lifted, leaving): (Vec<_>, _) =
             leaving.into_iter().partition(|it| it.object.kind.stage == Stage::TopicPermissions);
-        self.each(lifted, |it| access_restrictions::lift(self, cluster, it)).await?;
+        self.each(lifted, |it| restrict_before_granting::lift(self, cluster, it)).await?;
         delayed_deletion::run(self, cluster, &mut listings, leaving).await
     }
 

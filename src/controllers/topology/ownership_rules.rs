@@ -38,7 +38,7 @@ pub(super) struct OwnershipClaim<'a> {
     pub object: &'a TopologyResource,
     /// The name of the user that the object is or concerns. Empty for other kinds.
     pub user: String,
-    pub standing: ClaimOutcome<'a>,
+    pub outcome: ClaimOutcome<'a>,
 }
 
 pub(super) enum ClaimOutcome<'a> {
@@ -96,7 +96,7 @@ async fn claim<'a>(
     users: &Users<'_>,
     object: &'a TopologyResource,
 ) -> OwnershipClaim<'a> {
-    let without_user = |standing| OwnershipClaim { object, user: String::new(), standing };
+    let without_user = |outcome| OwnershipClaim { object, user: String::new(), outcome };
     let refused = |why| without_user(ClaimOutcome::Loses(Interruption::stalled(Reason::NotAllowed, why)));
     if let Some(why) = rules.selected.unknown.clone().filter(|_| !rules.counts(&object.namespace)) {
         return without_user(ClaimOutcome::Open(Interruption::stalled(Reason::NotAllowed, why)));
@@ -133,7 +133,7 @@ async fn claim<'a>(
         Err(hold) => without_user(ClaimOutcome::Open(hold)),
         Ok(user) => match rules.refusal_of_user(object, &user) {
             Some(why) => OwnershipClaim { user, ..refused(why) },
-            None => OwnershipClaim { object, user, standing: ClaimOutcome::Wins },
+            None => OwnershipClaim { object, user, outcome: ClaimOutcome::Wins },
         },
     }
 }
@@ -141,7 +141,7 @@ async fn claim<'a>(
 /// Resources that may not have a broker object take no part, so they cannot keep it from others.
 fn choose_winners(cluster: &Cluster, claims: &mut [OwnershipClaim]) {
     let mut rivals: Vec<&mut OwnershipClaim> =
-        claims.iter_mut().filter(|it| matches!(it.standing, ClaimOutcome::Wins)).collect();
+        claims.iter_mut().filter(|it| matches!(it.outcome, ClaimOutcome::Wins)).collect();
     rivals.sort_by_cached_key(|claim| {
         let object = claim.object;
         // Deleted objects come last. Of those, the last one decides, and then the more careful one.
@@ -161,7 +161,7 @@ fn choose_winners(cluster: &Cluster, claims: &mut [OwnershipClaim]) {
     for claim in rivals {
         let winner = *winners.entry(claim.object.broker_object.key(&claim.user)).or_insert(claim.object);
         if !std::ptr::eq(winner, claim.object) {
-            claim.standing = ClaimOutcome::Follows(winner);
+            claim.outcome = ClaimOutcome::Follows(winner);
         }
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::{
-    argo_cd,
+    argo_cd_deletion_grace,
     kinds::{BrokerObject, TopologyKind},
     locked,
 };
@@ -124,7 +124,7 @@ impl TopologyResource {
     pub fn new(kind: &'static ResourceKind, object: DynamicObject) -> serde_json::Result<Self> {
         let DynamicObject { metadata, mut data, .. } = object;
         let status = TopologyStatus::deserialize(&data["status"]).unwrap_or_default();
-        let is_of_argo_cd = argo_cd::tracks(&metadata);
+        let is_of_argo_cd = argo_cd_deletion_grace::tracks(&metadata);
         let finalizers = metadata.finalizers.unwrap_or_default();
         let mut spec = data.get_mut("spec").map(Value::take).unwrap_or_default();
         let mut oversized = Vec::new();

@@ -18,7 +18,7 @@ use crate::{
     api::v1alpha1::{ConditionType, Reason, STATUS_MANAGER, topology::TopologyStatus},
     reconciler::{
         Error, ErrorContext,
-        blocker::Blocker,
+        blocked_reason::Blocker,
         conditions::{ConditionState, ConditionStatus, merged},
         status::publish_event,
     },
@@ -161,8 +161,12 @@ impl Pass<'_> {
     }
 
     /// Says why the work on an object has ended. Fails only if many requests got no answer, since each has taken long.
-    pub(super) async fn report_interruption(&self, object: &TopologyResource, hold: Interruption) -> Result<(), Error> {
-        let said = match missing_references::stalled_if_overdue(self, object, hold) {
+    pub(super) async fn report_interruption(
+        &self,
+        object: &TopologyResource,
+        interruption: Interruption,
+    ) -> Result<(), Error> {
+        let said = match missing_references::stalled_if_overdue(self, object, interruption) {
             Interruption::Waits(why) => {
                 self.report(object, object.status(), ConditionType::Reconciling, &why).await.map(drop)
             }
@@ -198,7 +202,7 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// As [`Self::backup_hold`], if the work has ended early.
+    /// As [`Self::backup_file_pinning`], if the work has ended early.
     pub(super) async fn conclude(
         &self,
         object: &TopologyResource,
@@ -206,7 +210,7 @@ impl Pass<'_> {
     ) -> Result<(), Error> {
         match work {
             Ok(()) => Ok(()),
-            Err(hold) => self.report_interruption(object, hold).await,
+            Err(interruption) => self.report_interruption(object, interruption).await,
         }
     }
 

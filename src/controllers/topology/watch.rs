@@ -98,8 +98,8 @@ impl WatchState {
                 });
                 let now = read.ok().map(Arc::new);
                 all.extend(now.clone().map(|now| (key, now)));
-                let wish = |it: &Arc<TopologyResource>| (it.uid.clone(), it.generation, it.is_deleting());
-                let has_changed = before.as_ref().map(wish) != now.as_ref().map(wish);
+                let desired_state = |it: &Arc<TopologyResource>| (it.uid.clone(), it.generation, it.is_deleting());
+                let has_changed = before.as_ref().map(desired_state) != now.as_ref().map(desired_state);
                 before.iter().chain(&now).filter(|_| has_changed).map(|object| object.cluster()).collect()
             }
         }
@@ -138,8 +138,8 @@ impl PassSchedule {
 
 /// The cluster whose pass is due first, and when.
 fn next_of(all: &BTreeMap<ClusterName, PassSchedule>) -> Option<(Instant, ClusterName)> {
-    let waiting = all.iter().filter(|(_, turns)| !turns.is_running);
-    waiting.filter_map(|(name, turns)| Some((turns.due?, name))).min().map(|(due, name)| (due, name.clone()))
+    let waiting = all.iter().filter(|(_, schedule)| !schedule.is_running);
+    waiting.filter_map(|(name, schedule)| Some((schedule.due?, name))).min().map(|(due, name)| (due, name.clone()))
 }
 
 /// Ends after the shutdown, once the passes in progress have ended.
@@ -167,19 +167,19 @@ pub async fn run(ctx: Arc<Context>, namespaces: Namespaces, objects: Arc<Objects
             // The controller of clusters logs the failures of such a watch.
             Some(event) = of_clusters.next() => changed.extend(event.ok().and_then(|event| seen.cluster(event))),
             () = sleep_until(next.as_ref().map_or_else(Instant::now, |(due, _)| *due)), if next.is_some() => {
-                if let Some((turns, name)) = next.and_then(|(_, name)| Some((all.get_mut(&name)?, name))) {
-                    (turns.due, turns.is_running) = (None, true);
-                    running.push(pass(ctx.clone(), turns.reconciler.clone(), seen.objects.of(&name)));
+                if let Some((schedule, name)) = next.and_then(|(_, name)| Some((all.get_mut(&name)?, name))) {
+                    (schedule.due, schedule.is_running) = (None, true);
+                    running.push(pass(ctx.clone(), schedule.reconciler.clone(), seen.objects.of(&name)));
                 }
             }
             Some((name, ended)) = running.next() => {
-                let Some(turns) = all.get_mut(&name) else { continue };
-                turns.is_running = false;
-                turns.failures = if matches!(ended, Ended::Failed) { turns.failures.saturating_add(1) } else { 0 };
+                let Some(schedule) = all.get_mut(&name) else { continue };
+                schedule.is_running = false;
+                schedule.failures = if matches!(ended, Ended::Failed) { schedule.failures.saturating_add(1) } else { 0 };
                 match ended {
-                    Ended::Failed => turns.within(SOON.saturating_mul(turns.failures).min(IDLE_INTERVAL)),
-                    Ended::NextWithin(time) => turns.within(time),
-                    Ended::WithoutObjects if turns.due.is_none() => drop(all.remove(&name)),
+                    Ended::Failed => schedule.within(SOON.saturating_mul(schedule.failures).min(IDLE_INTERVAL)),
+                    Ended::NextWithin(time) => schedule.within(time),
+                    Ended::WithoutObjects if schedule.due.is_none() => drop(all.remove(&name)),
                     Ended::WithoutObjects => {}
                 }
             }
@@ -215,7 +215,7 @@ async fn pass(
         Ok(_)
             if objects.is_empty()
                 && reconciler.tombstones.is_empty()
-                && !super::team_limits::may_exist(&ctx, &reconciler.cluster).await =>
+                && !super::team_vhost_limits::may_exist(&ctx, &reconciler.cluster).await =>
         {
             Ended::WithoutObjects
         }

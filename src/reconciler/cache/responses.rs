@@ -167,7 +167,7 @@ impl Responses {
             return Ok(response);
         }
         locked(&slot).remove(&variant);
-        let _turn = self.reads.acquire().await;
+        let _permit = self.reads.acquire().await;
         let requested = Instant::now();
         let (head, body) = client.send(request).await?.into_parts();
         let body = body.collect_bytes().await?;

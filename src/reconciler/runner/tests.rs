@@ -183,7 +183,7 @@ async fn seconds(seconds: u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pauses_double_up_to_a_limit_and_begin_anew_after_a_success() {
+async fn pauses_double_up_to_a_limit_and_begin_again_after_a_success() {
     let operator = Operator::start(vec![config_map("a", json!({}))], Runner::with::<ConfigMap>);
     seconds(220).await;
     assert_eq!(operator.passes("/configmaps/a"), [0, 3, 9, 21, 45, 93, 153, 213]);

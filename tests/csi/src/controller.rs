@@ -219,9 +219,9 @@ fn capacity(range: CapacityRange) -> RpcResult<i64> {
 }
 
 /// The preferred topology; empty if there is no preference.
-fn chosen(wishes: Option<protocol::TopologyRequirement>) -> std::collections::BTreeMap<String, String> {
-    let wishes = wishes.unwrap_or_default();
-    wishes.preferred.into_iter().chain(wishes.requisite).next().unwrap_or_default().segments
+fn chosen(requirement: Option<protocol::TopologyRequirement>) -> std::collections::BTreeMap<String, String> {
+    let requirement = requirement.unwrap_or_default();
+    requirement.preferred.into_iter().chain(requirement.requisite).next().unwrap_or_default().segments
 }
 
 fn entry(id: &str, volume: &PooledVolume) -> VolumeEntry {

@@ -159,27 +159,27 @@ impl Provisioner {
 
     /// The snapshot from which the claim's volume is created, if any.
     async fn source(&self, claim: &PersistentVolumeClaim) -> Result<Option<VolumeContentSource>> {
-        let Some(wish) = claim.spec.as_ref().and_then(|spec| spec.data_source.as_ref()) else {
+        let Some(data_source) = claim.spec.as_ref().and_then(|spec| spec.data_source.as_ref()) else {
             return Ok(None);
         };
-        if wish.kind != "VolumeSnapshot" || wish.api_group.as_deref() != Some(SNAPSHOT_GROUP) {
-            bail!("a volume can only be made from a VolumeSnapshot, not from a {}", wish.kind);
+        if data_source.kind != "VolumeSnapshot" || data_source.api_group.as_deref() != Some(SNAPSHOT_GROUP) {
+            bail!("a volume can only be made from a VolumeSnapshot, not from a {}", data_source.kind);
         }
         let kind = |kind: &str| ApiResource::from_gvk(&GroupVersionKind::gvk(SNAPSHOT_GROUP, "v1", kind));
         let namespace = claim.namespace().context("a claim without a namespace")?;
         let snapshots: Api<DynamicObject> =
             Api::namespaced_with(self.client.clone(), &namespace, &kind("VolumeSnapshot"));
-        let what = || format!("VolumeSnapshot {}", wish.name);
-        let snapshot = snapshots.get(&wish.name).await.with_context(what)?;
+        let what = || format!("VolumeSnapshot {}", data_source.name);
+        let snapshot = snapshots.get(&data_source.name).await.with_context(what)?;
         let status = &snapshot.data["status"];
         if status["readyToUse"] != true {
-            bail!("VolumeSnapshot {} is not ready to use", wish.name);
+            bail!("VolumeSnapshot {} is not ready to use", data_source.name);
         }
         let content = status["boundVolumeSnapshotContentName"].as_str().with_context(what)?;
         let contents: Api<DynamicObject> = Api::all_with(self.client.clone(), &kind("VolumeSnapshotContent"));
         let content = contents.get(content).await.with_context(|| format!("VolumeSnapshotContent {content}"))?;
         if content.data["spec"]["driver"] != DRIVER {
-            bail!("VolumeSnapshot {} belongs to another driver", wish.name);
+            bail!("VolumeSnapshot {} belongs to another driver", data_source.name);
         }
         let id = content.data["status"]["snapshotHandle"].as_str().with_context(what)?.to_owned();
         Ok(Some(VolumeContentSource { snapshot: Some(SourceId { id }), volume: None }))

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use holdfast_admin::AdminClient;
 use holdfast_e2e::kubernetes::{eventually, run};
-use holdfast_e2e::load::{Endpoints, fixed_endpoints};
+use holdfast_e2e::producers_and_consumers::{Endpoints, fixed_endpoints};
 use holdfast_server::config::TlsFiles;
 use holdfast_server::security::local_ca::LocalCa;
 use holdfast_server::security::tls::Certificates;
@@ -69,10 +69,10 @@ impl Cluster {
     /// # Errors
     /// If something fails, or the cluster does not form in time.
     pub async fn form(dir: &Path, broker: &Path, shape: ClusterConfig) -> Result<Self> {
-        let authority = LocalCa::load_or_create(&dir.join("certificates"))?;
-        let admin = authority.issue("admin", &["admin.localhost"])?;
+        let ca = LocalCa::load_or_create(&dir.join("certificates"))?;
+        let admin = ca.issue("admin", &["admin.localhost"])?;
         let (dir, broker) = (dir.to_path_buf(), broker.to_path_buf());
-        let mut cluster = Self { members: Vec::new(), dir, broker, shape, ca: authority, admin };
+        let mut cluster = Self { members: Vec::new(), dir, broker, shape, ca, admin };
         for _ in 0..shape.members {
             cluster.add_member(shape.disk_mib).await?;
         }

@@ -264,11 +264,10 @@ pub async fn run_once(settings: &Settings, network: &Arc<Network>, fault: &Fault
         let rng = StdRng::seed_from_u64(seed);
         let network = network.clone();
         let programs = (settings.broker.clone(), first.clone());
-        let (strikes, messages, record) = (settings.fault_count, settings.messages, Record::default());
-        let mut run =
-            Run { cluster, west: None, network, workload, programs, rng, fault_count: strikes, messages, record };
-        let struck = inject_fault(&mut run, fault).await;
-        judge(run, struck, &mut outcome).await;
+        let (fault_count, messages, record) = (settings.fault_count, settings.messages, Record::default());
+        let mut run = Run { cluster, west: None, network, workload, programs, rng, fault_count, messages, record };
+        let injected = inject_fault(&mut run, fault).await;
+        judge(run, injected, &mut outcome).await;
         Ok(())
     };
     if let Err(error) = result.await {
@@ -290,7 +289,7 @@ async fn inject_fault(run: &mut Run, fault: &Fault) -> Result<()> {
     tokio::time::timeout(fault.limit, (fault.run)(run)).await.context("the run's time is up")?
 }
 
-async fn judge(mut run: Run, struck: Result<()>, outcome: &mut Outcome) {
+async fn judge(mut run: Run, injected: Result<()>, outcome: &mut Outcome) {
     let whole = run.fully_recovered().await.context("after the fault");
     let Run { cluster, west, workload, network, record, .. } = run;
     let (findings, settled) = workload.finish().await;
@@ -315,7 +314,7 @@ async fn judge(mut run: Run, struck: Result<()>, outcome: &mut Outcome) {
     outcome.late = record.late;
     outcome.gaps_ms = millis(record.gaps);
     outcome.returns_ms = millis(record.returns);
-    outcome.failure = struck.and(whole).and(settled).err().map(|error| format!("{error:#}"));
+    outcome.failure = injected.and(whole).and(settled).err().map(|error| format!("{error:#}"));
 }
 
 /// Renames the directory of a failed run, so that the next run does not replace it.

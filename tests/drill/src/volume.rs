@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use holdfast_e2e::kubernetes::{eventually, run};
 use holdfast_journal::RealFileSystem;
-use holdfast_journal::conformance::check_power_loss;
+use holdfast_journal::filesystem_conformance::check_power_loss;
 use tokio::runtime::Handle;
 
 /// `FS_IOC_SHUTDOWN` of linux/fs.h, supported by ext4, xfs and btrfs: `_IOR('X', 125, __u32)`.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use futures::future::join_all;
 use holdfast_e2e::ledger::{Ledger, Verdict};
-use holdfast_e2e::load::{
+use holdfast_e2e::producers_and_consumers::{
     Consumer, Endpoints, Producer, ProducerConnections, declare_durable_queue, wait_until_drained,
 };
 use serde::Serialize;
@@ -126,9 +126,9 @@ impl Stream {
     }
 
     /// The producers that are not connected to any of the members in `targets`.
-    fn spared(&self, struck: &[String]) -> Vec<u32> {
+    fn spared(&self, targets: &[String]) -> Vec<u32> {
         let mut spared = self.connections.split("").1;
-        for uri in struck {
+        for uri in targets {
             let there = self.connections.split(uri).0;
             spared.retain(|producer| !there.contains(producer));
         }
@@ -225,8 +225,8 @@ impl Workload {
     }
 
     /// Selects the producers that are not connected to any of the `targets` now.
-    pub fn watch(&self, cluster: &Cluster, struck: &[usize]) -> Watch {
-        let uris: Vec<String> = struck.iter().map(|number| cluster.members[*number].uri()).collect();
+    pub fn watch(&self, cluster: &Cluster, targets: &[usize]) -> Watch {
+        let uris: Vec<String> = targets.iter().map(|number| cluster.members[*number].uri()).collect();
         let spared = self.streams().map(|stream| (stream.queue, stream.spared(&uris)));
         Watch { from: Instant::now(), spared: spared.to_vec() }
     }

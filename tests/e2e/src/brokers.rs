@@ -8,8 +8,8 @@ use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
 use crate::kubernetes::{Kubernetes, Pod, run};
-use crate::load::Endpoints;
 use crate::port_forward::Forwards;
+use crate::producers_and_consumers::Endpoints;
 
 /// Without TLS.
 pub const AMQP_PORT: u16 = 5672;

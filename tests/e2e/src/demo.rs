@@ -10,7 +10,7 @@ use crate::failover::{Failover, Fault, Load};
 use crate::install::{self, Images, Release};
 use crate::kubernetes::{Kubernetes, run};
 use crate::ledger::Verdict;
-use crate::load::declare_durable_queue;
+use crate::producers_and_consumers::declare_durable_queue;
 use crate::report;
 
 pub const NAMESPACE: &str = "holdfast-demo";
@@ -68,7 +68,7 @@ pub async fn run_demo(images: &Images, existing: bool) -> Result<()> {
     let mut failovers = Vec::new();
     for how in [first, Fault::ForceDelete] {
         wait_for_more_confirms(&load).await?;
-        failovers.push(strike(&load, &brokers, how).await?);
+        failovers.push(inject_fault(&load, &brokers, how).await?);
     }
     wait_for_more_confirms(&load).await?;
     let verdict = load.finish_early().await?;
@@ -112,15 +112,15 @@ async fn wait_for_more_confirms(load: &Load) -> Result<()> {
     load.wait_for_confirmed(load.ledger.confirmed_count() + MESSAGES_PER_PHASE, Duration::from_secs(120)).await
 }
 
-async fn strike(load: &Load, brokers: &Brokers, strike: Fault) -> Result<Failover> {
+async fn inject_fault(load: &Load, brokers: &Brokers, inject_fault: Fault) -> Result<Failover> {
     let leader = brokers.leader_of(QUEUE).await?;
     let at = load.ledger.confirmed_count();
-    let how = match strike {
+    let how = match inject_fault {
         Fault::Sigkill => "SIGKILL to the process of",
         Fault::ForceDelete => "force-deleting the pod of",
     };
     say(&format!("message {at}: {how} the queue's leader, {} on node {}", leader.name, leader.node));
-    let failover = load.inject_fault(brokers, QUEUE, strike).await?;
+    let failover = load.inject_fault(brokers, QUEUE, inject_fault).await?;
     say(&format!(
         "{} leads now; longest gap between confirms: {} ms for clients on other members, {} ms for clients that lost their member",
         failover.leader_after, failover.gap_elsewhere_ms, failover.gap_on_struck_ms

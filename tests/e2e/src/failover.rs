@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use crate::brokers::Brokers;
 use crate::kubernetes::{Pod, eventually};
 use crate::ledger::{Ledger, Verdict};
-use crate::load::{Consumer, Endpoints, Producer, ProducerConnections, wait_until_drained};
+use crate::producers_and_consumers::{Consumer, Endpoints, Producer, ProducerConnections, wait_until_drained};
 
 /// How a leader is ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -187,11 +187,11 @@ impl Load {
     ///
     /// # Errors
     /// If there is no leader, or the pod does not return.
-    pub async fn inject_fault(&self, brokers: &Brokers, queue: &str, strike: Fault) -> Result<Failover> {
+    pub async fn inject_fault(&self, brokers: &Brokers, queue: &str, fault: Fault) -> Result<Failover> {
         let before = brokers.leader_of(queue).await?;
-        let (on_struck, elsewhere) = self.connections.split(&brokers.uri(&before));
+        let (on_target, elsewhere) = self.connections.split(&brokers.uri(&before));
         let at = Instant::now();
-        match strike {
+        match fault {
             Fault::Sigkill => before.sigkill().await?,
             Fault::ForceDelete => {
                 let args = ["delete", "pod", &before.name, "--force", "--grace-period=0", "--wait=false"];
@@ -201,13 +201,13 @@ impl Load {
         tokio::time::sleep_until((at + WATCH).into()).await;
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let gap_elsewhere_ms = millis(self.ledger.longest_confirm_gap(at, WATCH, &elsewhere));
-        let gap_on_struck_ms = millis(self.ledger.longest_confirm_gap(at, WATCH, &on_struck));
+        let gap_on_struck_ms = millis(self.ledger.longest_confirm_gap(at, WATCH, &on_target));
         let after = eventually("another leader", Duration::from_secs(20), || brokers.leader_of(queue)).await?;
         self.wait_for_return(brokers, &before).await?;
         self.connections.return_to_preferred();
         Ok(Failover {
-            strike,
-            clients_on_struck: on_struck.len(),
+            strike: fault,
+            clients_on_struck: on_target.len(),
             clients_elsewhere: elsewhere.len(),
             leader_before: before.name,
             leader_after: after.name,
@@ -218,13 +218,13 @@ impl Load {
 
     /// Waits until the pod is Ready again. If its container was killed several times in ten minutes, kubelet delays the
     /// restart. The pod is then deleted, because a new pod starts at once.
-    async fn wait_for_return(&self, brokers: &Brokers, struck: &Pod) -> Result<()> {
-        if is_back(brokers, struck, Duration::from_secs(15)).await.is_ok() {
+    async fn wait_for_return(&self, brokers: &Brokers, target: &Pod) -> Result<()> {
+        if is_back(brokers, target, Duration::from_secs(15)).await.is_ok() {
             return Ok(());
         }
-        let args = ["delete", "pod", &struck.name, "--grace-period=1", "--wait=false", "--ignore-not-found"];
+        let args = ["delete", "pod", &target.name, "--grace-period=1", "--wait=false", "--ignore-not-found"];
         brokers.kubernetes.kubectl(&args).await?;
-        is_back(brokers, struck, Duration::from_secs(60)).await
+        is_back(brokers, target, Duration::from_secs(60)).await
     }
 
     /// Like [`Load::finish`], but the producers send nothing more. Only messages that were already sent must be
@@ -268,10 +268,10 @@ impl Load {
     }
 }
 
-async fn is_back(brokers: &Brokers, struck: &Pod, limit: Duration) -> Result<()> {
-    eventually(&format!("pod {} is Ready again", struck.name), limit, || async {
+async fn is_back(brokers: &Brokers, target: &Pod, limit: Duration) -> Result<()> {
+    eventually(&format!("pod {} is Ready again", target.name), limit, || async {
         let pods = brokers.kubernetes.broker_pods(&brokers.cluster).await?;
-        let back = pods.iter().any(|pod| pod.name == struck.name && pod.ready && !pod.terminating);
+        let back = pods.iter().any(|pod| pod.name == target.name && pod.ready && !pod.terminating);
         anyhow::ensure!(back, "it is not");
         Ok(())
     })

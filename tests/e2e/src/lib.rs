@@ -16,4 +16,4 @@ pub mod prometheus_operator;
 pub mod report;
 pub mod s3;
 
-pub use holdfast_load::{ledger, load, tcp_proxy};
+pub use holdfast_load::{ledger, producers_and_consumers, tcp_proxy};

@@ -80,13 +80,13 @@ async fn carry_out(arguments: Arguments) -> anyhow::Result<()> {
         Action::Demo { existing } => run_demo(&images, existing).await,
         Action::Cases {
             names,
-            strikes,
+            strikes: fault_count,
             previous_chart,
             previous_operator_image: operator,
             previous_broker_image: broker,
         } => {
             let previous = previous_chart.map(|chart| Previous { chart, images: Images { operator, broker } });
-            run_cases(&images, previous, &names, strikes).await
+            run_cases(&images, previous, &names, fault_count).await
         }
         Action::List { .. } => Ok(()),
     }

@@ -19,12 +19,12 @@ pub fn write(name: &str, report: &impl serde::Serialize) -> Result<()> {
 
 /// Prints a line if a time exceeds its target. No case fails for this, because other work on the machine can be the
 /// cause.
-pub fn compare(what: &str, time: Duration, figure: Duration) {
-    if time > figure {
+pub fn compare(what: &str, time: Duration, target: Duration) {
+    if time > target {
         println!(
             "e2e: slower than the target: {what}: {} ms, the target is {} ms",
             time.as_millis(),
-            figure.as_millis()
+            target.as_millis()
         );
     }
 }

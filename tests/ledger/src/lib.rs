@@ -102,7 +102,7 @@ pub struct Ledger {
     violations: Vec<String>,
     confirmed: u64,
     unsettled: u64,
-    holdings: UnackedDeliveries,
+    unacked: UnackedDeliveries,
     has_no_order: bool,
     /// `None` unless somebody takes them.
     steps: Option<Vec<(MessageId, Step)>>,
@@ -211,15 +211,15 @@ impl Ledger {
     /// Records that a session holds the message that was just delivered to it. Only for tests that also record the end
     /// of every session.
     pub fn held(&mut self, session: u32, id: MessageId, redelivered: bool) {
-        self.violations.extend(self.holdings.given(session, id, redelivered));
+        self.violations.extend(self.unacked.given(session, id, redelivered));
     }
 
     pub fn given_back(&mut self, session: u32, id: MessageId) {
-        self.holdings.given_back(session, id);
+        self.unacked.given_back(session, id);
     }
 
     pub fn session_ended(&mut self, session: u32) {
-        self.holdings.ended(session);
+        self.unacked.ended(session);
     }
 
     /// Call this just before a consumer acknowledges the message, or rejects it for good. The broker may never receive
@@ -242,7 +242,7 @@ impl Ledger {
     /// The highest number of times that a message was delivered again after a consumer returned it.
     #[must_use]
     pub fn max_returns(&self) -> u32 {
-        self.holdings.max_returns()
+        self.unacked.max_returns()
     }
 
     /// Whether a consumer has received the message.

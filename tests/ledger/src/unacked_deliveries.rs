@@ -73,28 +73,28 @@ mod tests {
     #[test]
     fn redelivery_of_a_message_that_an_open_session_holds_is_reported() {
         for session in [1, 2] {
-            let mut holdings = UnackedDeliveries::default();
-            assert_eq!(holdings.given(1, ID, false), None);
-            assert!(holdings.given(session, ID, true).is_some());
+            let mut unacked = UnackedDeliveries::default();
+            assert_eq!(unacked.given(1, ID, false), None);
+            assert!(unacked.given(session, ID, true).is_some());
         }
     }
 
     #[test]
     fn redelivery_after_a_requeue_or_a_session_end_is_allowed() {
-        let mut holdings = UnackedDeliveries::default();
-        assert_eq!(holdings.given(1, ID, false), None);
-        holdings.given_back(1, ID);
-        assert_eq!(holdings.given(2, ID, true), None);
-        holdings.ended(2);
-        assert_eq!(holdings.given(1, ID, true), None);
+        let mut unacked = UnackedDeliveries::default();
+        assert_eq!(unacked.given(1, ID, false), None);
+        unacked.given_back(1, ID);
+        assert_eq!(unacked.given(2, ID, true), None);
+        unacked.ended(2);
+        assert_eq!(unacked.given(1, ID, true), None);
         assert_eq!(
-            holdings.max_returns(),
+            unacked.max_returns(),
             1,
             "the first came back from a session that lives, the second from one that ended"
         );
-        holdings.given_back(1, ID);
-        holdings.ended(1);
-        assert_eq!(holdings.given(3, ID, true), None);
-        assert_eq!(holdings.max_returns(), 1, "whether it was the broker's doing is not known");
+        unacked.given_back(1, ID);
+        unacked.ended(1);
+        assert_eq!(unacked.given(3, ID, true), None);
+        assert_eq!(unacked.max_returns(), 1, "whether it was the broker's doing is not known");
     }
 }

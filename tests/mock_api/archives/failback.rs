@@ -157,11 +157,11 @@ async fn a_demotion_that_fails_a_guard_drops_nothing() {
             },
             "diverged replicas",
         ),
-        (|w| create_anew(w, manifest(RECORD)), "only when it is changed"),
+        (|w| recreate(w, manifest(RECORD)), "only when it is changed"),
         (
             |w| {
                 let status = json!(w.status());
-                create_anew(w, manifest(RECORD));
+                recreate(w, manifest(RECORD));
                 w.api.change(CLUSTER, |object| object["status"] = status);
             },
             "only when it is changed",
@@ -237,13 +237,13 @@ async fn manifests_of_earlier_terms_neither_drop_nor_promote_nor_hand_over() {
         assert_stalled(&world, words);
         assert_eq!((calls(&world, "apply_source"), world.bootstraps()), (0, 1));
     }
-    create_anew(&world, manifest(RECORD));
+    recreate(&world, manifest(RECORD));
     run(&world, 4).await;
     assert_follows(&world, 2);
 
     promote(&world, RECORD).await;
     for spec in [handing_over, promoting, manifest(RECORD)] {
-        for change in [apply, create_anew] {
+        for change in [apply, recreate] {
             change(&world, spec.clone());
             run(&world, 4).await;
             assert_keeps_data(&world);

@@ -132,7 +132,7 @@ async fn a_manifest_that_comes_with_promote_promotes_nothing() {
     let created = following(json!({ "standby": standby("Failover") })).await;
     let restored = following(json!({ "standby": standby("Never") })).await;
     let status = restored.api.get(CLUSTER).expect("the cluster")["status"].clone();
-    create_anew(&restored, json!({ "standby": standby("Failover") }));
+    recreate(&restored, json!({ "standby": standby("Failover") }));
     restored.api.change(CLUSTER, |object| object["status"] = status);
     for world in [created, restored] {
         run(&world, 4).await;
@@ -147,7 +147,7 @@ async fn a_manifest_that_comes_with_promote_promotes_nothing() {
 }
 
 #[tokio::test]
-async fn a_standby_whose_disk_is_lost_reads_anew() {
+async fn a_standby_whose_disk_is_lost_reads_again() {
     let world = following(json!({ "standby": standby("Never") })).await;
     world.new_disk(FIRST);
     world.set_spec("standby", standby("ForcedFailover"));
@@ -160,13 +160,13 @@ async fn a_standby_whose_disk_is_lost_reads_anew() {
 }
 
 #[tokio::test]
-async fn removing_standby_founds_nothing_and_adding_it_deletes_nothing() {
+async fn removing_standby_bootstraps_nothing_and_adding_it_deletes_nothing() {
     let world = following(json!({ "standby": standby("Never") })).await;
     world.set_spec("standby", Value::Null);
     run(&world, 3).await;
     assert!(world.message(ConditionType::Stalled).contains("Put standby back"));
     assert_eq!((restarts(&world), section(&world, 0, "HOLDFAST_SOURCE")["store"]["url"].clone()), (0, json!(PRIMARY)));
-    create_anew(&world, json!({}));
+    recreate(&world, json!({}));
     run(&world, 3).await;
     assert!(world.message(ConditionType::Stalled).contains("Put standby back"));
     world.set_spec("standby", standby("Never"));
@@ -264,7 +264,7 @@ async fn a_promoted_cluster_stays_the_primary_whatever_its_manifest_says() {
     }
     // Only the volumes know now that it was a standby.
     world.brokers.set(FIRST, Health { source: None, ..world.brokers.get(FIRST).expect("a broker") });
-    create_anew(&world, json!({ "standby": standby("Failover") }));
+    recreate(&world, json!({ "standby": standby("Failover") }));
     run(&world, 5).await;
     assert_is(&world, ConditionType::Ready, "True AllMembersReady");
 

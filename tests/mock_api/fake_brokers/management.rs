@@ -30,21 +30,21 @@ impl Default for BrokerObjects {
 impl FakeBrokers {
     /// By the path below `/api/`.
     pub fn broker_objects(&self) -> BTreeMap<String, Value> {
-        self.lock().things.rows.clone()
+        self.lock().broker_objects.rows.clone()
     }
 
     /// Changes broker objects as a person or a client would.
     pub fn change_broker_objects(&self, change: impl FnOnce(&mut BTreeMap<String, Value>)) {
-        change(&mut self.lock().things.rows);
+        change(&mut self.lock().broker_objects.rows);
     }
 
     /// The paths that were read since the last call, without their queries.
     pub fn take_reads(&self) -> Vec<String> {
-        std::mem::take(&mut self.lock().things.reads)
+        std::mem::take(&mut self.lock().broker_objects.reads)
     }
 
     pub fn publish_after_count(&self, queue: &str) {
-        self.lock().things.late_message = Some(queue.to_owned());
+        self.lock().broker_objects.late_message = Some(queue.to_owned());
     }
 }
 

@@ -6,13 +6,13 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_at_rest_costs_few_requests_with_any_role() {
-    for (access, most) in [(NodeAccess::Watch, 0.3), (NodeAccess::Read, 0.9), (NodeAccess::Nothing, 0.3)] {
+    for (access, max) in [(NodeAccess::Watch, 0.3), (NodeAccess::Read, 0.9), (NodeAccess::Nothing, 0.3)] {
         let fleet = Fleet::at_rest(json!({}), access).await;
         fleet.wait(50).await;
         let requests = fleet.wait(125).await;
         let rate = requests.len() as f64 / 125.0;
         println!("requests/s for a cluster at rest, node access {access:?}: {rate:.2}");
-        assert!(rate <= most, "{access:?}: {requests:#?}");
+        assert!(rate <= max, "{access:?}: {requests:#?}");
         assert!(requests.iter().all(|it| it.starts_with("GET ") && !it.ends_with("/secrets")), "{requests:#?}");
         assert!(fleet.longest_gap() < 5.5 && fleet.edit().await < 1.0);
         assert_eq!(fleet.condition(ConditionType::Ready).0, "True");
@@ -76,10 +76,10 @@ async fn backups_schedules_and_topology_cost_no_more_than_their_number() {
         ("MessageQueueBackupSchedule", Runner::with::<MessageQueueBackupSchedule>, 8),
         ("Vhost", Runner::with_topology, 140),
     ];
-    for (kind, controller, most) in table {
+    for (kind, controller, max) in table {
         let ([one, bytes_of_one], [three, bytes]) = (cost(kind, controller, 1).await, cost(kind, controller, 3).await);
         println!("requests in ten minutes for one {kind}: {one}; for three, of three clusters: {three}");
-        assert!((1..=most).contains(&one) && three <= 3 * one, "{kind}: {one} and {three} requests");
+        assert!((1..=max).contains(&one) && three <= 3 * one, "{kind}: {one} and {three} requests");
         assert!(bytes <= bytes_of_one * 31 / 10, "{kind}: {bytes_of_one} and {bytes} bytes");
     }
 }

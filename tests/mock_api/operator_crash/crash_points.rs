@@ -55,9 +55,9 @@ impl Watch {
     pub fn start_operator(world: &mut World) -> Arc<Self> {
         let watch = Arc::new(Self { api: world.api.clone(), brokers: world.brokers.clone(), seen: Mutex::default() });
         let eyes = watch.clone();
-        let witness: CallObserver = Arc::new(move |call, moment| eyes.see(call, moment));
-        let brokers = ObservedBrokers { brokers: world.brokers.clone(), witness: witness.clone(), timeout: None };
-        world.ctx = operator(world.api.client(witness), Arc::new(brokers), world.seconds.clone());
+        let observer: CallObserver = Arc::new(move |call, moment| eyes.see(call, moment));
+        let brokers = ObservedBrokers { brokers: world.brokers.clone(), observer: observer.clone(), timeout: None };
+        world.ctx = operator(world.api.client(observer), Arc::new(brokers), world.seconds.clone());
         watch
     }
 

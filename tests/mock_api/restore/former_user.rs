@@ -17,7 +17,7 @@ async fn received(user: &str) -> World {
     world.brokers.set_restore(progress(RestoreState::Complete, 90));
     world.brokers.set_password("holdfast", "old");
     let shovel = ("parameters/shovel/%2F/s".to_owned(), json!({ "component": "shovel" }));
-    world.brokers.change_broker_objects(|things| things.extend([shovel]));
+    world.brokers.change_broker_objects(|broker_objects| broker_objects.extend([shovel]));
     world
 }
 
@@ -52,7 +52,7 @@ async fn a_default_user_with_the_generated_name_stays() {
 async fn with_older_brokers_the_generated_user_stays_only_for_links() {
     for has_links in [true, false] {
         let world = received("admin").await;
-        world.brokers.change_broker_objects(|things| things.retain(|_, _| has_links));
+        world.brokers.change_broker_objects(|broker_objects| broker_objects.retain(|_, _| has_links));
         world.brokers.refuse(TRANSFER, refusal(404, "Not Found"));
         assert_eq!(generated_password(&world).await.is_some(), has_links);
         assert_eq!(world.api.notes().iter().any(|note| note.contains("too old to transfer")), has_links);

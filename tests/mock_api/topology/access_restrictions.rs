@@ -107,9 +107,9 @@ async fn a_team_cannot_hold_up_the_permissions_of_others() {
 #[tokio::test]
 async fn a_topic_permission_outlasts_the_access_that_is_deleted_with_it() {
     let start = Site::with_application().await;
-    for (object, thing) in [(PERMISSION, GRANTED), ("User shop/app", "users/shop.app")] {
+    for (object, broker_object) in [(PERMISSION, GRANTED), ("User shop/app", "users/shop.app")] {
         let site = start.restarted();
-        site.brokers.refuse(&format!("DELETE /api/{thing}"), refusal(503, "busy"));
+        site.brokers.refuse(&format!("DELETE /api/{broker_object}"), refusal(503, "busy"));
         [TOPICS, object].iter().for_each(|it| site.delete(it));
         site.follow().await;
         assert!(site.has(RESTRICTED), "{object}");

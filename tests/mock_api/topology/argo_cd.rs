@@ -84,15 +84,15 @@ async fn the_grace_follows_the_tool_and_the_setting() {
 #[tokio::test]
 async fn each_missing_reference_stalls_after_a_minute_and_still_heals() {
     let site = Site::new().await;
-    let rights = |field: &str, user: Value| json!({ "vhost": "/", field: user, "permissions": {} });
+    let permissions = |field: &str, user: Value| json!({ "vhost": "/", field: user, "permissions": {} });
     let table = [
         ("Queue shop/a", json!({ "name": "a", "vhost": "v" }), "VhostMissing"),
         ("Binding shop/b", binding("x", "q", "k"), "QueueMissing"),
         ("Binding shop/c", binding("y", "q", "k"), "ExchangeMissing"),
         ("User shop/d", json!({ "importCredentialsSecret": { "name": "login" } }), "SecretMissing"),
         ("Federation shop/e", json!({ "name": "e", "uriSecret": { "name": "login" } }), "SecretMissing"),
-        ("Permission shop/f", rights("userReference", json!({ "name": "d" })), "UserMissing"),
-        ("Permission shop/g", rights("user", json!("bob")), "UserMissing"),
+        ("Permission shop/f", permissions("userReference", json!({ "name": "d" })), "UserMissing"),
+        ("Permission shop/g", permissions("user", json!("bob")), "UserMissing"),
     ];
     site.apply("Exchange shop/x", json!({ "name": "x" }));
     table.iter().for_each(|(object, spec, _)| site.apply(object, spec.clone()));

@@ -107,22 +107,22 @@ async fn what_exists_is_adopted_without_a_change() {
 async fn what_is_changed_or_deleted_by_hand_is_repaired_by_the_next_pass() {
     let site = Site::with_application().await;
     let without_hashes = || {
-        let mut things = site.brokers.broker_objects();
-        let user = things.get_mut("users/shop.app").and_then(Value::as_object_mut).expect("the user");
+        let mut broker_objects = site.brokers.broker_objects();
+        let user = broker_objects.get_mut("users/shop.app").and_then(Value::as_object_mut).expect("the user");
         user.retain(|key, _| key != "password_hash");
-        things
+        broker_objects
     };
     let before = without_hashes();
     site.set_broker_object("policies/v/p", "pattern", json!("other"));
     site.set_broker_object("users/holdfast-topology", "password_hash", json!("other"));
-    site.brokers.change_broker_objects(|things| drop(things.remove("queues/v/q")));
+    site.brokers.change_broker_objects(|broker_objects| drop(broker_objects.remove("queues/v/q")));
     site.follow().await;
     assert_eq!(without_hashes(), before);
     assert_eq!(site.api.take_writes(), [""; 0], "the objects stay Ready");
     let warnings = site.api.warnings();
     assert!(warnings.len() == 2 && warnings[0].contains("differed in pattern") && warnings[1].contains("was missing"));
 
-    site.brokers.change_broker_objects(|things| things.retain(|path, _| path == "vhosts/%2F"));
+    site.brokers.change_broker_objects(|broker_objects| broker_objects.retain(|path, _| path == "vhosts/%2F"));
     site.follow().await;
     assert_eq!((without_hashes(), site.count_of("Repaired")), (before, 2 + 11), "one Event repeats an earlier one");
     site.edit("Policy shop/p", "priority", json!(3));
@@ -150,7 +150,7 @@ async fn a_queue_is_never_deleted_for_an_argument_that_cannot_change() {
 }
 
 #[tokio::test]
-async fn the_older_object_wins_and_hands_its_thing_on() {
+async fn the_older_object_wins_and_hands_its_broker_object_on() {
     let site = Site::with_application().await;
     let rule = json!({ "name": "p", "vhost": "v", "pattern": "young", "definition": { "max-length": 1 } });
     for name in ["Policy shop/a", "Policy shop/b"] {
@@ -231,7 +231,8 @@ async fn an_object_that_was_refused_does_not_delete_the_queue_of_another() {
     site.follow().await;
     site.expect("Queue shop/r", "Stalled BrokerRefuses", "");
     let theirs = json!({ "name": "r", "vhost": "v", "durable": true, "arguments": {}, "messages": 1 });
-    site.brokers.change_broker_objects(|things| drop(things.insert("queues/v/r".into(), theirs.clone())));
+    site.brokers
+        .change_broker_objects(|broker_objects| drop(broker_objects.insert("queues/v/r".into(), theirs.clone())));
     site.follow().await;
     site.assert_rests().await;
     site.delete("Queue shop/r");

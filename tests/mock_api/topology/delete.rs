@@ -5,7 +5,7 @@ use super::*;
 const QUEUE: &str = "queues/v/q";
 
 #[tokio::test]
-async fn deleting_the_objects_deletes_their_things_unless_they_retain_them() {
+async fn deleting_the_objects_deletes_their_broker_objects_unless_they_retain_them() {
     let start = Site::with_application().await;
     for policy in ["delete", "retain"] {
         let site = start.restarted();
@@ -53,16 +53,18 @@ async fn what_holds_messages_stays_unless_the_object_says_so() {
 
 #[tokio::test]
 async fn messages_that_were_not_counted_are_not_deleted() {
-    let doubts: [fn(&Site); 4] = [
+    let uncertainties: [fn(&Site); 4] = [
         |site| site.brokers.publish_after_count(QUEUE),
         |site| site.set_broker_object(QUEUE, "messages", Value::Null),
         |site| site.set_broker_object(QUEUE, "stale_since_ms", json!(1)),
         |site| BROKERS.iter().for_each(|pod| site.brokers.silence(pod)),
     ];
     let start = Site::with_application().await;
-    for (object, doubt) in doubts.into_iter().flat_map(|doubt| [("Queue shop/q", doubt), ("Vhost shop/v", doubt)]) {
+    for (object, uncertainty) in
+        uncertainties.into_iter().flat_map(|uncertainty| [("Queue shop/q", uncertainty), ("Vhost shop/v", uncertainty)])
+    {
         let site = start.restarted();
-        doubt(&site);
+        uncertainty(&site);
         site.delete(object);
         site.follow().await;
         site.expect(object, "Reconciling", "deletionPolicy to retain");

@@ -38,7 +38,7 @@ async fn a_binding_is_removed_only_after_its_replacement_is_declared() {
 }
 
 #[tokio::test]
-async fn twins_are_ready_and_the_thing_goes_with_the_last() {
+async fn twins_are_ready_and_the_broker_object_goes_with_the_last() {
     let start = Site::with_application().await;
     start.put_secret("shop", "login", &[("username", "anna"), ("password", "hers")]);
     let user = ("User shop/anna", json!({ "importCredentialsSecret": { "name": "login" } }));
@@ -81,8 +81,8 @@ async fn objects_of_a_hibernated_cluster_are_pruned_at_once_and_deleted_when_it_
     let site = site.restarted();
     site.set_spec("hibernate", json!(false));
     site.after(86_400).await;
-    let things = ["users/shop.app", "queues/v/q", "bindings/v/e/x/q/q/k", "exchanges/v/x"];
-    assert_eq!(things.map(|path| site.has(path)), [false, true, false, true]);
+    let broker_objects = ["users/shop.app", "queues/v/q", "bindings/v/e/x/q/q/k", "exchanges/v/x"];
+    assert_eq!(broker_objects.map(|path| site.has(path)), [false, true, false, true]);
     assert!(site.api.get(TOMBSTONES).is_none());
 }
 

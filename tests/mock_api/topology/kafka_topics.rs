@@ -6,7 +6,7 @@ const OBJECT: &str = "SuperStream shop/t";
 
 pub(super) fn put(site: &Site, path: &str, mut row: Value) {
     row["vhost"] = json!("/");
-    site.brokers.change_broker_objects(|things| drop(things.insert(path.replace('#', "%23"), row)));
+    site.brokers.change_broker_objects(|broker_objects| drop(broker_objects.insert(path.replace('#', "%23"), row)));
 }
 
 pub(super) fn put_stream(site: &Site, name: &str) {
@@ -63,7 +63,7 @@ async fn the_real_partitions_are_grown_configured_and_repaired() {
     assert_eq!((&added["arguments"], &added["topic_config"]), (&first["arguments"], &first["topic_config"]));
 
     site.edit(OBJECT, "config", json!({ "retention.ms": 5 }));
-    site.brokers.change_broker_objects(|things| things.retain(|path, _| !path.contains("t.by-key")));
+    site.brokers.change_broker_objects(|broker_objects| broker_objects.retain(|path, _| !path.contains("t.by-key")));
     site.follow().await;
     site.expect(OBJECT, "Ready", "");
     assert_eq!(streams(&site), ["t#0", "t#1", "t#2"]);

@@ -14,7 +14,7 @@ async fn delaying() -> Site {
     site.apply(OBJECTS[2], json!({ "name": "work" }));
     site.follow().await;
     let row = json!({ "vhost": "/", "name": "amq.delayed.later", "messages": 5 });
-    site.brokers.change_broker_objects(|things| drop(things.insert(DELAYED.into(), row)));
+    site.brokers.change_broker_objects(|broker_objects| drop(broker_objects.insert(DELAYED.into(), row)));
     site
 }
 

@@ -64,8 +64,9 @@ async fn a_former_user_with_a_permission_keeps_its_topic_permission() {
     site.edit("TopicPermission shop/app", "userReference", json!({ "name": "new" }));
     site.after(1).await;
     site.after(60).await;
-    for thing in ["permissions/v/shop.app", "topic-permissions/v/shop.app/x", "topic-permissions/v/shop.new/x"] {
-        assert!(site.has(thing), "{thing}");
+    for broker_object in ["permissions/v/shop.app", "topic-permissions/v/shop.app/x", "topic-permissions/v/shop.new/x"]
+    {
+        assert!(site.has(broker_object), "{broker_object}");
     }
     assert!(site.api.get(TOMBSTONES).is_none());
 }

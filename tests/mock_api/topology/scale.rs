@@ -21,10 +21,10 @@ async fn two_thousand_objects_cost_three_writes_each_and_none_at_rest() {
     let mut site = Site::new().await;
     let calls = Arc::new(Mutex::new(Vec::new()));
     let seen = calls.clone();
-    let witness: CallObserver = Arc::new(move |call, moment| {
+    let observer: CallObserver = Arc::new(move |call, moment| {
         seen.lock().expect("calls").extend((moment == Moment::Sent).then(|| call.to_owned()));
     });
-    site.world.ctx = operator(site.api.client(witness), site.brokers.clone(), site.seconds.clone());
+    site.world.ctx = operator(site.api.client(observer), site.brokers.clone(), site.seconds.clone());
     site.apply("Vhost shop/v", json!({ "name": "v" }));
     site.apply("Exchange shop/x", json!({ "name": "x", "vhost": "v" }));
     for n in 0..USERS {
@@ -46,7 +46,7 @@ async fn two_thousand_objects_cost_three_writes_each_and_none_at_rest() {
         // A repair does not wait until all are declared.
         assert!(!site.broker_object("permissions/v/shop.u0").is_null());
         if pass == 1 {
-            site.brokers.change_broker_objects(|things| drop(things.remove("permissions/v/shop.u0")));
+            site.brokers.change_broker_objects(|broker_objects| drop(broker_objects.remove("permissions/v/shop.u0")));
         }
     }
     site.expect("Binding shop/q99", "Ready", "");

@@ -58,8 +58,9 @@ async fn a_selected_namespace_adopts_no_virtual_host() {
         }
         site.follow().await;
         OBJECTS.iter().for_each(|object| site.expect(object, "Stalled", "review-red"));
-        let things = site.brokers.broker_objects().into_keys();
-        let within = Vec::from_iter(things.filter(|it| it.contains("/review-red/") && !it.ends_with("/holdfast")));
+        let broker_objects = site.brokers.broker_objects().into_keys();
+        let within =
+            Vec::from_iter(broker_objects.filter(|it| it.contains("/review-red/") && !it.ends_with("/holdfast")));
         assert!(within.is_empty(), "{owner}: {within:?}");
         site.delete("Vhost red/v");
         site.after(11).await;

@@ -20,7 +20,7 @@ async fn the_default_user_gets_permissions_once_in_a_virtual_host_that_the_opera
     site.brokers.accept();
     site.follow().await;
     assert!(site.broker_object("permissions/new/holdfast")["write"] == ".*" && !site.has("permissions/%2F/holdfast"));
-    site.brokers.change_broker_objects(|things| drop(things.remove("permissions/new/holdfast")));
+    site.brokers.change_broker_objects(|broker_objects| drop(broker_objects.remove("permissions/new/holdfast")));
     site.assert_rests().await;
 }
 
@@ -37,7 +37,8 @@ async fn links_show_their_state_and_stay_ready() {
     {
         for (name, kind, state) in [("move", "shovel", state), ("up", "exchange", "running"), ("up", "queue", state)] {
             let row = json!({ "vhost": "v", "name": name, "kind": kind, "state": state, "error": "the cause" });
-            site.brokers.change_broker_objects(|things| drop(things.insert(format!("links/{kind}"), row)));
+            site.brokers
+                .change_broker_objects(|broker_objects| drop(broker_objects.insert(format!("links/{kind}"), row)));
         }
         site.follow().await;
         for said in ["Shovel shop/move", "Federation shop/up"].map(link) {
@@ -66,7 +67,8 @@ async fn a_shovel_may_come_before_its_queue() {
             "vhost": "/", "name": "q", "durable": true, "auto_delete": false, "arguments": {},
             "messages": messages, "consumers": consumers,
         });
-        site.brokers.change_broker_objects(|things| drop(things.insert("queues/%2F/q".into(), declared)));
+        site.brokers
+            .change_broker_objects(|broker_objects| drop(broker_objects.insert("queues/%2F/q".into(), declared)));
         site.apply("Queue shop/q", json!({ "name": "q", "type": "quorum", "durable": true }));
         site.follow().await;
         site.expect("Queue shop/q", state, "");

@@ -42,7 +42,7 @@ async fn it_is_created_and_grown_in_one_request_each_and_never_shrinks() {
     site.expect(TOPIC, "Stalled CannotChange", "records would be lost: set partitions to 3");
     site.edit(TOPIC, "partitions", json!(3));
     for lost in ["t%231", "t%232", "t%23", "t.by-key"] {
-        site.brokers.change_broker_objects(|things| things.retain(|path, _| !path.contains(lost)));
+        site.brokers.change_broker_objects(|broker_objects| broker_objects.retain(|path, _| !path.contains(lost)));
         site.follow().await;
         site.expect(TOPIC, "Ready", "");
         assert_eq!(streams(&site), ["t#0", "t#1", "t#2"], "{lost}");

@@ -62,7 +62,7 @@ async fn users_and_links_follow_their_secrets_within_a_minute() {
     let objects = site.api.below(GROUP).into_iter().map(|path| site.api.get(&path));
     let shown = format!("{:?} {:?}", objects.collect::<Vec<_>>(), site.api.notes());
     assert!(["n3w", "s3cret", "p@ss", "third"].iter().all(|password| !shown.contains(password)));
-    site.brokers.change_broker_objects(|things| drop(things.remove("users/anna")));
+    site.brokers.change_broker_objects(|broker_objects| drop(broker_objects.remove("users/anna")));
     site.follow().await;
     site.expect("User shop/own", "Ready", "bert");
     site.api.remove(&format!("{SECRETS}login"));

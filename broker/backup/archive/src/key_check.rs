@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::archive::MAX_PAGE_BYTES;
 use crate::encryption::seal;
+use crate::object_io::MAX_PAGE_BYTES;
 use crate::{Archive, Error, Head, Salt, object_names};
 
 /// What an object shows about the key that has sealed it.

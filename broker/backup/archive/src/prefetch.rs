@@ -60,9 +60,9 @@ impl<'a> Fetcher<'a> {
         self.expected.drain(..skipped);
         self.fetched.drain(..skipped.min(self.fetched.len()));
         if self.fetched.is_empty() {
-            let mut room = BYTES_AT_ONCE;
+            let mut budget_bytes = BYTES_AT_ONCE;
             let fitting = self.expected.iter().take(PARTS_AT_ONCE).map_while(|(name, bytes)| {
-                room = room.checked_sub(BYTES_AT_ONCE.min(*bytes))?;
+                budget_bytes = budget_bytes.checked_sub(BYTES_AT_ONCE.min(*bytes))?;
                 Some(name.clone())
             });
             self.fetched = self.archive.store.get_all(&fitting.collect::<Vec<_>>())?.into();

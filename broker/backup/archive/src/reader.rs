@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use holdfast_machines::ids::{Incarnation, RaftGroupId};
 
+use crate::data_object_reader::Unpacker;
 use crate::encoding::codec_struct;
-use crate::part_reader::Unpacker;
 use crate::prefetch::Fetcher;
 use crate::{Archive, Base, Digest, Error, Kind, LogPosition, Page, Plan, Range, object_names};
 

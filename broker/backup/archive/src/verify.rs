@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::part_reader::Unpacker;
+use crate::data_object_reader::Unpacker;
 use crate::prefetch::Fetcher;
 use crate::shared_parts::PartId;
 use crate::{Archive, Error, Head, Page, object_names};

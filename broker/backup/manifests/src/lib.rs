@@ -3,7 +3,7 @@
 //! parallel.
 
 mod backup_position;
-pub mod identity;
-pub mod inventory;
+pub mod forced_recovery_types;
 pub mod manifest;
+pub mod member_identity;
 mod uuid;

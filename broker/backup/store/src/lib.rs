@@ -14,7 +14,7 @@ mod request_error;
 mod s3;
 mod secret;
 mod settings;
-pub mod text_file;
+pub mod text_decoding;
 mod transport;
 
 pub use bucket::ReadRetry;

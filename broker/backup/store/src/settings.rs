@@ -204,8 +204,8 @@ impl Settings {
     }
 
     fn check_bucket(&self, BucketUrl { service, account, bucket, prefix }: BucketUrl<'_>) -> Result<(), SettingsError> {
-        let is_name = |name: &str, others: &str, most: usize| {
-            is_word(name, others) && (3..=most).contains(&name.len()) && !name.contains(char::is_uppercase)
+        let is_name = |name: &str, others: &str, max: usize| {
+            is_word(name, others) && (3..=max).contains(&name.len()) && !name.contains(char::is_uppercase)
         };
         let rule =
             "url must be az://ACCOUNT/CONTAINER/PREFIX, with the lower-case names of a storage account and a container";

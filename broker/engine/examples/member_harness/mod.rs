@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{ContentHeader, FieldTable, Method, PlainLogin, ShortStr};
 use holdfast_engine::admin::{AdminAction, AdminRequest, ExpectedMember, UserCredentials};
-use holdfast_engine::identity::MemberUuid;
+use holdfast_engine::member_identity::MemberUuid;
 use holdfast_engine::{AdminRequestId, ConnId, Encoded, Encoding, Input, Member, MemberConfig, Output, Start};
 use holdfast_journal::{Batch, CompletedTask, Journal, JournalConfig, MaintenanceTask, RealFileSystem};
 use holdfast_machines::ids::BootId;

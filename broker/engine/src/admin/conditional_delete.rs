@@ -8,7 +8,7 @@ use holdfast_machines::queue::{QueueCommand, QueueReply};
 use crate::admin::scatter_gather::need_leader;
 use crate::admin::{AdminError, AdminErrorKind};
 use crate::api::refused;
-use crate::cluster::gateway_trait::Gateway;
+use crate::cluster::queue_command_trait::Gateway;
 use crate::command_waiters::Waiter;
 use crate::io::AdminRequestId;
 use crate::member::Member;

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use holdfast_access::{Gate, ObjectKind, Resource};
-use holdfast_machines::arguments::Arguments;
 use holdfast_machines::codec::Codec;
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{BootId, SessionId};
 use holdfast_machines::meta::{
     Binding, CANARY_VHOST, Destination, MetaCommand, MetaMachine, PolicyKind, QueueOperation, QueueType, Vhost,
@@ -12,9 +12,9 @@ use holdfast_machines::queue::QueueCommand;
 use holdfast_machines::{Machine, MachineVersion, Publication};
 
 use crate::admin::access_reports::{access_of, access_report};
-use crate::admin::gate::QueueAccess;
-use crate::admin::imported_bindings::as_declared;
-use crate::admin::link_parameters::listed_link_parameters;
+use crate::admin::authorize_queue_access::QueueAccess;
+use crate::admin::list_shovels_and_federation::listed_link_parameters;
+use crate::admin::match_imported_bindings::as_declared;
 use crate::admin::scatter_gather::{
     ExchangeCounts, GatherPurpose, details_of, has_detailed_reports, need_leader, queue_details, queue_names_in,
     queues_in, vhost_totals,
@@ -30,10 +30,10 @@ use crate::clients::topology::declare_limits::{
 };
 use crate::cluster::Cluster;
 use crate::cluster::alarms::AlarmState;
-use crate::cluster::gateway_trait::Gateway;
 use crate::cluster::membership::local_identity::LocalMember;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::pending_admin_requests::{check_quotas, link_command, need_metadata};
+use crate::cluster::queue_command_trait::Gateway;
 use crate::command_waiters::Waiter;
 use crate::cx::Cx;
 use crate::io::{AdminRequestId, ConnId};
@@ -400,9 +400,11 @@ pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementActio
         ManagementAction::PutUser(user) | ManagementAction::PutUserWithoutVerifiers(user) if user.name.is_empty() => {
             Err(bad("the name of the user is empty"))
         }
-        ManagementAction::PutUser(user) => Ok(MetaCommand::PutUser { user: super::passwords::checked(user, meta)? }),
+        ManagementAction::PutUser(user) => {
+            Ok(MetaCommand::PutUser { user: super::password_hash_checks::checked(user, meta)? })
+        }
         ManagementAction::PutUserWithoutVerifiers(user) => {
-            let mut user = super::passwords::checked(user, meta)?;
+            let mut user = super::password_hash_checks::checked(user, meta)?;
             holdfast_machines::meta::StoredPassword::drop_verifiers(&mut user.hash);
             Ok(MetaCommand::PutUser { user })
         }
@@ -506,7 +508,7 @@ fn declaration_within_limits(
     cx: &mut Cx,
 ) -> Result<MetaCommand, AdminError> {
     let command = declaration(metadata.ok_or_else(|| missing("there are no metadata"))?, local.boot(), vhost, what)?;
-    let room = match &command {
+    let capacity = match &command {
         MetaCommand::DeclareExchange { vhost, name, durable, auto_delete, .. } => {
             check_capacity_for_exchange(vhost, name, *durable && !auto_delete, metadata, alarms, cx)
         }
@@ -516,7 +518,7 @@ fn declaration_within_limits(
         MetaCommand::Bind { vhost, binding, .. } => check_capacity_for_binding(vhost, binding, metadata, alarms, cx),
         _ => Ok(()),
     };
-    room.and_then(|()| charged(command, None, metadata, alarms, cx)).map_err(|refusal| bad(refusal.text))
+    capacity.and_then(|()| charged(command, None, metadata, alarms, cx)).map_err(|refusal| bad(refusal.text))
 }
 
 /// Returns the names of the queues that a message with this routing key and these headers would reach. The message

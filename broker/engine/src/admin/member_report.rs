@@ -16,7 +16,7 @@ use crate::admin::{
     SessionReport, ZoneRisk,
 };
 use crate::amqp::arguments::arguments_of;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::session_state::{Channel, Client};
 use crate::clients::consumers::ack_timeouts::AckTimeout;
 use crate::leaders::head_timestamps::Head;
@@ -32,7 +32,7 @@ const PART_BYTES: usize = 256 << 10;
 
 impl Member {
     /// Answers a question about this member, in parts of limited size. Returns at least one part.
-    pub(crate) fn report(&mut self, question: &ReportQuery) -> Vec<ReportPart> {
+    pub(crate) fn report(&mut self, query: &ReportQuery) -> Vec<ReportPart> {
         let mut parts = vec![ReportPart::default()];
         let mut bytes = 0;
         let mut next = |parts: &mut Vec<ReportPart>, size: usize| {
@@ -42,9 +42,9 @@ impl Member {
             }
             bytes += size;
         };
-        match question {
+        match query {
             ReportQuery::Queues | ReportQuery::Queue(_) | ReportQuery::SomeQueues(_) => {
-                for (queue, reported, usage) in self.queue_stats(question) {
+                for (queue, reported, usage) in self.queue_stats(query) {
                     let tags = [&usage.single_active_tag, &usage.exclusive_tag];
                     let names = usage.named_consumers().map(|(consumer, _)| 48 + consumer.name.len());
                     next(&mut parts, 48 + tags.into_iter().flatten().map(String::len).chain(names).sum::<usize>());
@@ -53,7 +53,7 @@ impl Member {
                         part.details.usages.push((queue, usage));
                     }
                 }
-                for readers in self.readers_for(question) {
+                for readers in self.readers_for(query) {
                     next(&mut parts, 48);
                     parts.last_mut().into_iter().for_each(|part| part.details.readers.push(readers));
                 }
@@ -105,7 +105,7 @@ impl Member {
             // `Leaders::peek_messages` sends this answer, because it may have to read the messages from the disk.
             ReportQuery::Messages { .. } => {}
             ReportQuery::Clients | ReportQuery::Consumers(_) => {
-                let only = if let ReportQuery::Consumers(queue) = question { Some(*queue) } else { None };
+                let only = if let ReportQuery::Consumers(queue) = query { Some(*queue) } else { None };
                 for (_, machine, queue) in self.led_queues(only.as_ref().map(std::slice::from_ref)) {
                     let Some((active, _)) = machine.single_active_consumer(queue) else { continue };
                     next(&mut parts, 32);
@@ -189,9 +189,9 @@ impl Member {
         own
     }
 
-    fn queue_stats(&mut self, question: &ReportQuery) -> Vec<(QueueId, LeaderQueueStats, QueueUsage)> {
+    fn queue_stats(&mut self, query: &ReportQuery) -> Vec<(QueueId, LeaderQueueStats, QueueUsage)> {
         let (mut reported, mut old, mut heads) = (Vec::new(), Vec::new(), Vec::new());
-        for (group, machine, queue) in self.led_queues(question.queues()) {
+        for (group, machine, queue) in self.led_queues(query.queues()) {
             let Some(stats) = machine.stats(queue) else { continue };
             let now_ms = self.leaders.time_of(group, &self.cluster, &self.cx);
             let oldest = machine.oldest_index(queue);
@@ -215,7 +215,7 @@ impl Member {
             reported.push((queue, stats_of(machine, queue, stats, arrived_ms, now_ms), usage));
         }
         let (places, old): (Vec<usize>, Vec<OldMessage>) = old.into_iter().unzip();
-        if *question == ReportQuery::Queues {
+        if *query == ReportQuery::Queues {
             self.leaders.forget_arrivals_except(&old);
         }
         self.leaders.look_up_arrivals(&old, &mut self.cluster, &mut self.cx);

@@ -63,12 +63,12 @@ pub(super) fn queue_report(meta: &MetaMachine, queue: QueueId, info: &QueueInfo,
         let follow = |it: &&ReplicaId| !known.target.waits(it.member);
         let learners = known.learners.iter().filter(follow).map(|it| replica(it, false));
         report.replicas = voters.chain(learners).collect();
-        let news = known.target.replicas().filter(|wanted| known.replicas().all(|there| there != *wanted));
+        let new_replicas = known.target.replicas().filter(|wanted| known.replicas().all(|there| there != *wanted));
         let waiting = || known.target.unsynchronised.iter().map(|member| name(*member));
         let without_old = |name| QueueReplica { name, voter: false, synchronised: Some(false) };
         report.replicas.extend(waiting().map(without_old));
         report.unsynchronised = waiting().collect();
-        report.moving_to = news.map(|wanted| name(wanted.member)).collect();
+        report.moving_to = new_replicas.map(|wanted| name(wanted.member)).collect();
     }
     report
 }
@@ -85,10 +85,10 @@ pub(crate) fn is_under_replicated(
 }
 
 /// Counts by the metadata, so that queues without a leader are among them.
-pub(crate) fn queues_lacking_replicas(roster: MemberView<'_>) -> u64 {
-    let Some(meta) = roster.metadata else { return 0 };
+pub(crate) fn queues_lacking_replicas(member_view: MemberView<'_>) -> u64 {
+    let Some(meta) = member_view.metadata else { return 0 };
     let is_heard = |voter: &&ReplicaId| {
-        voter.member == roster.me || roster.peers.get(voter.member).is_some_and(|peer| !peer.suspected)
+        voter.member == member_view.me || member_view.peers.get(voter.member).is_some_and(|peer| !peer.suspected)
     };
     let lacking = meta
         .groups()
@@ -100,12 +100,12 @@ pub(crate) fn queues_lacking_replicas(roster: MemberView<'_>) -> u64 {
 /// the number of groups in which this is so.
 pub(crate) fn members_behind(
     statuses: &[(RaftGroupId, RaftGroupStatus)],
-    roster: MemberView<'_>,
+    member_view: MemberView<'_>,
 ) -> BTreeMap<String, usize> {
     let mut behind = BTreeMap::new();
     for (_, status) in statuses.iter().filter(|(_, status)| status.me_leading) {
         for peer in status.peers.iter().filter(|peer| peer.voter && (!peer.live || peer.lag > CAUGHT_UP)) {
-            let name = roster.name_or_number(peer.replica.member);
+            let name = member_view.name_or_number(peer.replica.member);
             *behind.entry(name).or_default() += 1;
         }
     }

@@ -36,13 +36,14 @@ pub(super) fn user_reports(metadata: Option<&MetaMachine>) -> Vec<UserReport> {
     meta.users().map(report).collect()
 }
 
-pub(super) fn alarms_by_name(roster: MemberView<'_>, alarms: &AlarmState, cx: &Cx) -> Vec<Alarm> {
-    let me = roster.me;
+pub(super) fn alarms_by_name(member_view: MemberView<'_>, alarms: &AlarmState, cx: &Cx) -> Vec<Alarm> {
+    let me = member_view.me;
     let name = |member| match member == me {
         true => cx.config.name.clone(),
-        false => roster.name_or_number(member),
+        false => member_view.name_or_number(member),
     };
-    let alarmed = alarms.of_members(roster.me, roster.peers).filter(|(_, alarms)| *alarms != Alarms::default());
+    let alarmed =
+        alarms.of_members(member_view.me, member_view.peers).filter(|(_, alarms)| *alarms != Alarms::default());
     let named = |(member, Alarms { memory, disk, transient })| Alarm {
         member: name(member),
         memory,
@@ -90,24 +91,24 @@ fn lacking_copies(metadata: Option<&MetaMachine>) -> Option<NamedQueues> {
     Some(NamedQueues { count: meta.queues_lacking_copies().count() as u64, names }).filter(|it| it.count > 0)
 }
 
-fn stuck_by_member(roster: MemberView<'_>, replicas: &Replicas) -> BTreeMap<String, Vec<String>> {
+fn stuck_by_member(member_view: MemberView<'_>, replicas: &Replicas) -> BTreeMap<String, Vec<String>> {
     let mut stuck: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let Some(host) = replicas.hosts() else { return stuck };
     for (group, member) in host.stuck_replicas() {
         let name = host.machine(group).and_then(Machine::name).unwrap_or_else(|| format!("group {group}"));
-        stuck.entry(roster.name_or_number(member)).or_default().push(name);
+        stuck.entry(member_view.name_or_number(member)).or_default().push(name);
     }
     stuck
 }
 
-pub(super) fn members_health(roster: MemberView<'_>, readiness: &Readiness) -> Vec<KnownMember> {
-    let Some(meta) = roster.metadata else { return Vec::new() };
+pub(super) fn members_health(member_view: MemberView<'_>, readiness: &Readiness) -> Vec<KnownMember> {
+    let Some(meta) = member_view.metadata else { return Vec::new() };
     let expected = meta.cluster().map(|cluster| cluster.expected.as_slice()).unwrap_or_default();
     let mut seen = BTreeSet::new();
     let mut members: Vec<KnownMember> = Vec::new();
     for (id, member) in meta.members() {
-        let me = id == roster.me;
-        let peer = roster.peers.get(id);
+        let me = id == member_view.me;
+        let peer = member_view.peers.get(id);
         seen.insert(member.name.clone());
         members.push(KnownMember {
             name: member.name.clone(),
@@ -129,9 +130,9 @@ pub(super) fn members_health(roster: MemberView<'_>, readiness: &Readiness) -> V
 /// left, the number that is needed, and why too few would be left.
 pub(super) fn explained_zone_risks<'a>(
     statuses: &[(RaftGroupId, RaftGroupStatus)],
-    roster: MemberView<'a>,
+    member_view: MemberView<'a>,
 ) -> Vec<(RaftGroupId, &'a str, u64, u64, String)> {
-    let Some(meta) = roster.metadata else { return Vec::new() };
+    let Some(meta) = member_view.metadata else { return Vec::new() };
     let zone_of = |member: MemberId| meta.member(member).map_or("", |member| member.zone.as_str());
     let mut risks = Vec::new();
     for (group, status) in statuses.iter().filter(|(_, status)| status.me_leading) {
@@ -148,7 +149,7 @@ pub(super) fn explained_zone_risks<'a>(
                     false => {
                         let name = |peer: &&PeerStatus| {
                             let member = peer.replica.member;
-                            roster.name_or_number(member)
+                            member_view.name_or_number(member)
                         };
                         let names: Vec<String> = behind.iter().map(name).collect();
                         format!("replicas on {} are down or behind", names.join(" and "))
@@ -162,8 +163,8 @@ pub(super) fn explained_zone_risks<'a>(
 }
 
 /// Finds the groups led here that would stop if some zone failed.
-fn zone_faults_here(statuses: &[(RaftGroupId, RaftGroupStatus)], roster: MemberView<'_>) -> Vec<ZoneFault> {
-    let Some(meta) = roster.metadata else { return Vec::new() };
+fn zone_faults_here(statuses: &[(RaftGroupId, RaftGroupStatus)], member_view: MemberView<'_>) -> Vec<ZoneFault> {
+    let Some(meta) = member_view.metadata else { return Vec::new() };
     let queue = |group: RaftGroupId| {
         let info = meta.group(group)?.queues.first().and_then(|queue| meta.queue(*queue))?;
         Some((info.vhost.to_string(), info.name.to_string()))
@@ -173,23 +174,25 @@ fn zone_faults_here(statuses: &[(RaftGroupId, RaftGroupStatus)], roster: MemberV
         zone: zone.to_owned(),
         why,
     };
-    zone_faults(explained_zone_risks(statuses, roster).into_iter().map(risk).collect())
+    zone_faults(explained_zone_risks(statuses, member_view).into_iter().map(risk).collect())
 }
 
-pub(super) fn group_reports(limit: usize, roster: MemberView<'_>, replicas: &Replicas) -> Vec<GroupReport> {
+pub(super) fn group_reports(limit: usize, member_view: MemberView<'_>, replicas: &Replicas) -> Vec<GroupReport> {
     let Some(host) = replicas.hosts() else { return Vec::new() };
-    let reports =
-        host.groups().take(limit).filter_map(|group| Some(group_report(group, host.status(group)?, roster, replicas)));
+    let reports = host
+        .groups()
+        .take(limit)
+        .filter_map(|group| Some(group_report(group, host.status(group)?, member_view, replicas)));
     reports.collect()
 }
 
 pub(super) fn group_report(
     group: RaftGroupId,
     status: RaftGroupStatus,
-    roster: MemberView<'_>,
+    member_view: MemberView<'_>,
     replicas: &Replicas,
 ) -> GroupReport {
-    let name = |member: MemberId| roster.name_or_number(member);
+    let name = |member: MemberId| member_view.name_or_number(member);
     let unknown = |member: &ReplicaId, voter| ReplicaReport {
         member_id: member.member.0,
         name: name(member.member),
@@ -212,8 +215,8 @@ pub(super) fn group_report(
     };
     GroupReport {
         id: group.0,
-        queues: roster.queue_names(group),
-        voters_expected: roster.metadata.map_or(0, |meta| meta.voters_expected(group)),
+        queues: member_view.queue_names(group),
+        voters_expected: member_view.metadata.map_or(0, |meta| meta.voters_expected(group)),
         leader: status.leader.map(name),
         leading: status.me_leading,
         term: status.term,
@@ -221,7 +224,7 @@ pub(super) fn group_report(
         applied: status.applied,
         quarantined: status.role == Role::Quarantined,
         in_sync_replicas: status.me_leading.then(|| replicas.hosts().map_or(0, |it| it.voters_known_in_sync(group))),
-        min_in_sync_replicas: roster.metadata.map_or(0, |meta| meta.group_min_in_sync_replicas(group) as usize),
+        min_in_sync_replicas: member_view.metadata.map_or(0, |meta| meta.group_min_in_sync_replicas(group) as usize),
         replicas: reports,
     }
 }
@@ -250,7 +253,7 @@ impl Member {
             cluster_id: own.map(|own| own.cluster_id.clone()),
             cluster_epoch: own.map_or(1, |own| own.cluster_epoch),
             ancestors: self.cluster.metadata().map(|meta| meta.ancestors().to_vec()).unwrap_or_default(),
-            stores_verifiers: super::passwords::stores_verifiers(self.cluster.metadata(), &self.cx),
+            stores_verifiers: super::password_hash_checks::stores_verifiers(self.cluster.metadata(), &self.cx),
             holds_machine_version: self.cx.config.holds_version,
             machine_version: self.cluster.metadata().map(|meta| meta.version().0),
             state: match (own, self.cluster.readiness.was_ready()) {

@@ -10,9 +10,9 @@ use holdfast_machines::meta::{
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
 
-use crate::admin::canary::{canary_preparation, canary_readiness};
+use crate::admin::canary_queues::{canary_preparation, canary_readiness};
 use crate::admin::management_requests::streams_too_new;
-use crate::admin::passwords;
+use crate::admin::password_hash_checks;
 use crate::admin::queue_reports::{policy_reports, queue_deletion, queue_reports};
 use crate::admin::reports::{group_reports, members_health, user_reports};
 use crate::admin::scatter_gather::PendingGathers;
@@ -88,8 +88,8 @@ fn is_bootstrap_member_without_metadata(local: &LocalMember, replicas: &Replicas
 }
 
 /// Returns the member of this name, if it can leave now without a loss of majority in any group.
-fn member_to_remove(name: &str, roster: MemberView<'_>) -> Result<MemberId, AdminError> {
-    let Some(meta) = roster.metadata else {
+fn member_to_remove(name: &str, member_view: MemberView<'_>) -> Result<MemberId, AdminError> {
+    let Some(meta) = member_view.metadata else {
         return Err(refused(AdminErrorKind::Unavailable, "this member has no metadata yet", "ask another member"));
     };
     // Of two members with this name, one has replaced the other. Select the new one, because the replaced one is
@@ -99,8 +99,9 @@ fn member_to_remove(name: &str, roster: MemberView<'_>) -> Result<MemberId, Admi
     let Some((id, _)) = named.first().copied() else {
         return Err(refused(AdminErrorKind::NotFound, format!("there is no member '{name}'"), ""));
     };
-    let answers =
-        |member: MemberId| member == roster.me || roster.peers.get(member).is_some_and(|peer| !peer.suspected);
+    let answers = |member: MemberId| {
+        member == member_view.me || member_view.peers.get(member).is_some_and(|peer| !peer.suspected)
+    };
     for (group, info) in meta.groups() {
         let others: Vec<MemberId> =
             info.voters.iter().map(|voter| voter.member).filter(|member| *member != id).collect();
@@ -360,7 +361,7 @@ impl Member {
                 default_replication_factor,
                 default_min_in_sync_replicas,
             } => {
-                let user = passwords::as_wanted(user, self.cluster.metadata(), &self.cx);
+                let user = password_hash_checks::as_wanted(user, self.cluster.metadata(), &self.cx);
                 let (factor, min_in_sync) = (default_replication_factor, default_min_in_sync_replicas);
                 let new = NewCluster { cluster_id, members, user, factor, min_in_sync };
                 self.admin.bootstrap(request, new, &mut self.cluster, &mut self.cx)
@@ -395,7 +396,7 @@ impl Member {
                 Ok(Some(AdminReply::Done))
             }
             AdminAction::PutUser(user) => {
-                let user = passwords::as_wanted(user, self.cluster.metadata(), &self.cx);
+                let user = password_hash_checks::as_wanted(user, self.cluster.metadata(), &self.cx);
                 let commands = commands_to_put_user(user, self.cluster.metadata())?;
                 self.cluster.ask_all_for_admin(request, commands, &self.cx).map(|()| None)
             }

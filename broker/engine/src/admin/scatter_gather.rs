@@ -9,7 +9,7 @@ use holdfast_machines::meta::{MetaMachine, Placement, Vhost};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
 
-use crate::admin::gate::{LedQueue, QueueAccess};
+use crate::admin::authorize_queue_access::{LedQueue, QueueAccess};
 use crate::admin::management_requests::exchange_details;
 use crate::admin::queue_reports::queue_report;
 use crate::admin::requests::AdminState;
@@ -190,7 +190,7 @@ impl PendingGathers {
 
 impl Member {
     /// Asks all members a question. Answers the request when all have reported, or after [`REPORT_TIMEOUT`].
-    pub(super) fn gather(&mut self, question: ReportQuery, wanted: GatherPurpose) {
+    pub(super) fn gather(&mut self, query: ReportQuery, wanted: GatherPurpose) {
         let me = self.cluster.me();
         let knows_reports = self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::MANAGEMENT);
         let members = self.cluster.metadata().into_iter().flat_map(|meta| meta.members());
@@ -199,8 +199,8 @@ impl Member {
             knows_reports && self.cluster.network.peers.get(*member).is_some_and(|peer| !peer.suspected)
         };
         let (waits_for, silent): (BTreeSet<MemberId>, BTreeSet<MemberId>) = others.into_iter().partition(answers);
-        let number = self.ask_for_reports(&question, wanted, waits_for, silent);
-        let parts = self.report(&question);
+        let number = self.ask_for_reports(&query, wanted, waits_for, silent);
+        let parts = self.report(&query);
         let now = self.cx.now;
         parts.into_iter().for_each(|part| self.admin.gathers.add(me, number, part, now));
         self.admin.finish_gathers(&mut self.shovels, &mut self.cluster, &mut self.cx);
@@ -209,7 +209,7 @@ impl Member {
     /// Asks the members in `waits_for`, which may include this one. Returns the number of the question.
     fn ask_for_reports(
         &mut self,
-        question: &ReportQuery,
+        query: &ReportQuery,
         wanted: GatherPurpose,
         waits_for: BTreeSet<MemberId>,
         silent: BTreeSet<MemberId>,
@@ -244,7 +244,7 @@ impl Member {
         for member in &gathering.waits_for {
             self.cluster.network.send_or_take(
                 *member,
-                PeerMessage::AskReport { number, question: question.clone() },
+                PeerMessage::AskReport { number, query: query.clone() },
                 &mut self.cx,
             );
         }
@@ -256,18 +256,18 @@ impl Member {
     pub(super) fn ask_leader(
         &mut self,
         access: QueueAccess<'_>,
-        question: impl FnOnce(QueueId) -> ReportQuery,
+        query: impl FnOnce(QueueId) -> ReportQuery,
         wanted: GatherPurpose,
     ) -> Result<(), AdminError> {
         // The holder of a certificate administers the cluster, and reads no messages.
         let user = if access.user.is_admin_certificate() { &Identity::default() } else { access.user };
         let LedQueue { queue, leader, .. } = self.led_queue(QueueAccess { user, ..access }, Operation::Browse)?;
-        self.ask_member(leader, &question(queue), wanted);
+        self.ask_member(leader, &query(queue), wanted);
         Ok(())
     }
 
-    pub(super) fn ask_member(&mut self, member: MemberId, question: &ReportQuery, wanted: GatherPurpose) {
-        self.ask_for_reports(question, wanted, BTreeSet::from([member]), BTreeSet::new());
+    pub(super) fn ask_member(&mut self, member: MemberId, query: &ReportQuery, wanted: GatherPurpose) {
+        self.ask_for_reports(query, wanted, BTreeSet::from([member]), BTreeSet::new());
     }
 
     /// Asks all members to count connections and channels, for each client whose user or virtual host limits them.
@@ -288,12 +288,12 @@ impl Member {
     }
 
     /// Answers another member's question with a report.
-    pub(crate) fn handle_report_query(&mut self, from: MemberId, number: u64, question: ReportQuery) {
-        if let ReportQuery::Messages { queue, skip, count } = question {
+    pub(crate) fn handle_report_query(&mut self, from: MemberId, number: u64, query: ReportQuery) {
+        if let ReportQuery::Messages { queue, skip, count } = query {
             let peek = Peek { number, from, queue, skip, count };
             return self.leaders.peek_messages(peek, &mut self.cluster, &mut self.cx);
         }
-        let parts = self.report(&question);
+        let parts = self.report(&query);
         let last = parts.len() - 1;
         for (at, part) in parts.into_iter().enumerate() {
             let is_last = at == last;

@@ -54,17 +54,17 @@ fn own_streams(replicas: &Replicas) -> impl Iterator<Item = (StreamId, &Stream)>
 }
 
 pub(super) fn stream_disk_usage(replicas: &Replicas, alarms: &AlarmState) -> StreamDiskUsage {
-    let mut room =
+    let mut capacity =
         StreamDiskUsage { volume_bytes: alarms.space().unwrap_or_default().total_bytes, ..StreamDiskUsage::default() };
     for (id, stream) in own_streams(replicas) {
         let (bytes, limit) = (stream.bytes(), stream.rules().max_bytes);
-        room.streams += 1;
-        room.without_limit += u64::from(has_no_limit(id, stream, replicas.metadata()));
-        room.bytes += bytes;
-        room.unbounded_bytes += if limit.is_none() { bytes } else { 0 };
-        room.claimed_bytes = room.claimed_bytes.saturating_add(bytes.max(limit.unwrap_or_default()));
+        capacity.streams += 1;
+        capacity.without_limit += u64::from(has_no_limit(id, stream, replicas.metadata()));
+        capacity.bytes += bytes;
+        capacity.unbounded_bytes += if limit.is_none() { bytes } else { 0 };
+        capacity.claimed_bytes = capacity.claimed_bytes.saturating_add(bytes.max(limit.unwrap_or_default()));
     }
-    room
+    capacity
 }
 
 impl StreamDiskWarnings {
@@ -77,22 +77,22 @@ impl StreamDiskWarnings {
         if let Some(meta) = cluster.metadata() {
             cx.stream_traffic.retain(|queue, _| meta.queue(*queue).is_some());
         }
-        let room = stream_disk_usage(&cluster.replicas, &cluster.alarms);
-        if std::mem::replace(&mut self.without_limit, room.without_limit) < room.without_limit
+        let capacity = stream_disk_usage(&cluster.replicas, &cluster.alarms);
+        if std::mem::replace(&mut self.without_limit, capacity.without_limit) < capacity.without_limit
             && let Some((newest, _)) =
                 own_streams(&cluster.replicas).filter(|(id, it)| has_no_limit(*id, it, cluster.metadata())).last()
         {
             let text = format!(
                 "this stream has no limit, so it grows until the disk is full and all publishers wait: set max-age or \
                  max-length-bytes by a policy (streams without a limit on this member: {})",
-                room.without_limit
+                capacity.without_limit
             );
             cx.event_about(newest.group, Severity::Warning, text);
         }
-        if std::mem::replace(&mut self.may_fill_disk, room.may_fill_disk()) != room.may_fill_disk() {
-            let (claimed, volume) = (room.claimed_bytes >> 20, room.volume_bytes >> 20);
+        if std::mem::replace(&mut self.may_fill_disk, capacity.may_fill_disk()) != capacity.may_fill_disk() {
+            let (claimed, volume) = (capacity.claimed_bytes >> 20, capacity.volume_bytes >> 20);
             let sizes = format!("their limits and sizes add up to {claimed} MiB, and the volume has {volume} MiB");
-            match room.may_fill_disk() {
+            match capacity.may_fill_disk() {
                 true => cx.event(
                     Severity::Warning,
                     format!(
@@ -129,9 +129,9 @@ impl Member {
     }
 
     /// The readers here of the streams that a question about queues concerns.
-    pub(super) fn readers_for(&self, question: &ReportQuery) -> BTreeMap<QueueId, ReaderCounts> {
+    pub(super) fn readers_for(&self, query: &ReportQuery) -> BTreeMap<QueueId, ReaderCounts> {
         let mut all = self.clients.streams.reader_counts(&self.cx);
-        match question.queues() {
+        match query.queues() {
             Some(only) => only.iter().filter_map(|queue| all.remove_entry(queue)).collect(),
             None => all,
         }

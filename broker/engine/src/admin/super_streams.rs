@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::{Gate, Identity, Operation, Resource};
-use holdfast_kafka::topics::{Catalog, RequestedTopic, View, settings};
+use holdfast_kafka::topics::{Catalog, RequestedTopic, View, config_keys};
 use holdfast_machines::codec::Codec;
 use holdfast_machines::ids::MemberId;
 use holdfast_machines::meta::{MetaCommand, MetaMachine, NewSuperStream, TopicCommand, TopicSettings};
@@ -34,7 +34,7 @@ pub(super) fn set_topic_config(
 
 fn checked_settings(mut values: BTreeMap<String, String>, meta: &MetaMachine) -> Result<TopicSettings, AdminError> {
     for (key, value) in &mut values {
-        *value = settings::checked_in(meta.version(), key, value).map_err(|error| bad(error.to_string()))?;
+        *value = config_keys::checked_in(meta.version(), key, value).map_err(|error| bad(error.to_string()))?;
     }
     Ok(TopicSettings { values })
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::{Identity, ObjectKind, Operation};
 use holdfast_admin_types::{LostProgress, StepDone};
-use holdfast_machines::arguments::Arguments;
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{MessageRef, QueueId, SessionId};
 use holdfast_machines::meta::{Binding, Component, Destination, LinkParameter, ParameterName, PolicyKind};
 use holdfast_machines::queue::{LostBatch, MessageGroupsReport, UnackedPage, UnackedPlace};

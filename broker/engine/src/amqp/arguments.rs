@@ -1,7 +1,7 @@
 //! Converts argument tables and errors between their AMQP form and that of the state machines.
 
 use holdfast_amqp_codec::{FieldArray, FieldTable, FieldValue, ReplyCode};
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_session::Refusal;
 
 pub fn arguments_of(table: &FieldTable) -> Arguments {

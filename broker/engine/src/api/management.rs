@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::{Identity, LoopbackUsers, ObjectKind, Operation};
 use holdfast_machines::Machine;
-use holdfast_machines::arguments::Arguments;
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{BootId, MessageRef, QueueId, SessionId};
 use holdfast_machines::meta::{
     Binding, Component, Destination, ExchangeInfo, Limits, LinkCommand, LinkParameter, MetaMachine, NewSuperStream,

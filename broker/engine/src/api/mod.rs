@@ -5,15 +5,15 @@
 //! |---|---|
 //! | `management` | the requests and replies of the management API |
 //! | `backup_barrier` | the request for a backup's cut, and its result |
-//! | `queue_recovery_plan` | the plan for a forced recovery of queues |
-//! | `stream_pages` | messages of a stream, as people see them |
+//! | `queue_recovery_types` | the plan for a forced recovery of queues |
+//! | `stream_management_types` | messages of a stream, as people see them |
 //! | `alarms` | the alarms of a member |
 
 pub(crate) mod alarms;
 pub(crate) mod backup_barrier;
 mod management;
-pub(crate) mod queue_recovery_plan;
-mod stream_pages;
+pub(crate) mod queue_recovery_types;
+mod stream_management_types;
 
 use holdfast_admin_types::LostProgress;
 use holdfast_machines::ids::RaftGroupId;
@@ -23,7 +23,7 @@ use holdfast_machines::restore_steps::RestoreStep;
 
 use crate::stats::{ArchiveBackup, ArchiveStatus};
 use backup_barrier::{BarrierReport, BarrierRequest};
-use queue_recovery_plan::{QueuePlan, QueueScope};
+use queue_recovery_types::{QueuePlan, QueueScope};
 
 pub use holdfast_admin_types::{
     Alarm, Failover, Health, KnownMember, MemberState, Move as MoveReport, MoveState, QueueReplica, RaftGroupCounts,
@@ -31,7 +31,7 @@ pub use holdfast_admin_types::{
 };
 pub use holdfast_machines::meta::ExpectedMember;
 pub use holdfast_machines::queue::StreamStart;
-pub use stream_pages::{StreamChange, StreamPage, StreamPageMessage};
+pub use stream_management_types::{StreamChange, StreamPage, StreamPageMessage};
 
 pub use management::{
     AccessReport, Caller, ClientsReport, DesiredTopic, ExchangeDetail, GlobalParametersReport, ImportedObject,

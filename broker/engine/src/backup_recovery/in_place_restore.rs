@@ -14,12 +14,12 @@ use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredMessa
 use holdfast_machines::{Machine, MachineVersion};
 
 use super::in_place_stream_restore as streams;
-use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::amqp::routing_headers::OVERHEAD_BYTES;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
 use crate::cluster::disk_alarm_scope::Destination;
-use crate::cluster::gateway_trait::Gateway;
 use crate::cluster::pending_admin_requests::{check_quotas, link_command, need_metadata};
+use crate::cluster::queue_command_trait::Gateway;
 use crate::command_waiters::{RestoreContinuation, Waiter};
 use crate::cx::Cx;
 use crate::io::AdminRequestId;
@@ -106,12 +106,12 @@ impl InPlaceRestore<'_> {
                 let error = format!("the queue holds {} messages, and should hold {messages}", stats.ready);
                 Err(refused(AdminErrorKind::Conflict, error, "send those that lack"))
             }
-            (RestoreContinuation::LostProgress, QueueReply::LostProgress { position, room }) => {
+            (RestoreContinuation::LostProgress, QueueReply::LostProgress { position, capacity }) => {
                 let progress = LostProgress {
                     exists: true,
                     position: *position,
-                    room_messages: room.messages,
-                    room_bytes: room.bytes,
+                    room_messages: capacity.messages,
+                    room_bytes: capacity.bytes,
                 };
                 Ok(AdminReply::LostProgress(Box::new(progress)))
             }
@@ -223,7 +223,7 @@ impl InPlaceRestore<'_> {
         then: RestoreContinuation,
     ) -> StepResult {
         self.cluster.admin_requests.expect_response(request, self.cx);
-        self.gateway.ask(group, command, Waiter::InPlace { request, then }, self.cluster);
+        self.gateway.ask(group, command, Waiter::InPlace { request, continuation: then }, self.cluster);
         Ok(None)
     }
 
@@ -266,7 +266,7 @@ impl InPlaceRestore<'_> {
             self.gateway.notify_sized(group, command, size, self.cluster);
         }
         self.cluster.admin_requests.expect_response(request, self.cx);
-        let waiter = Waiter::InPlace { request, then: RestoreContinuation::LostProgress };
+        let waiter = Waiter::InPlace { request, continuation: RestoreContinuation::LostProgress };
         self.gateway.ask(group, QueueCommand::LostProgress { queue, source }, waiter, self.cluster);
         Ok(None)
     }

@@ -20,7 +20,7 @@ use crate::cluster::network::Network;
 use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::network::peers::Peers;
-use crate::cluster::replicas::sharded_hosts::Hosts;
+use crate::cluster::replicas::worker_sharding::Hosts;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::io::{Memory, Severity};
@@ -99,8 +99,8 @@ impl AlarmState {
     /// halfway between the high watermark and the process's limit.
     pub(crate) fn memory_runs_out(&self) -> Option<String> {
         let Memory { used_bytes, high_watermark_bytes: watermark, limit_bytes: limit } = self.memory;
-        let most = watermark + limit.saturating_sub(watermark) / 2;
-        (watermark > 0 && limit > 0 && used_bytes > most).then(|| {
+        let max = watermark + limit.saturating_sub(watermark) / 2;
+        (watermark > 0 && limit > 0 && used_bytes > max).then(|| {
             let (used, limit) = (used_bytes >> 20, limit >> 20);
             format!("this member has {used} of {limit} MiB of memory in use: delete queues or close connections that nobody needs")
         })

@@ -8,10 +8,10 @@
 //! confirms, answers and deliveries that the gateway may have missed. They show which commands have arrived, and the
 //! gateway sends only the rest.
 
-mod paced_commands;
+mod cancel_unsent;
+mod fan_out_bytes;
 #[cfg(test)]
 mod tests;
-mod withdrawal;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -121,7 +121,7 @@ pub(crate) struct GatewaySequence<C, P, W> {
     /// Whether the group expects a command that it had already confirmed.
     doubted: bool,
     stuck: Option<Stuck>,
-    paced: paced_commands::PacedInFlight,
+    paced: fan_out_bytes::PacedInFlight,
 }
 
 impl<C, P, W> Default for GatewaySequence<C, P, W> {
@@ -144,7 +144,7 @@ impl<C, P, W> Default for GatewaySequence<C, P, W> {
             gap: None,
             doubted: false,
             stuck: None,
-            paced: paced_commands::PacedInFlight::default(),
+            paced: fan_out_bytes::PacedInFlight::default(),
         }
     }
 }
@@ -301,7 +301,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
             self.sent = self.first - 1;
             self.progress = now;
             self.gap = None;
-            self.paced = paced_commands::PacedInFlight::default();
+            self.paced = fan_out_bytes::PacedInFlight::default();
         }
     }
 

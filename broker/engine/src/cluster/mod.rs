@@ -20,18 +20,18 @@
 //! | `serving_state` | whether clients are served: not once the archive is handed over or claimed |
 //! | `pending_admin_requests` | the admin requests that wait for an answer |
 //! | `command_sequence` | numbered commands to a leader, repeated until confirmed |
-//! | `gateway_trait` | how parts other than `clients` send commands to the groups of queues |
+//! | `queue_command_trait` | how parts other than `clients` send commands to the groups of queues |
 
 mod alarm_causes;
 pub(crate) mod alarms;
 pub(crate) mod command_sequence;
 pub(crate) mod disk_alarm_scope;
 pub(crate) mod effect_barrier;
-pub(crate) mod gateway_trait;
 pub(crate) mod membership;
 pub(crate) mod metadata;
 pub(crate) mod network;
 pub(crate) mod pending_admin_requests;
+pub(crate) mod queue_command_trait;
 pub(crate) mod replicas;
 pub(crate) mod serving_state;
 mod slow_members;
@@ -45,7 +45,7 @@ use holdfast_machines::time::Instant;
 
 use crate::cluster::alarms::AlarmState;
 use crate::cluster::effect_barrier::EffectBarrier;
-use crate::cluster::identity::Identity;
+use crate::cluster::member_identity::Identity;
 use crate::cluster::membership::admissions::Admissions;
 use crate::cluster::membership::join::JoinState;
 use crate::cluster::membership::local_identity::{AfterIdentity, LocalMember};
@@ -55,7 +55,7 @@ use crate::cluster::metadata::freshness::Freshness;
 use crate::cluster::metadata::leader::MetaLeader;
 use crate::cluster::metadata::requests::MetadataRequests;
 use crate::cluster::network::Network;
-use crate::cluster::network::duplicate_fencing::DuplicateProcesses;
+use crate::cluster::network::cloned_member_fencing::DuplicateProcesses;
 use crate::cluster::pending_admin_requests::AdminRequests;
 use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::divergence::DivergedReplicas;
@@ -67,7 +67,7 @@ use crate::cluster::volume_usage::Volumes;
 use crate::command_waiters::Waiter;
 use crate::cx::Cx;
 
-pub use holdfast_manifests::identity;
+pub use holdfast_manifests::member_identity;
 
 pub(crate) struct Cluster {
     pub(crate) local: LocalMember,

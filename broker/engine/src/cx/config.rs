@@ -1,7 +1,7 @@
 //! The configuration of a member, including the part that can change while it runs.
 
 use holdfast_machines::MachineVersion;
-use holdfast_manifests::identity::MemberUuid;
+use holdfast_manifests::member_identity::MemberUuid;
 use std::collections::BTreeMap;
 
 use holdfast_machines::time::Duration;
@@ -23,7 +23,7 @@ pub struct MemberConfig {
     /// then not dialled: the cluster of which this one is a copy may run there.
     pub advertise_others: BTreeMap<String, String>,
     pub compression: Compression,
-    /// See [`holdfast_manifests::identity::LastBoot::site`].
+    /// See [`holdfast_manifests::member_identity::LastBoot::site`].
     pub site: u32,
     /// The port of AMQP without TLS. A link whose URI names `localhost` with this port needs no socket.
     pub amqp_port: u16,

@@ -102,21 +102,21 @@ impl Budgets {
     /// default.
     pub fn within(memory_bytes: u64) -> Self {
         let eighth = usize::try_from(memory_bytes / 8).unwrap_or(usize::MAX).max(4 << 20);
-        let most = Self::default();
+        let max = Self::default();
         Self {
-            connections: most.connections,
-            unconfirmed_bytes: most.unconfirmed_bytes.min(eighth),
-            assembling_bytes: most.assembling_bytes.min(eighth),
-            backlog_bytes: most.backlog_bytes.min(eighth as u64),
-            client_backlog_bytes: most.client_backlog_bytes,
-            transient_bytes: most.transient_bytes.min(eighth),
-            short_lived_bytes: most.short_lived_bytes.min(eighth.max(16 << 20)),
-            link_bytes: most.link_bytes.min(eighth as u64 / 2),
-            reader_bytes: most.reader_bytes.min(eighth / 2),
-            stored_offsets: (eighth / STORED_OFFSET_BYTES).clamp(MAX_NAMES, most.stored_offsets),
-            producer_bytes: most.producer_bytes.min(eighth as u64),
-            compaction_bytes: most.compaction_bytes.min(eighth),
-            consumer_group_bytes: most.consumer_group_bytes.min(eighth.max(20 << 20) as u64),
+            connections: max.connections,
+            unconfirmed_bytes: max.unconfirmed_bytes.min(eighth),
+            assembling_bytes: max.assembling_bytes.min(eighth),
+            backlog_bytes: max.backlog_bytes.min(eighth as u64),
+            client_backlog_bytes: max.client_backlog_bytes,
+            transient_bytes: max.transient_bytes.min(eighth),
+            short_lived_bytes: max.short_lived_bytes.min(eighth.max(16 << 20)),
+            link_bytes: max.link_bytes.min(eighth as u64 / 2),
+            reader_bytes: max.reader_bytes.min(eighth / 2),
+            stored_offsets: (eighth / STORED_OFFSET_BYTES).clamp(MAX_NAMES, max.stored_offsets),
+            producer_bytes: max.producer_bytes.min(eighth as u64),
+            compaction_bytes: max.compaction_bytes.min(eighth),
+            consumer_group_bytes: max.consumer_group_bytes.min(eighth.max(20 << 20) as u64),
             link_state_bytes: eighth as u64 * 3,
             topology_bytes: memory_bytes.max(64 << 20),
             topology_when_short: None,
@@ -149,16 +149,16 @@ impl Budgets {
 
     /// Whoever sets the number of queues has decided that their replicas fit.
     pub(crate) fn topology(&self) -> TopologyBudget {
-        let is_set = matches!(self.queues, QueueLimit::Queues(most) if most < u64::MAX);
-        let most = self.topology_bytes;
-        let bytes = self.topology_when_short.map_or(most, |taken| taken.clamp(most / 2, most));
+        let is_set = matches!(self.queues, QueueLimit::Queues(max) if max < u64::MAX);
+        let max = self.topology_bytes;
+        let bytes = self.topology_when_short.map_or(max, |taken| taken.clamp(max / 2, max));
         TopologyBudget { bytes, replica_bytes: if is_set { 0 } else { REPLICA_BYTES } }
     }
 
     /// Limits the durable queues in the whole cluster, if `most` is given.
     #[must_use]
-    pub fn with_queues(mut self, most: Option<u64>) -> Self {
-        self.queues = most.map_or(self.queues, QueueLimit::Queues);
+    pub fn with_queues(mut self, max: Option<u64>) -> Self {
+        self.queues = max.map_or(self.queues, QueueLimit::Queues);
         self
     }
 
@@ -201,10 +201,10 @@ impl QueueLimit {
     pub(crate) fn reached_after(self, meta: &MetaMachine, more: u64) -> Option<String> {
         let queues = meta.replicated_queues();
         let advice = match self {
-            Self::Queues(most) => {
-                (queues + more >= most).then_some("the most that limits.queues allows: delete unused ones, or raise it")
+            Self::Queues(max) => {
+                (queues + more >= max).then_some("the most that limits.queues allows: delete unused ones, or raise it")
             }
-            Self::Replicas(most) => (meta.max_replicas() + more >= most)
+            Self::Replicas(max) => (meta.max_replicas() + more >= max)
                 .then_some("all that its members have memory for: delete unused ones, or give the members more memory"),
         };
         advice.map(|advice| format!("the cluster has {queues} durable queues, {advice}"))
@@ -252,9 +252,9 @@ mod tests {
         let of_idle = |queues: u64| (43 << 20) + queues * (78 << 20) / 10_000;
         for memory in [256 << 20, 1 << 30, 64 << 30_u64] {
             let watermark = memory / 10 * 6;
-            let QueueLimit::Replicas(most) = QueueLimit::within(watermark) else { panic!("no limit") };
-            assert!(of_idle(most) >= watermark, "{memory}: nobody is stopped who can still publish");
-            assert!(of_idle(most) < memory, "{memory}: the member lives");
+            let QueueLimit::Replicas(max) = QueueLimit::within(watermark) else { panic!("no limit") };
+            assert!(of_idle(max) >= watermark, "{memory}: nobody is stopped who can still publish");
+            assert!(of_idle(max) < memory, "{memory}: the member lives");
         }
     }
 }

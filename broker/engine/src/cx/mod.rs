@@ -5,7 +5,7 @@ mod counter_rates;
 pub(crate) mod memory_budgets;
 pub(crate) mod metrics;
 pub(crate) mod rng;
-mod stream_traffic;
+mod stream_delivery_counts;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -21,7 +21,7 @@ use config::MemberConfig;
 use counter_rates::CounterRates;
 use metrics::Metrics;
 use rng::Rng;
-use stream_traffic::StreamTraffic;
+use stream_delivery_counts::StreamTraffic;
 
 /// From one tick of a member to the next, unless that is late.
 pub(crate) const TICK: Duration = Duration::from_millis(50);

@@ -3,7 +3,7 @@
 use holdfast_archive::{Archive, Error, Salt};
 use holdfast_journal::EntryReader;
 
-use super::archive_pages::{PageJob, PageJobResult, PageTask};
+use super::archive_index_jobs::{PageJob, PageJobResult, PageTask};
 use super::archive_upload::{ShipJob, ShipJobResult};
 
 #[derive(Debug)]

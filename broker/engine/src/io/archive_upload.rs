@@ -118,25 +118,26 @@ impl ShipJob {
         salts: &mut dyn FnMut() -> Salt,
     ) -> ShipJobResult {
         let Self { lane, packing, pieces, is_last } = self;
-        let mut news = ShipJobResult { lane, packing, packed: Vec::new(), unread: None, stored_bytes: 0, error: None };
+        let mut result =
+            ShipJobResult { lane, packing, packed: Vec::new(), unread: None, stored_bytes: 0, error: None };
         let outcome = archive.and_then(|archive| {
-            if news.packing.finished.is_none() {
+            if result.packing.finished.is_none() {
                 // This comes first, so that an error of the store leaves the packer as it is.
                 let earlier: Vec<_> =
-                    pieces.iter().map(|it| news.packing.earlier(archive, it)).collect::<Result<_, _>>()?;
-                let ShipmentBuilder { next_page, part_bytes, .. } = *news.packing;
+                    pieces.iter().map(|it| result.packing.earlier(archive, it)).collect::<Result<_, _>>()?;
+                let ShipmentBuilder { next_page, part_bytes, .. } = *result.packing;
                 let new = || Packer::new(archive.keys(), next_page, salts()).with_part_bytes(part_bytes);
-                let packer = news.packing.packer.take().unwrap_or_else(new);
-                news.pack(packer, pieces.into_iter().zip(earlier), is_last, reader)?;
+                let packer = result.packing.packer.take().unwrap_or_else(new);
+                result.pack(packer, pieces.into_iter().zip(earlier), is_last, reader)?;
             }
-            while let Some(part) = news.packing.unstored.front() {
+            while let Some(part) = result.packing.unstored.front() {
                 archive.put(part)?;
-                news.stored_bytes += part.bytes.len() as u64;
-                news.packing.unstored.pop_front();
+                result.stored_bytes += part.bytes.len() as u64;
+                result.packing.unstored.pop_front();
             }
             Ok(())
         });
-        ShipJobResult { error: outcome.err(), ..news }
+        ShipJobResult { error: outcome.err(), ..result }
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use super::kafka_jobs::{ClientJob, Holder, KafkaJobResult};
+use super::kafka_background_jobs::{ClientJob, Holder, KafkaJobResult};
 
 struct JobQueue {
     holder: Holder,

@@ -16,7 +16,7 @@ pub struct RemoteId(pub u64);
 #[derive(Debug)]
 pub enum RemoteCommand {
     /// Connect once, if the guard lets an author of this standing do so. The URI has a host.
-    Dial { id: RemoteId, uri: Box<Uri>, standing: AuthorRole },
+    Dial { id: RemoteId, uri: Box<Uri>, role: AuthorRole },
     /// Send the bytes, in order. This comes only after [`RemoteEvent::Connected`].
     Send { id: RemoteId, bytes: Bytes },
     /// Stop reading, or continue.

@@ -97,8 +97,8 @@ impl Usage {
         self.members.values().all(|member| member.report.shares.is_empty())
     }
 
-    pub(super) fn admits_producer(&self, owner: Owner<'_>, standing: ProducerStatus) -> bool {
-        let raised = |limit: u64| if standing == ProducerStatus::New { limit } else { limit + limit / 8 };
+    pub(super) fn admits_producer(&self, owner: Owner<'_>, status: ProducerStatus) -> bool {
+        let raised = |limit: u64| if status == ProducerStatus::New { limit } else { limit + limit / 8 };
         self.members.values().all(|member| member.producers.admits(owner, raised(member.report.producer_limit)))
     }
 

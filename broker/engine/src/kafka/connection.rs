@@ -5,19 +5,19 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::audit;
 use holdfast_kafka::codec::MAX_ELEMENTS;
 use holdfast_kafka::frames::{Frames, MAX_BYTES, MAX_BYTES_BEFORE_LOGIN};
 use holdfast_kafka::groups::groups_of;
 use holdfast_kafka::messages::{InitProducerIdResponse, ProduceRequest};
 use holdfast_kafka::records::CheckedProduce;
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 use holdfast_machines::codec::Pieces;
 use holdfast_machines::meta::MetaReply;
 use holdfast_machines::queue::QueueReply;
 use holdfast_machines::time::{Duration, Instant};
 
-use super::arrival_time::{ArrivalTime, ReadGap};
+use super::authorization_preflight;
 use super::close_reason::CloseReason;
 use super::connection_eviction::UnreadBacklog;
 use super::coordinator_forwarding::{ForwardedRequest, pattern_of};
@@ -29,8 +29,8 @@ use super::limit_warnings::Warning;
 use super::list_offsets::PendingListOffsets;
 use super::login::Login;
 use super::partition_writes::Writes;
-use super::preflight;
 use super::produce_throttling;
+use super::request_arrival_time::{ArrivalTime, ReadGap};
 use super::request_context::{KafkaShared, RequestContext, User};
 use super::topic_requests::PendingTopicRequest;
 use super::transaction_verification::PendingVerification;
@@ -38,9 +38,9 @@ use super::txn_coordinator_lookup::TxnCoordinatorLookup;
 use super::txn_offsets_timeout::AwaitedOffsets;
 use super::user_budgets::Charge;
 use crate::clients::Clients;
-use crate::clients::connections::raw_connections::RawConnectionEvent;
-use crate::io::kafka_jobs::{ClientJob, Job, KafkaJob, Work};
-use crate::io::listeners::ListenerClient;
+use crate::clients::connections::non_amqp_connections::RawConnectionEvent;
+use crate::io::kafka_background_jobs::{ClientJob, Job, KafkaJob, Work};
+use crate::io::listener_settings::ListenerClient;
 use crate::io::{ConnId, Output, Severity};
 
 /// No further request is read while a connection has this much under way, or its client has this much to read.
@@ -128,11 +128,11 @@ impl Slot {
     }
 }
 
-pub(super) fn send(frame: Pieces, serving: &mut RequestContext<'_>) {
-    let connections = &mut serving.clients.connections;
-    if let Some(raw) = connections.raw.get_mut(serving.conn) {
-        connections.flow.delivered(frame.len() as u64, &serving.cx.config.budgets);
-        frame.into_iter().for_each(|piece| raw.send(piece, serving.cx));
+pub(super) fn send(frame: Pieces, context: &mut RequestContext<'_>) {
+    let connections = &mut context.clients.connections;
+    if let Some(raw) = connections.raw.get_mut(context.conn) {
+        connections.flow.delivered(frame.len() as u64, &context.cx.config.budgets);
+        frame.into_iter().for_each(|piece| raw.send(piece, context.cx));
     }
 }
 
@@ -142,15 +142,15 @@ fn needs_scheduling(header: &Header, request: &Request, last_pattern: Option<&St
 }
 
 /// Many requests may have begun while there was capacity, and waited for another member. Their responses cannot wait.
-fn count_response(bytes: usize, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
+fn count_response(bytes: usize, context: &mut RequestContext<'_>) -> Result<(), CloseReason> {
     if bytes <= SMALL_RESPONSE_BYTES {
         return Ok(());
     }
-    serving.count_work(bytes / RESPONSE_BYTES_PER_ELEMENT);
-    if serving.shared.budgets.output.admits(serving.user.holder.owner(), 2 * serving.cx.config.budgets.backlog_bytes) {
+    context.count_work(bytes / RESPONSE_BYTES_PER_ELEMENT);
+    if context.shared.budgets.output.admits(context.user.holder.owner(), 2 * context.cx.config.budgets.backlog_bytes) {
         return Ok(());
     }
-    serving.warn(&Warning::UnreadResponses);
+    context.warn(&Warning::UnreadResponses);
     Err(CloseReason::UnreadResponses)
 }
 
@@ -241,12 +241,12 @@ impl Connection {
         self.gone_at.is_some_and(|at| !self.has_work() || !self.login.is_done() || now.since(at) >= LINGER)
     }
 
-    fn hand_out(&mut self, work: Work, serving: &mut RequestContext<'_>) -> u64 {
+    fn hand_out(&mut self, work: Work, context: &mut RequestContext<'_>) -> u64 {
         self.jobs += 1;
-        let (holder, interest) = (serving.user.holder.clone(), Arc::downgrade(&self.interest));
+        let (holder, interest) = (context.user.holder.clone(), Arc::downgrade(&self.interest));
         let job =
-            ClientJob { conn: serving.conn, number: self.jobs, holder, interest, work: work.into(), is_done: false };
-        serving.cx.outputs.push_back(Output::Kafka(KafkaJob(Job::OfClient(job).into())));
+            ClientJob { conn: context.conn, number: self.jobs, holder, interest, work: work.into(), is_done: false };
+        context.cx.outputs.push_back(Output::Kafka(KafkaJob(Job::OfClient(job).into())));
         self.jobs
     }
 
@@ -293,101 +293,101 @@ impl Connection {
     }
 
     /// Does all that can be done now.
-    pub(super) fn pump(&mut self, notice: Option<RawConnectionEvent>, serving: &mut RequestContext<'_>) {
-        if let Err(why) = self.go_on(notice, serving) {
-            self.close(&why, serving);
+    pub(super) fn pump(&mut self, event: Option<RawConnectionEvent>, context: &mut RequestContext<'_>) {
+        if let Err(why) = self.go_on(event, context) {
+            self.close(&why, context);
         }
-        self.recharge(serving.conn, serving.shared, serving.clients, serving.cx.now);
+        self.recharge(context.conn, context.shared, context.clients, context.cx.now);
     }
 
-    pub(super) fn close(&mut self, why: &CloseReason, serving: &mut RequestContext<'_>) {
+    pub(super) fn close(&mut self, why: &CloseReason, context: &mut RequestContext<'_>) {
         (self.frames, self.slots, self.interest, self.refused, self.readers, self.pattern) = Default::default();
-        serving.shared.queries.forget_those_of(serving.conn);
-        serving.clients.streams.end_cursors_of(serving.conn);
+        context.shared.queries.forget_those_of(context.conn);
+        context.clients.streams.end_cursors_of(context.conn);
         if !std::mem::replace(&mut self.is_closing, true) && self.gone_at.is_none() {
-            serving.close(&why.to_string());
-            serving
+            context.close(&why.to_string());
+            context
                 .cx
                 .event(Severity::Info, format!("closing the Kafka connection of {}: {why}", self.login.client.peer));
-            serving.cx.outputs.push_back(Output::ClientClose { conn: serving.conn });
+            context.cx.outputs.push_back(Output::ClientClose { conn: context.conn });
         }
     }
 
     fn go_on(
         &mut self,
-        notice: Option<RawConnectionEvent>,
-        serving: &mut RequestContext<'_>,
+        event: Option<RawConnectionEvent>,
+        context: &mut RequestContext<'_>,
     ) -> Result<(), CloseReason> {
-        match notice {
-            Some(RawConnectionEvent::Closed) => self.gone_at = Some(serving.cx.now),
+        match event {
+            Some(RawConnectionEvent::Closed) => self.gone_at = Some(context.cx.now),
             Some(RawConnectionEvent::Close(why)) => return Err(CloseReason::Dismissed(why)),
             _ if self.is_closing => return Ok(()),
-            Some(RawConnectionEvent::Authenticated(is_accepted)) => self.login.authenticated(is_accepted, serving)?,
-            Some(RawConnectionEvent::Opened(result)) => self.login.opened(result, serving)?,
+            Some(RawConnectionEvent::Authenticated(is_accepted)) => self.login.authenticated(is_accepted, context)?,
+            Some(RawConnectionEvent::Opened(result)) => self.login.opened(result, context)?,
             None => {}
         }
-        if serving.cluster.takes_requests(serving.cx) {
-            self.login.check(serving)?;
+        if context.cluster.takes_requests(context.cx) {
+            self.login.check(context)?;
             loop {
-                self.verify_transactions(serving);
-                self.start_producing(serving)?;
-                if !self.advance_first(serving)? && !self.read_request(serving)? {
+                self.verify_transactions(context);
+                self.start_producing(context)?;
+                if !self.advance_first(context)? && !self.read_request(context)? {
                     break;
                 }
             }
         }
-        if !self.has_work() && self.offsets.are_late(serving.cx.now) {
+        if !self.has_work() && self.offsets.are_late(context.cx.now) {
             return Err(CloseReason::OffsetsAwaited);
         }
-        let most = if self.login.is_done() { MAX_BYTES } else { MAX_BYTES_BEFORE_LOGIN };
-        let is_reading = !self.frames.has_frame() && self.frames.next_size() <= Some(most);
-        self.arrival.set_reading(is_reading, serving.cx.now);
-        let endpoint = serving.clients.connections.endpoint_mut(serving.conn);
-        serving.cx.outputs.extend(endpoint.and_then(|endpoint| endpoint.set_reading(serving.conn, is_reading)));
+        let max = if self.login.is_done() { MAX_BYTES } else { MAX_BYTES_BEFORE_LOGIN };
+        let is_reading = !self.frames.has_frame() && self.frames.next_size() <= Some(max);
+        self.arrival.set_reading(is_reading, context.cx.now);
+        let endpoint = context.clients.connections.endpoint_mut(context.conn);
+        context.cx.outputs.extend(endpoint.and_then(|endpoint| endpoint.set_reading(context.conn, is_reading)));
         Ok(())
     }
 
-    fn has_capacity(&self, serving: &RequestContext<'_>) -> bool {
+    fn has_capacity(&self, context: &RequestContext<'_>) -> bool {
         let may_follow = |last: &Slot| {
             last.state.is_produce()
-                && !serving.clients.connections.flow.is_over_budget()
-                && !serving.clients.publishers.quotas.has_ticket(serving.conn)
+                && !context.clients.connections.flow.is_over_budget()
+                && !context.clients.publishers.quotas.has_ticket(context.conn)
                 && self.slots.len() < MAX_REQUESTS
                 && self.slots.iter().filter(|slot| matches!(slot.state, State::Checking(_))).count() < MAX_CHECKS
                 && self.slots.iter().map(|slot| slot.bytes).sum::<usize>() < MAX_REQUEST_BYTES
         };
-        let may_fall_behind = || serving.shared.budgets.admits_output(&serving.user.holder, &serving.cx.config.budgets);
-        let backlog = serving.backlog();
+        let may_fall_behind = || context.shared.budgets.admits_output(&context.user.holder, &context.cx.config.budgets);
+        let backlog = context.backlog();
         !self.login.is_in_progress()
             && (backlog == 0 || (backlog < MAX_BACKLOG_BYTES && may_fall_behind()))
             && self.slots.back().is_none_or(may_follow)
     }
 
-    fn read_request(&mut self, serving: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
-        let Some(size) = self.frames.next_size().filter(|_| self.has_capacity(serving)) else { return Ok(false) };
+    fn read_request(&mut self, context: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
+        let Some(size) = self.frames.next_size().filter(|_| self.has_capacity(context)) else { return Ok(false) };
         if size > MAX_BYTES {
             let why = CloseReason::RequestTooLarge;
-            return Err(if self.login.expects_sasl() { serving.deny_login(&why.to_string()) } else { why });
+            return Err(if self.login.expects_sasl() { context.deny_login(&why.to_string()) } else { why });
         }
         if size > MAX_BYTES_BEFORE_LOGIN && !self.login.is_done() {
-            return self.login.without_sasl(serving).map(|()| false);
+            return self.login.without_sasl(context).map(|()| false);
         }
         let Some(frame) = self.frames.pop() else { return Ok(false) };
         if self.login.expects_bare_message() {
-            return self.login.authenticate(None, &frame, serving).map(|()| false);
+            return self.login.authenticate(None, &frame, context).map(|()| false);
         }
-        let slot = self.decode(frame, self.arrival.agreed_ms(serving.cluster, serving.cx), serving)?;
+        let slot = self.decode(frame, self.arrival.agreed_ms(context.cluster, context.cx), context)?;
         self.slots.push_back(slot);
         Ok(true)
     }
 
-    fn decode(&mut self, frame: Bytes, arrived_ms: u64, serving: &mut RequestContext<'_>) -> Result<Slot, CloseReason> {
+    fn decode(&mut self, frame: Bytes, arrived_ms: u64, context: &mut RequestContext<'_>) -> Result<Slot, CloseReason> {
         let size = frame.len();
         let decoded = match Request::decode_if_small(frame.clone(), FEW_ELEMENTS) {
             Some(decoded) => decoded,
-            None if self.login.is_done() && serving.may_work() => {
+            None if self.login.is_done() && context.may_work() => {
                 let decoded = Request::decode(frame.clone());
-                serving.count_work(decoded.as_ref().map_or(size.min(MAX_ELEMENTS), |(header, _)| header.elements));
+                context.count_work(decoded.as_ref().map_or(size.min(MAX_ELEMENTS), |(header, _)| header.elements));
                 decoded
             }
             None => {
@@ -397,31 +397,33 @@ impl Connection {
         let is_login = self.login.expects_sasl() || Request::is_sasl(&frame);
         let (header, request) = match decoded {
             Ok(decoded) => decoded,
-            Err(error) if is_login => return Err(serving.deny_login(&error.to_string())),
+            Err(error) if is_login => return Err(context.deny_login(&error.to_string())),
             Err(error) => return Err(CloseReason::MalformedRequest(error.to_string())),
         };
         let bytes = size + header.elements * ELEMENT_BYTES;
         let state = match request {
-            Request::Produce(_) if self.login.is_done() && preflight::may_start_early(&request, serving) => {
-                self.start(&header, request, arrived_ms, serving)
+            Request::Produce(_)
+                if self.login.is_done() && authorization_preflight::may_start_early(&request, context) =>
+            {
+                self.start(&header, request, arrived_ms, context)
             }
             _ => State::Waiting(request.into()),
         };
         Ok(Slot { header, bytes, arrived_ms, state })
     }
 
-    fn verify_transactions(&mut self, serving: &mut RequestContext<'_>) {
+    fn verify_transactions(&mut self, context: &mut RequestContext<'_>) {
         for Slot { header, state, .. } in &mut self.slots {
             if let State::Checked(request) = state
                 && request.transactional_id.is_some()
             {
-                let verifying = PendingVerification::of(std::mem::take(request), header.version, serving);
+                let verifying = PendingVerification::of(std::mem::take(request), header.version, context);
                 // The client of a closed connection has gone on elsewhere, perhaps with its next transaction.
                 *state =
-                    State::Verifying(if self.gone_at.is_none() { verifying.asking(serving) } else { verifying }.into());
+                    State::Verifying(if self.gone_at.is_none() { verifying.asking(context) } else { verifying }.into());
             }
             if let State::Verifying(verifying) = state
-                && let Some(request) = verifying.poll(serving)
+                && let Some(request) = verifying.poll(context)
             {
                 *state = State::Checked(request);
             }
@@ -429,37 +431,37 @@ impl Connection {
     }
 
     /// Sends the batches that are checked, in the order of their requests.
-    fn start_producing(&mut self, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
+    fn start_producing(&mut self, context: &mut RequestContext<'_>) -> Result<(), CloseReason> {
         for slot in self.slots.iter_mut().skip_while(|slot| matches!(slot.state, State::Producing(_))) {
             let State::Checked(request) = &mut slot.state else { break };
-            let Some(throttle_ms) = produce_throttling::admit(request, serving) else { break };
+            let Some(throttle_ms) = produce_throttling::admit(request, context) else { break };
             slot.state =
-                State::Producing(Writes::produce(std::mem::take(request), throttle_ms, &mut self.refused, serving));
+                State::Producing(Writes::produce(std::mem::take(request), throttle_ms, &mut self.refused, context));
         }
         self.refused.check_size()
     }
 
-    fn start(&mut self, header: &Header, request: Request, arrived_ms: u64, serving: &mut RequestContext<'_>) -> State {
+    fn start(&mut self, header: &Header, request: Request, arrived_ms: u64, context: &mut RequestContext<'_>) -> State {
         match request {
             Request::InitProducerId(_) if groups_of(&request).is_none() => {
-                State::Ready(Response::InitProducerId(producer_id(serving.cx.rng.next_u64())).into())
+                State::Ready(Response::InitProducerId(producer_id(context.cx.rng.next_u64())).into())
             }
             Request::Produce(request) => {
-                let permit = |topic: &str, index| serving.partition::<ProduceRequest>(topic, index).map(drop);
+                let permit = |topic: &str, index| context.partition::<ProduceRequest>(topic, index).map(drop);
                 match request.begin_check(header.version, permit) {
                     checking if checking.is_quick() => State::Checked(checking.finish()),
-                    checking => State::Checking(self.hand_out(Work::Check(checking), serving)),
+                    checking => State::Checking(self.hand_out(Work::Check(checking), context)),
                 }
             }
-            Request::DeleteRecords(request) => State::Trimming(Writes::trim(request, serving)),
-            Request::DescribeLogDirs(request) => State::Sizes(PendingDescribeLogDirs::begin(request, serving)),
-            Request::Fetch(request) => State::Fetching(Fetch::begin(request, &mut self.readers, serving)),
-            Request::ListOffsets(request) => State::Listing(PendingListOffsets::begin(request, serving)),
-            Request::DescribeProducers(request) => State::Describing(PendingDescribeProducers::begin(request, serving)),
+            Request::DeleteRecords(request) => State::Trimming(Writes::trim(request, context)),
+            Request::DescribeLogDirs(request) => State::Sizes(PendingDescribeLogDirs::begin(request, context)),
+            Request::Fetch(request) => State::Fetching(Fetch::begin(request, &mut self.readers, context)),
+            Request::ListOffsets(request) => State::Listing(PendingListOffsets::begin(request, context)),
+            Request::DescribeProducers(request) => State::Describing(PendingDescribeProducers::begin(request, context)),
             _ if groups_of(&request).is_some() => {
-                let mut forwarded = ForwardedRequest::begin(request, arrived_ms, &self.login.client.peer, serving);
-                if let Some(matching) = forwarded.begin_matching(self.pattern.as_ref(), serving) {
-                    self.hand_out(Work::Match(matching), serving);
+                let mut forwarded = ForwardedRequest::begin(request, arrived_ms, &self.login.client.peer, context);
+                if let Some(matching) = forwarded.begin_matching(self.pattern.as_ref(), context) {
+                    self.hand_out(Work::Match(matching), context);
                 }
                 State::Forwarded(forwarded.into())
             }
@@ -468,63 +470,68 @@ impl Connection {
     }
 
     /// Starts or finishes the first request. Returns false if it has to wait.
-    fn advance_first(&mut self, serving: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
+    fn advance_first(&mut self, context: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
         let Some(Slot { header, state, bytes, arrived_ms }) = self.slots.front_mut() else { return Ok(false) };
         let response = match state {
             State::Encoded(_) if self.login.is_in_progress() => None,
-            State::Encoded(_) if !self.login.is_done() => self.login.without_sasl(serving).map(|()| None)?,
-            State::Encoded(_) if !serving.may_work_or_enqueue() => None,
-            State::Encoded(_) => return self.decode_first(serving),
+            State::Encoded(_) if !self.login.is_done() => self.login.without_sasl(context).map(|()| None)?,
+            State::Encoded(_) if !context.may_work_or_enqueue() => None,
+            State::Encoded(_) => return self.decode_first(context),
             State::Waiting(request) => match &**request {
                 _ if self.login.is_in_progress() => None,
                 Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => {
-                    self.login.sasl(header, request, serving)?;
+                    self.login.sasl(header, request, context)?;
                     return Ok(self.slots.pop_front().is_some());
                 }
-                Request::ApiVersions(_) => Some(header.api_versions(serving.version())),
-                _ if !self.login.is_done() => self.login.without_sasl(serving).map(|()| None)?,
+                Request::ApiVersions(_) => Some(header.api_versions(context.version())),
+                _ if !self.login.is_done() => self.login.without_sasl(context).map(|()| None)?,
                 request
-                    if needs_scheduling(header, request, self.pattern.as_ref()) && !serving.may_work_or_enqueue() =>
+                    if needs_scheduling(header, request, self.pattern.as_ref()) && !context.may_work_or_enqueue() =>
                 {
                     None
                 }
-                request if !preflight::may_start(request, self.pattern.as_ref(), serving) => None,
-                _ => return Ok(self.start_first(serving)),
+                request if !authorization_preflight::may_start(request, self.pattern.as_ref(), context) => None,
+                _ => return Ok(self.start_first(context)),
             },
             State::Checking(_) | State::Checked(_) | State::Verifying(_) | State::Selecting(_) => None,
             State::Producing(writes) if writes.is_silent => {
-                return Ok(writes.poll_silently(serving)? && self.slots.pop_front().is_some());
+                return Ok(writes.poll_silently(context)? && self.slots.pop_front().is_some());
             }
-            State::Producing(writes) => writes.poll_produce(serving),
-            State::Trimming(writes) => writes.poll_trim(serving),
+            State::Producing(writes) => writes.poll_produce(context),
+            State::Trimming(writes) => writes.poll_trim(context),
             State::Fetching(_) if self.gone_at.is_some() => return Ok(self.slots.pop_front().is_some()),
-            State::Fetching(fetch) => fetch.poll(&mut self.readers, serving),
-            State::Sizes(sizes) => sizes.poll(serving),
-            State::Listing(listing) => listing.poll(serving),
+            State::Fetching(fetch) => fetch.poll(&mut self.readers, context),
+            State::Sizes(sizes) => sizes.poll(context),
+            State::Listing(listing) => listing.poll(context),
             State::AboutTopics(about)
-                if !preflight::may_respond(header, &about.request, &self.login.client.address, serving) =>
+                if !authorization_preflight::may_respond(
+                    header,
+                    &about.request,
+                    &self.login.client.address,
+                    context,
+                ) =>
             {
                 None
             }
-            State::AboutTopics(about) => about.poll(header, &self.login.client.address, serving),
+            State::AboutTopics(about) => about.poll(header, &self.login.client.address, context),
             State::Introducing(_) if self.gone_at.is_some() => return Ok(self.slots.pop_front().is_some()),
-            State::Introducing(introduction) => introduction.poll(serving),
-            State::Describing(describing) => describing.poll(serving),
+            State::Introducing(introduction) => introduction.poll(context),
+            State::Describing(describing) => describing.poll(context),
             State::Forwarded(forwarded) if self.gone_at.is_some() && forwarded.is_void_after_close() => {
                 return Ok(self.slots.pop_front().is_some());
             }
-            State::Forwarded(forwarded) => forwarded.poll(header, &mut self.pattern, serving),
+            State::Forwarded(forwarded) => forwarded.poll(header, &mut self.pattern, context),
             State::Ready(response) => Some((**response).clone()),
         };
         let Some(mut response) = response else { return Ok(false) };
         if let State::Forwarded(forwarded) = state {
-            if preflight::must_repeat(&forwarded.request, serving) {
+            if authorization_preflight::must_repeat(&forwarded.request, context) {
                 *state = State::Waiting(forwarded.request.clone().into());
                 return Ok(false);
             }
             if let Some(matching) = forwarded.selection(&mut response) {
                 (*state, *bytes) = (State::Selecting(response.into()), *bytes + matching.bytes());
-                self.hand_out(Work::Select(matching), serving);
+                self.hand_out(Work::Select(matching), context);
                 return Ok(false);
             }
         }
@@ -532,39 +539,39 @@ impl Connection {
         if let State::AboutTopics(about) = state
             && self.frames.buffered_bytes() == 0
             && let Some(introduction) =
-                TxnCoordinatorLookup::begin(&about.request, &response, *arrived_ms, &self.login.client.peer, serving)
+                TxnCoordinatorLookup::begin(&about.request, &response, *arrived_ms, &self.login.client.peer, context)
         {
             *state = State::Introducing(introduction.into());
             return Ok(true);
         }
-        serving.audit_all(|| match state {
+        context.audit_all(|| match state {
             State::AboutTopics(about) => audit::of_call(&about.request, &response),
             State::Forwarded(forwarded) => audit::of_call(&forwarded.request, &response),
             _ => audit::of_response(&response),
         });
-        self.offsets.record(&response, serving.cx.now);
+        self.offsets.record(&response, context.cx.now);
         let frame = response.encode(header);
         if !matches!(response, Response::Fetch(_)) {
-            count_response(frame.len(), serving)?;
+            count_response(frame.len(), context)?;
         }
-        send(frame, serving);
+        send(frame, context);
         Ok(self.slots.pop_front().is_some())
     }
 
-    fn decode_first(&mut self, serving: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
+    fn decode_first(&mut self, context: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
         let Some(Slot { arrived_ms, state: State::Encoded(frame), .. }) = self.slots.pop_front() else {
             return Ok(false);
         };
-        let slot = self.decode(frame, arrived_ms, serving)?;
+        let slot = self.decode(frame, arrived_ms, context)?;
         self.slots.push_front(slot);
         Ok(true)
     }
 
-    fn start_first(&mut self, serving: &mut RequestContext<'_>) -> bool {
+    fn start_first(&mut self, context: &mut RequestContext<'_>) -> bool {
         let Some(Slot { header, bytes, arrived_ms, state: State::Waiting(request) }) = self.slots.pop_front() else {
             return false;
         };
-        let state = self.start(&header, *request, arrived_ms, serving);
+        let state = self.start(&header, *request, arrived_ms, context);
         self.slots.push_front(Slot { header, bytes, arrived_ms, state });
         true
     }

@@ -12,7 +12,7 @@ use super::request_context::RequestContext;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::io::kafka_jobs::Holder;
+use crate::io::kafka_background_jobs::Holder;
 use crate::io::{ConnId, Output};
 
 /// While its user is at the limit, a client may read nothing for this long, and may take this long to catch up.
@@ -45,13 +45,15 @@ impl Kafka {
     }
 
     pub(super) fn close_slow_readers(&mut self, clients: &mut Clients, cluster: &mut Cluster, cx: &mut Cx) {
-        let (room, budgets) = (&self.shared.budgets, &cx.config.budgets);
-        if room.output.accounts().total() < budgets.backlog_bytes {
+        let (user_budgets, budgets) = (&self.shared.budgets, &cx.config.budgets);
+        if user_budgets.output.accounts().total() < budgets.backlog_bytes {
             return;
         }
         let overdue = self.connections.iter().filter(|(_, it)| it.unread.is_some_and(|it| it.is_overdue(cx.now)));
         let holders = overdue.map(|(conn, it)| (*conn, it.charge.holder.clone()));
-        for (conn, holder) in holders.filter(|(_, holder)| !room.admits_output(holder, budgets)).collect::<Vec<_>>() {
+        for (conn, holder) in
+            holders.filter(|(_, holder)| !user_budgets.admits_output(holder, budgets)).collect::<Vec<_>>()
+        {
             self.shared.warnings.log(&holder, &Warning::UnreadResponses, cx);
             self.evict(conn, &CloseReason::UnreadResponses, clients, cluster, cx);
             cx.outputs.push_back(Output::ClientReset { conn });
@@ -60,8 +62,8 @@ impl Kafka {
 
     /// Closes the largest connections of the largest user, until the rest fits.
     pub(super) fn close_largest_inputs(&mut self, clients: &mut Clients, cluster: &mut Cluster, cx: &mut Cx) {
-        let most = cx.config.budgets.assembling_bytes as u64;
-        if self.shared.budgets.input.total() <= most {
+        let max = cx.config.budgets.assembling_bytes as u64;
+        if self.shared.budgets.input.total() <= max {
             return;
         }
         let mut by_holder: BTreeMap<Holder, Vec<(u64, ConnId)>> = BTreeMap::new();
@@ -71,12 +73,12 @@ impl Kafka {
             by_holder.entry(connection.charge.holder.clone()).or_default().push((connection.charge.input, *conn));
         }
         by_holder.values_mut().for_each(|connections| connections.sort_unstable());
-        while self.shared.budgets.input.total() > most
+        while self.shared.budgets.input.total() > max
             && let Some(holder) = self.shared.budgets.input.largest().map(Holder::from)
             && let Some((_, conn)) = by_holder.get_mut(&holder).and_then(Vec::pop)
         {
             self.shared.warnings.log(&holder, &Warning::WaitingRequests, cx);
-            self.evict(conn, &CloseReason::WaitingRequests { max_mib: most >> 20 }, clients, cluster, cx);
+            self.evict(conn, &CloseReason::WaitingRequests { max_mib: max >> 20 }, clients, cluster, cx);
         }
     }
 }

@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use holdfast_kafka::api::{Header, Request};
 use holdfast_kafka::groups::{
     self, Access, BudgetKind, Caller, Coordinator, CoordinatorContext, CoordinatorResponse, Marker, Shortage, Ticket,
     Verdict,
 };
+use holdfast_kafka::supported_apis::{Header, Request};
 use holdfast_machines::ids::{BootId, MemberId};
 use holdfast_machines::memory_accounts::{Owner, Shares};
 use holdfast_machines::queue::{ConsumerGroupChange, Decision, QueueCommand, QueueReply};
@@ -19,7 +19,7 @@ use super::connection::ELEMENT_BYTES;
 use super::consumer_lag::{REPORT_EVERY, report};
 use super::coordinator_inbox::{ClientRequest, Inbox, InboxEntry, InboxPayload};
 use super::in_flight_commands::{Sender, target_of};
-use super::leader_responses::{Requester, machine_of, may_respond};
+use super::leader_query_handler::{Requester, machine_of, may_respond};
 use super::limit_warnings::Warning;
 use super::pending_queries::ANSWER_WITHIN;
 use super::request_context::KafkaShared;
@@ -29,7 +29,7 @@ use crate::cluster::Cluster;
 use crate::cluster::command_sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::io::Severity;
-use crate::io::kafka_jobs::Holder;
+use crate::io::kafka_background_jobs::Holder;
 use crate::peer_protocol::kafka::{KafkaQuery, KafkaStateKind, OpenInPartition, QueryRequest, QueryResponse, Share};
 use crate::peer_protocol::stream_reads::StreamId;
 
@@ -187,13 +187,13 @@ impl CoordinatorRunner {
     /// `waiting_bytes` are those of all coordinators here.
     pub(super) fn take(
         &mut self,
-        asker: Requester,
-        QueryRequest { boot, number, term, query: question, .. }: QueryRequest,
+        requester: Requester,
+        QueryRequest { boot, number, term, query, .. }: QueryRequest,
         waiting_bytes: u64,
         shared: &mut KafkaShared,
         cx: &mut Cx,
     ) -> bool {
-        let (user, size, matter) = match question {
+        let (user, size, payload) = match query {
             KafkaQuery::Group { frame, access, .. } => {
                 let size = size_of::<ClientRequest>() + frame.len();
                 let (Ok((header, request)), Ok(access)) = (Request::decode(frame), Access::decode(access)) else {
@@ -212,10 +212,12 @@ impl CoordinatorRunner {
             }
             _ => return false,
         };
-        if term != self.term || self.seen.get(&asker.member).is_some_and(|it| it.boot == boot && number <= it.number) {
+        if term != self.term
+            || self.seen.get(&requester.member).is_some_and(|it| it.boot == boot && number <= it.number)
+        {
             return false;
         }
-        self.seen.insert(asker.member, LastRequest { boot, number });
+        self.seen.insert(requester.member, LastRequest { boot, number });
         let holder = Holder { vhost: self.vhost.clone(), user: user.into() };
         let bytes = (size_of::<InboxEntry>() + size) as u64;
         let shares = Shares { total: waiting_bytes, ..self.inbox.accounts.shares(holder.owner()) };
@@ -223,7 +225,7 @@ impl CoordinatorRunner {
             shared.warnings.log(&holder, &Warning::CoordinatorBusy, cx);
             return false;
         }
-        self.inbox.push(InboxEntry { requester: asker, holder, payload: matter, bytes, until: cx.now + ANSWER_WITHIN });
+        self.inbox.push(InboxEntry { requester, holder, payload, bytes, until: cx.now + ANSWER_WITHIN });
         true
     }
 
@@ -331,30 +333,31 @@ impl CoordinatorRunner {
         for (part, limit, all) in
             [(BudgetKind::Offsets, limit, &usage.offsets), (BudgetKind::Members, limit / 2, &usage.group_members)]
         {
-            let (room, shares) = (coordinator.budgets.of_mut(part), all.shares(Owner { vhost: &self.vhost, user: "" }));
-            (room.limit, room.elsewhere) = (limit, shares.total - shares.of_vhost);
+            let (capacity, shares) =
+                (coordinator.budgets.of_mut(part), all.shares(Owner { vhost: &self.vhost, user: "" }));
+            (capacity.limit, capacity.elsewhere) = (limit, shares.total - shares.of_vhost);
         }
         for (part, user) in std::mem::take(&mut self.to_free) {
             coordinator.free(part, user.as_deref(), cx.now.0 / 1000);
         }
         self.collect(&mut results, shared, cx);
         while self.has_capacity()
-            && let Some(arrived) = self.inbox.pop(&shared.responded)
+            && let Some(entry) = self.inbox.pop(&shared.responded)
         {
-            self.handle(arrived, shared, cluster, cx);
+            self.handle(entry, shared, cluster, cx);
             self.collect(&mut results, shared, cx);
         }
         results
     }
 
-    fn handle(&mut self, arrived: InboxEntry, shared: &KafkaShared, cluster: &Cluster, cx: &mut Cx) {
+    fn handle(&mut self, entry: InboxEntry, shared: &KafkaShared, cluster: &Cluster, cx: &mut Cx) {
         let Stage::Running(coordinator) = &mut self.stage else { return };
-        let InboxEntry { requester: asker, holder, payload: matter, .. } = arrived;
+        let InboxEntry { requester, holder, payload, .. } = entry;
         self.last_ticket += 1;
-        let ClientRequest { header, request, access } = match matter {
+        let ClientRequest { header, request, access } = match payload {
             InboxPayload::Request(request) => *request,
             InboxPayload::Verification(wanted) => {
-                self.verifications.insert(self.last_ticket, asker);
+                self.verifications.insert(self.last_ticket, requester);
                 return surrounded(self.of, shared, cluster, cx, |around| {
                     coordinator.verify(self.last_ticket, wanted, around)
                 });
@@ -366,7 +369,7 @@ impl CoordinatorRunner {
         };
         let caller = Caller { ticket: self.last_ticket, header: &header, access: &access, random: cx.rng.next_u128() };
         surrounded(self.of, shared, cluster, cx, |around| coordinator.handle(&caller, request, around));
-        self.calls.insert(self.last_ticket, Call { holder, requester: asker, header, pattern });
+        self.calls.insert(self.last_ticket, Call { holder, requester, header, pattern });
     }
 
     /// Takes the coordinator's output, and measures it.
@@ -381,25 +384,25 @@ impl CoordinatorRunner {
         }
         results.markers.extend(markers);
         for Verdict { ticket, number } in verdicts {
-            let finding = number.map_or_else(
+            let query_response = number.map_or_else(
                 |code| QueryResponse::Unverified { code: code.0 },
                 |number| QueryResponse::Verified { number },
             );
-            results.responses.extend(self.verifications.remove(&ticket).map(|asker| EncodedResponse {
-                requester: asker,
-                response: finding,
+            results.responses.extend(self.verifications.remove(&ticket).map(|requester| EncodedResponse {
+                requester,
+                response: query_response,
                 bytes: 0,
             }));
         }
         for CoordinatorResponse { ticket, response } in answers {
-            let Some(Call { holder, requester: asker, header, pattern }) = self.calls.remove(&ticket) else { continue };
+            let Some(Call { holder, requester, header, pattern }) = self.calls.remove(&ticket) else { continue };
             let frame = response.encode(&header).into_bytes().slice(4..);
             if frame.len() >= LARGE_RESPONSE_BYTES {
                 shared.responded.add(&holder, frame.len());
             }
             self.pending_bytes += frame.len();
             results.responses.push(EncodedResponse {
-                requester: asker,
+                requester,
                 bytes: frame.len(),
                 response: QueryResponse::Group { frame, pattern },
             });
@@ -418,7 +421,7 @@ impl CoordinatorRunner {
         self.inbox
             .take_late(cx.now)
             .into_iter()
-            .for_each(|asker| asker.respond(QueryResponse::Unavailable, cluster, cx));
+            .for_each(|requester| requester.respond(QueryResponse::Unavailable, cluster, cx));
         self.markers.tick(cluster);
         let has_caught_up = self.has_capacity() && !self.inbox.is_behind();
         let Stage::Running(coordinator) = &mut self.stage else { return };

@@ -2,9 +2,9 @@
 
 use std::task::Poll;
 
-use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::groups::{Access, PatternMatcher, groups_of, respond_alone, transactional_ids_of};
 use holdfast_kafka::messages::{EndTxnRequest, ListedTransaction};
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 use holdfast_kafka::{Code, audit};
 use holdfast_machines::meta::{CONSUMER_GROUPS_QUEUE, MetaCommand, MetaMachine, TopicCommand};
 use holdfast_machines::time::Instant;
@@ -60,24 +60,24 @@ pub(super) fn pattern_of<'a>(request: &'a Request, last: Option<&'a String>) -> 
 }
 
 impl ForwardedRequest {
-    pub(super) fn begin(request: Request, arrived_ms: u64, peer: &str, serving: &mut RequestContext<'_>) -> Self {
+    pub(super) fn begin(request: Request, arrived_ms: u64, peer: &str, context: &mut RequestContext<'_>) -> Self {
         let host = format!("/{}", peer.rsplit_once(':').map_or(peer, |(host, _)| host));
         let mut access =
-            serving.viewing(|view| Access::of(&request, view, host)).unwrap_or_else(|| Access::denying(&request));
+            context.viewing(|view| Access::of(&request, view, host)).unwrap_or_else(|| Access::denying(&request));
         access.guards.arrived_ms = arrived_ms;
-        access.guards.user = serving.user.holder.user.to_string();
+        access.guards.user = context.user.holder.user.to_string();
         if !access.guards.read_only_groups.is_empty() {
-            serving.count_listing();
+            context.count_listing();
         }
         // The id of a boot is random.
-        access.guards.connection = serving.cluster.local.boot().0.rotate_left(32) ^ serving.conn.0;
-        serving.audit_all(|| audit::of_access(&request, &access));
+        access.guards.connection = context.cluster.local.boot().0.rotate_left(32) ^ context.conn.0;
+        context.audit_all(|| audit::of_access(&request, &access));
         let is_idle = match &request {
             Request::InitProducerId(_) => !access.guards.denied_ids.is_empty(),
             other if transactional_ids_of(other).is_some() => true,
             other => groups_of(other).into_iter().flatten().all(|id| access.denied_groups.contains(id)),
         };
-        let RequestContext { cluster, user, cx, .. } = serving;
+        let RequestContext { cluster, user, cx, .. } = context;
         if !is_idle && cluster.metadata().is_some_and(|meta| consumer_groups_queue(meta, &user.vhost).is_none()) {
             declare_consumer_groups_queue(&user.vhost, cluster);
         }
@@ -97,11 +97,11 @@ impl ForwardedRequest {
     pub(super) fn begin_matching(
         &mut self,
         last: Option<&String>,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Option<PatternMatcher> {
         let pattern = pattern_of(&self.request, last).filter(|_| !self.is_idle)?;
-        let matching = serving.viewing(|view| PatternMatcher::new(pattern.clone(), view.topics().collect()))?;
-        serving.count_listing();
+        let matching = context.viewing(|view| PatternMatcher::new(pattern.clone(), view.topics().collect()))?;
+        context.count_listing();
         (self.pattern, self.bytes) = (Pattern::Awaited, self.bytes + matching.bytes());
         Some(matching)
     }
@@ -138,39 +138,39 @@ impl ForwardedRequest {
         &mut self,
         header: &Header,
         pattern: &mut Option<String>,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Option<Response> {
         if let Pattern::Awaited = self.pattern {
             return None;
         }
         if let Pattern::Matched(matching) = std::mem::take(&mut self.pattern) {
-            serving.viewing(|view| matching.add_to(&mut self.access, view));
+            context.viewing(|view| matching.add_to(&mut self.access, view));
             self.bytes = self.access.bytes();
         }
         let alone = |code| respond_alone(header, self.request.clone(), &self.access, code);
         let Some(number) = self.query else {
-            let meta = serving.cluster.metadata()?;
-            return match consumer_groups_queue(meta, &serving.user.vhost) {
+            let meta = context.cluster.metadata()?;
+            return match consumer_groups_queue(meta, &context.user.vhost) {
                 _ if meta.version() < MachineVersion::TRANSACTIONS && transactional_ids_of(&self.request).is_some() => {
                     alone(Code::UNSUPPORTED_VERSION)
                 }
                 None if self.is_idle => alone(Code::NONE),
-                Some(queue) if leader_of(queue.group, serving.cluster).is_some_and(|it| Some(it) != self.asked) => {
-                    self.asked = leader_of(queue.group, serving.cluster);
+                Some(queue) if leader_of(queue.group, context.cluster).is_some_and(|it| Some(it) != self.asked) => {
+                    self.asked = leader_of(queue.group, context.cluster);
                     let (frame, access) = (self.request.encode(header).slice(4..), self.access.encode(meta.version()));
                     let may_wait = matches!(self.request, Request::JoinGroup(_) | Request::SyncGroup(_));
-                    self.query = Some(serving.ask_leader(queue, KafkaQuery::Group { frame, access, may_wait }));
+                    self.query = Some(context.ask_leader(queue, KafkaQuery::Group { frame, access, may_wait }));
                     None
                 }
-                _ if serving.cx.now < self.until => None,
+                _ if context.cx.now < self.until => None,
                 _ => alone(Code::COORDINATOR_NOT_AVAILABLE),
             };
         };
-        let Poll::Ready(finding) = serving.shared.queries.poll(number) else { return None };
+        let Poll::Ready(finding) = context.shared.queries.poll(number) else { return None };
         let QueryResponse::Group { frame, pattern: subscribed } = finding else {
             if self.follows_coordinator(header)
-                && serving.version() >= MachineVersion::REPEATED_END_TXN
-                && serving.cx.now < self.until
+                && context.version() >= MachineVersion::REPEATED_END_TXN
+                && context.cx.now < self.until
             {
                 self.query = None;
                 return None;
@@ -181,7 +181,7 @@ impl ForwardedRequest {
         if let Response::ConsumerGroupHeartbeat(_) = response {
             *pattern = subscribed;
         }
-        serving.viewing(|view| self.access.filter(&mut response, view))?;
+        context.viewing(|view| self.access.filter(&mut response, view))?;
         Some(response)
     }
 }

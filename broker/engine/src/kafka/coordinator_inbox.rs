@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_kafka::api::{Header, Request};
 use holdfast_kafka::groups::{Access, Verification};
+use holdfast_kafka::supported_apis::{Header, Request};
 use holdfast_machines::memory_accounts::MemoryAccounts;
 use holdfast_machines::time::Instant;
 
-use super::leader_responses::Requester;
+use super::leader_query_handler::Requester;
 use super::work_throttle::WorkThrottle;
-use crate::io::kafka_jobs::Holder;
+use crate::io::kafka_background_jobs::Holder;
 
 /// The bytes of large responses, of all coordinators here.
 pub(super) type ResponseThrottle = WorkThrottle<{ 1 << 20 }>;
@@ -50,9 +50,9 @@ pub(super) struct Inbox {
 }
 
 impl Inbox {
-    pub(super) fn push(&mut self, arrived: InboxEntry) {
-        self.accounts.charge(arrived.holder.owner(), arrived.bytes);
-        self.fresh.push_back(arrived);
+    pub(super) fn push(&mut self, entry: InboxEntry) {
+        self.accounts.charge(entry.holder.owner(), entry.bytes);
+        self.fresh.push_back(entry);
     }
 
     pub(super) fn pop(&mut self, responded: &ResponseThrottle) -> Option<InboxEntry> {
@@ -71,7 +71,7 @@ impl Inbox {
     }
 
     pub(super) fn requesters(&self) -> impl Iterator<Item = Requester> {
-        self.deferred.values().flatten().chain(&self.fresh).map(|arrived| arrived.requester)
+        self.deferred.values().flatten().chain(&self.fresh).map(|entry| entry.requester)
     }
 
     /// Drops the requests that nobody waits for any more.

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll;
 
 use holdfast_access::Operation;
-use holdfast_kafka::api::Response;
 use holdfast_kafka::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, LogDir, OfTopic, PartitionSize};
+use holdfast_kafka::supported_apis::Response;
 use holdfast_machines::{Machine, MachineVersion};
 
-use super::leader_responses::machine_of;
+use super::leader_query_handler::machine_of;
 use super::pending_queries::leader_of;
 use super::request_context::RequestContext;
 use crate::cluster::Cluster;
@@ -31,10 +31,10 @@ pub(super) fn size_here(of: StreamId, cluster: &Cluster) -> Option<u64> {
 }
 
 /// Each partition once, however often the request names it.
-fn wanted(request: DescribeLogDirsRequest, serving: &mut RequestContext<'_>) -> BTreeMap<String, BTreeSet<i32>> {
+fn wanted(request: DescribeLogDirsRequest, context: &mut RequestContext<'_>) -> BTreeMap<String, BTreeSet<i32>> {
     let Some(topics) = request.topics else {
-        serving.count_listing();
-        let all = serving.viewing(|view| {
+        context.count_listing();
+        let all = context.viewing(|view| {
             view.topics().map(|topic| (topic.name.clone(), (0..topic.partitions.len() as i32).collect())).collect()
         });
         return all.unwrap_or_default();
@@ -45,19 +45,19 @@ fn wanted(request: DescribeLogDirsRequest, serving: &mut RequestContext<'_>) -> 
 }
 
 impl Part {
-    fn begin(topic: &str, index: i32, serving: &mut RequestContext<'_>) -> Option<Part> {
-        let stream = serving.partition::<DescribeLogDirsRequest>(topic, index).ok()?.for_operation(Operation::Count);
-        let can_ask = serving.cluster.metadata()?.version() >= MachineVersion::KAFKA_TOOLS
-            && leader_of(stream.group, serving.cluster).is_some_and(|it| it.member != serving.cluster.me());
-        let question = can_ask.then(|| serving.ask_leader(stream, KafkaQuery::Size));
-        Some(Part { index, bytes: size_here(stream, serving.cluster), query: question })
+    fn begin(topic: &str, index: i32, context: &mut RequestContext<'_>) -> Option<Part> {
+        let stream = context.partition::<DescribeLogDirsRequest>(topic, index).ok()?.for_operation(Operation::Count);
+        let can_ask = context.cluster.metadata()?.version() >= MachineVersion::KAFKA_TOOLS
+            && leader_of(stream.group, context.cluster).is_some_and(|it| it.member != context.cluster.me());
+        let query = can_ask.then(|| context.ask_leader(stream, KafkaQuery::Size));
+        Some(Part { index, bytes: size_here(stream, context.cluster), query })
     }
 }
 
 impl PendingDescribeLogDirs {
-    pub(super) fn begin(request: DescribeLogDirsRequest, serving: &mut RequestContext<'_>) -> PendingDescribeLogDirs {
-        let topics = wanted(request, serving).into_iter().map(|(name, indexes)| {
-            let partitions = indexes.into_iter().filter_map(|index| Part::begin(&name, index, serving)).collect();
+    pub(super) fn begin(request: DescribeLogDirsRequest, context: &mut RequestContext<'_>) -> PendingDescribeLogDirs {
+        let topics = wanted(request, context).into_iter().map(|(name, indexes)| {
+            let partitions = indexes.into_iter().filter_map(|index| Part::begin(&name, index, context)).collect();
             OfTopic { name, partitions }
         });
         PendingDescribeLogDirs(topics.collect())
@@ -67,10 +67,10 @@ impl PendingDescribeLogDirs {
         self.0.iter().map(|topic| size_of_val(topic) + topic.name.len() + size_of_val(&*topic.partitions)).sum()
     }
 
-    pub(super) fn poll(&mut self, serving: &mut RequestContext<'_>) -> Option<Response> {
+    pub(super) fn poll(&mut self, context: &mut RequestContext<'_>) -> Option<Response> {
         let mut is_done = true;
         for part in self.0.iter_mut().flat_map(|topic| &mut topic.partitions) {
-            match part.query.map(|number| serving.shared.queries.poll(number)) {
+            match part.query.map(|number| context.shared.queries.poll(number)) {
                 Some(Poll::Pending) => is_done = false,
                 Some(Poll::Ready(QueryResponse::Size { bytes })) => (part.bytes, part.query) = (Some(bytes), None),
                 _ => part.query = None,

@@ -3,10 +3,10 @@
 use std::task::Poll;
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::Response;
 use holdfast_kafka::messages::{
     ActiveProducer, DescribeProducersRequest, DescribeProducersResponse, OfTopic, PartitionProducers, map_partitions,
 };
+use holdfast_kafka::supported_apis::Response;
 use holdfast_machines::MachineVersion;
 use holdfast_machines::queue::ProducerState;
 
@@ -39,30 +39,29 @@ fn shown(state: ProducerState) -> ActiveProducer {
 impl PendingDescribeProducers {
     pub(super) fn begin(
         request: DescribeProducersRequest,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> PendingDescribeProducers {
         let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
-        let most = MAX_PRODUCERS.div_ceil(count.max(1)) as u32;
+        let max = MAX_PRODUCERS.div_ceil(count.max(1)) as u32;
         // The responses of many connections must not all arrive at once.
-        serving.count_work(MAX_PRODUCERS);
+        context.count_work(MAX_PRODUCERS);
         let topics = map_partitions(request.topics, |topic, index| {
-            let question = match serving.partition::<DescribeProducersRequest>(topic, index) {
-                Ok(_) if serving.version() < MachineVersion::TRANSACTIONS => Err(Code::UNSUPPORTED_VERSION),
-                stream => stream.map(|it| serving.ask_leader(it.into_inner(), KafkaQuery::Producers { most })),
+            let query = match context.partition::<DescribeProducersRequest>(topic, index) {
+                Ok(_) if context.version() < MachineVersion::TRANSACTIONS => Err(Code::UNSUPPORTED_VERSION),
+                stream => stream.map(|it| context.ask_leader(it.into_inner(), KafkaQuery::Producers { max })),
             };
-            let described =
-                PartitionProducers { index, code: question.err().unwrap_or_default(), ..Default::default() };
-            Part { described, query: question.ok() }
+            let described = PartitionProducers { index, code: query.err().unwrap_or_default(), ..Default::default() };
+            Part { described, query: query.ok() }
         });
         PendingDescribeProducers { topics }
     }
 
-    pub(super) fn poll(&mut self, serving: &mut RequestContext<'_>) -> Option<Response> {
+    pub(super) fn poll(&mut self, context: &mut RequestContext<'_>) -> Option<Response> {
         let mut is_done = true;
-        for Part { described, query: question } in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-            let Some(number) = question.take() else { continue };
-            match serving.shared.queries.poll(number) {
-                Poll::Pending => (*question, is_done) = (Some(number), false),
+        for Part { described, query } in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            let Some(number) = query.take() else { continue };
+            match context.shared.queries.poll(number) {
+                Poll::Pending => (*query, is_done) = (Some(number), false),
                 Poll::Ready(QueryResponse::Producers { states }) => {
                     described.producers.extend(states.into_iter().map(shown))
                 }

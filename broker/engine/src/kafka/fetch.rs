@@ -6,15 +6,15 @@ use std::task::Poll;
 
 use holdfast_access::{Operation, Permitted};
 use holdfast_kafka::Code;
-use holdfast_kafka::api::Response;
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::{FetchRequest, FetchResponse, Fetched, OfTopic, ToFetch, ToList, map_partitions};
 use holdfast_kafka::records::amqp_conversion::AsRecord;
 use holdfast_kafka::records::{Builder, Compression};
+use holdfast_kafka::supported_apis::Response;
 use holdfast_machines::time::{Duration, Instant};
 
 use super::request_context::RequestContext;
-use crate::clients::streams::kafka_readers::{CURSOR_KEPT_FOR, CachedRecord, PeekResult};
+use crate::clients::streams::kafka_cursors::{CURSOR_KEPT_FOR, CachedRecord, PeekResult};
 use crate::peer_protocol::kafka::KafkaQuery;
 use crate::peer_protocol::stream_reads::{Isolation, StreamId};
 
@@ -67,7 +67,7 @@ struct Part {
 /// The size of a response so far, and its limit.
 struct Size {
     bytes: usize,
-    most: usize,
+    max: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,32 +122,32 @@ impl Readers {
 }
 
 impl Reader {
-    fn verify(&mut self, stream: StreamId, serving: &mut RequestContext<'_>) {
+    fn verify(&mut self, stream: StreamId, context: &mut RequestContext<'_>) {
         if let Check::Asked(number) = self.check {
-            self.check = match serving.shared.queries.poll(number).map(|finding| finding.bounds()) {
+            self.check = match context.shared.queries.poll(number).map(|finding| finding.bounds()) {
                 Poll::Pending => return,
                 Poll::Ready(Some((bounds, end))) => {
-                    serving.clients.streams.place_cursor(
-                        serving.conn,
+                    context.clients.streams.place_cursor(
+                        context.conn,
                         stream,
                         self.next,
                         self.isolation,
-                        serving.cluster,
-                        serving.cx,
+                        context.cluster,
+                        context.cx,
                     );
-                    serving.clients.streams.learn_floor(stream, bounds.floor);
-                    serving.clients.streams.learn_end(stream, end);
+                    context.clients.streams.learn_floor(stream, bounds.floor);
+                    context.clients.streams.learn_end(stream, end);
                     let is_in_range = bounds.floor <= self.next && (self.next <= bounds.end || bounds.will_jump);
                     if is_in_range { Check::InRange } else { Check::OutOfRange }
                 }
                 Poll::Ready(None) => Check::Due,
             };
         }
-        if self.check == Check::InRange && self.next < serving.clients.streams.floor_of(stream) {
+        if self.check == Check::InRange && self.next < context.clients.streams.floor_of(stream) {
             self.check = Check::OutOfRange;
         }
         if self.check == Check::Due {
-            self.check = Check::Asked(serving.ask_leader(stream, KafkaQuery::Bounds { timestamp: ToList::LATEST }));
+            self.check = Check::Asked(context.ask_leader(stream, KafkaQuery::Bounds { timestamp: ToList::LATEST }));
         }
     }
 
@@ -191,15 +191,15 @@ impl Part {
             if !reader.skip_to(record.offset) {
                 return true;
             }
-            let (room, header) = (self.budget.min(size.most.saturating_sub(size.bytes)), record.message.batch());
+            let (remaining, header) = (self.budget.min(size.max.saturating_sub(size.bytes)), record.message.batch());
             let (batch, count) = match header {
                 Some(_) => (record.message.body.clone(), 1),
-                None => convert(messages, topic, CONVERTED_BYTES.min(room / 2)),
+                None => convert(messages, topic, CONVERTED_BYTES.min(remaining / 2)),
             };
             let (end, records) =
                 (messages[count - 1].record.end(), header.map_or(count as u64, |it| it.records as u64));
             if records > 0 {
-                if batch.len() > room && size.bytes > 0 {
+                if batch.len() > remaining && size.bytes > 0 {
                     return false;
                 }
                 (self.budget, size.bytes) = (self.budget.saturating_sub(batch.len()), size.bytes + batch.len());
@@ -217,39 +217,39 @@ impl Part {
         topic: &str,
         readers: &mut Readers,
         size: &mut Size,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Progress {
         let Some((stream, reader)) = self.stream.ok().and_then(|it| Some((it, readers.all.get_mut(&it)?))) else {
             return Progress::Complete;
         };
         loop {
-            reader.verify(stream, serving);
-            let RequestContext { conn, clients, cluster, cx, .. } = serving;
+            reader.verify(stream, context);
+            let RequestContext { conn, clients, cluster, cx, .. } = context;
             match reader.check {
                 Check::InRange => {}
                 Check::OutOfRange => return Progress::Complete,
                 Check::Due | Check::Asked(_) => return Progress::Coming,
             }
             let before = size.bytes;
-            let has_room = match clients.streams.peek(*conn, stream, reader.next, reader.isolation, cluster, cx) {
+            let has_capacity = match clients.streams.peek(*conn, stream, reader.next, reader.isolation, cluster, cx) {
                 PeekResult::AtEnd => return Progress::AtEnd,
                 PeekResult::Coming => return Progress::Coming,
                 PeekResult::Here { messages, to } => self.take(topic, messages, to, reader, size),
             };
             clients.streams.charge((size.bytes - before) / 4);
-            if !has_room {
+            if !has_capacity {
                 return Progress::Complete;
             }
         }
     }
 
-    fn finish(mut self, readers: &Readers, serving: &mut RequestContext<'_>) -> Fetched {
+    fn finish(mut self, readers: &Readers, context: &mut RequestContext<'_>) -> Fetched {
         let failed = |code| Fetched { index: self.index, code, ..Default::default() };
         let (stream, reader) = match self.stream {
             Ok(stream) => (stream, &readers.all[&stream]),
             Err(code) => return failed(code),
         };
-        let told = serving.clients.streams.end_of(stream);
+        let told = context.clients.streams.end_of(stream);
         let end = match (reader.check, told.at(Isolation::Uncommitted)) {
             (_, end) if !self.batches.is_empty() => end.max(reader.next),
             (Check::OutOfRange, _) => return failed(Code::OFFSET_OUT_OF_RANGE),
@@ -260,8 +260,8 @@ impl Part {
         if self.batches.is_empty() && reader.offset < reader.next && reader.next == told.at(reader.isolation) {
             self.batches.push(Placed { offset: reader.next - 1, batch: Builder::empty(1) });
         }
-        let cx = &mut *serving.cx;
-        if let Some(endpoint) = serving.clients.connections.endpoint_mut(serving.conn).filter(|_| self.records > 0) {
+        let cx = &mut *context.cx;
+        if let Some(endpoint) = context.clients.connections.endpoint_mut(context.conn).filter(|_| self.records > 0) {
             cx.metrics.delivered += self.records;
             cx.stream_traffic.entry(stream.queue).or_default().count_deliveries(self.records, false, cx.wall_ms);
             endpoint.traffic.delivered.add(self.records, cx.wall_ms);
@@ -271,14 +271,14 @@ impl Part {
             Isolation::Committed if !self.batches.is_empty() => told.committed.max(reader.next),
             _ => told.committed,
         } as i64;
-        let (end, log_start) = (end as i64, serving.clients.streams.floor_of(stream) as i64);
+        let (end, log_start) = (end as i64, context.clients.streams.floor_of(stream) as i64);
         Fetched { end, stable_end, log_start, batches: Batches(self.batches), ..failed(Code::NONE) }
     }
 }
 
 impl Fetch {
-    pub(super) fn begin(mut request: FetchRequest, readers: &mut Readers, serving: &mut RequestContext<'_>) -> Fetch {
-        let (now, isolation) = (serving.cx.now, Isolation::of_level(request.isolation));
+    pub(super) fn begin(mut request: FetchRequest, readers: &mut Readers, context: &mut RequestContext<'_>) -> Fetch {
+        let (now, isolation) = (context.cx.now, Isolation::of_level(request.isolation));
         readers.requests += 1;
         readers.all.retain(|_, reader| now.since(reader.used) < CURSOR_KEPT_FOR);
         // No session is ever created, so only a client that comes from another cluster continues one.
@@ -290,15 +290,15 @@ impl Fetch {
         request.topics.retain(|_| code == Code::NONE);
         let topics = map_partitions(request.topics, |topic, ToFetch { index, offset, max_bytes, .. }| {
             let stream =
-                serving.partition::<FetchRequest>(topic, index).and_then(|it| readers.seek(it, offset, isolation, now));
+                context.partition::<FetchRequest>(topic, index).and_then(|it| readers.seek(it, offset, isolation, now));
             Part { index, stream, budget: max_bytes.max(0) as usize, batches: Vec::new(), records: 0 }
         });
-        let room =
-            serving.clients.connections.flow.client_share(&serving.cx.config.budgets).clamp(1, MAX_BYTES) as usize;
+        let remaining =
+            context.clients.connections.flow.client_share(&context.cx.config.budgets).clamp(1, MAX_BYTES) as usize;
         Fetch {
             code,
             topics,
-            size: Size { bytes: 0, most: room.min(request.max_bytes.max(0) as usize) },
+            size: Size { bytes: 0, max: remaining.min(request.max_bytes.max(0) as usize) },
             min_bytes: request.min_bytes.max(0) as usize,
             began: now,
             until: now + Duration::from_millis(request.max_wait_ms.clamp(0, MAX_WAIT_MS) as u64),
@@ -313,32 +313,32 @@ impl Fetch {
         now >= self.until
     }
 
-    pub(super) fn poll(&mut self, readers: &mut Readers, serving: &mut RequestContext<'_>) -> Option<Response> {
-        if serving.backlog() > 0 {
+    pub(super) fn poll(&mut self, readers: &mut Readers, context: &mut RequestContext<'_>) -> Option<Response> {
+        if context.backlog() > 0 {
             return None;
         }
-        if !serving.may_work_or_enqueue() {
+        if !context.may_work_or_enqueue() {
             // What is gathered counts as unread, so it does not wait for more.
-            return (self.size.bytes > 0).then(|| self.finish(readers, serving));
+            return (self.size.bytes > 0).then(|| self.finish(readers, context));
         }
         let mut parts = Vec::new();
         for OfTopic { name, partitions } in &mut self.topics {
             parts.extend(partitions.iter_mut().map(|part| (name.as_str(), part)));
         }
         // Any partition may be first. Java's client rotates them too, so a fixed step could cancel that out.
-        let first = (serving.cx.rng.next_u64() as usize).checked_rem(parts.len());
+        let first = (context.cx.rng.next_u64() as usize).checked_rem(parts.len());
         parts.rotate_left(first.unwrap_or(0));
-        let gathered = parts.into_iter().map(|(topic, part)| part.gather(topic, readers, &mut self.size, serving));
-        let is_ready = match (gathered.max().unwrap_or(Progress::Complete), serving.cx.now) {
+        let gathered = parts.into_iter().map(|(topic, part)| part.gather(topic, readers, &mut self.size, context));
+        let is_ready = match (gathered.max().unwrap_or(Progress::Complete), context.cx.now) {
             (Progress::Complete, _) => true,
             (Progress::Coming, now) if self.size.bytes == 0 => now >= self.until.max(self.began + READ_WITHIN),
             (_, now) => self.size.bytes >= self.min_bytes || now >= self.until,
         };
-        is_ready.then(|| self.finish(readers, serving))
+        is_ready.then(|| self.finish(readers, context))
     }
 
-    fn finish(&mut self, readers: &Readers, serving: &mut RequestContext<'_>) -> Response {
-        let topics = map_partitions(std::mem::take(&mut self.topics), |_, part| part.finish(readers, serving));
+    fn finish(&mut self, readers: &Readers, context: &mut RequestContext<'_>) -> Response {
+        let topics = map_partitions(std::mem::take(&mut self.topics), |_, part| part.finish(readers, context));
         Response::Fetch(FetchResponse { code: self.code, topics, ..Default::default() })
     }
 }

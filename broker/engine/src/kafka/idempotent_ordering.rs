@@ -73,18 +73,18 @@ impl RefusedBatches {
         &mut self,
         topic: &str,
         batch: Checked,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Result<Write, Failure> {
-        let stream = serving.partition::<ProduceRequest>(topic, batch.index);
+        let stream = context.partition::<ProduceRequest>(topic, batch.index);
         let Some(header) = batch.header.filter(|it| it.producer >= 0 && topic.len() < 256) else {
-            return produce(stream?, batch, None, serving);
+            return produce(stream?, batch, None, context);
         };
         let source = Source { producer: header.producer, index: batch.index, topic: topic.to_owned() };
         if let Some(first) = self.first.get(&source).filter(|first| first.precedes(&header)) {
             stream?;
             return Err(first.code_for_later_ones().because("an earlier batch was rejected"));
         }
-        let sent = stream.map_err(Failure::from).and_then(|stream| self.send(stream, &source, header, batch, serving));
+        let sent = stream.map_err(Failure::from).and_then(|stream| self.send(stream, &source, header, batch, context));
         match &sent {
             Ok(_) => self.first.remove(&source),
             Err(failure) => self.first.insert(source, RefusedBatch { header, code: failure.code }),
@@ -98,28 +98,27 @@ impl RefusedBatches {
         source: &Source,
         header: BatchHeader,
         batch: Checked,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Result<Write, Failure> {
-        if !are_owned(serving.cluster) {
-            return produce(partition, batch, None, serving);
+        if !are_owned(context.cluster) {
+            return produce(partition, batch, None, context);
         }
         let stream = partition.for_operation(Operation::Publish);
-        let (holder, producer) = (serving.user.holder.clone(), source.producer);
-        let standing =
-            if self.established == Some(producer) { ProducerStatus::Established } else { ProducerStatus::New };
+        let (holder, producer) = (context.user.holder.clone(), source.producer);
+        let status = if self.established == Some(producer) { ProducerStatus::Established } else { ProducerStatus::New };
         let must_be_known =
-            self.last_doubtful.contains_key(source) || !serving.shared.usage.admits_producer(holder.owner(), standing);
+            self.last_doubtful.contains_key(source) || !context.shared.usage.admits_producer(holder.owner(), status);
         let sender = BatchSender { user: holder.user.to_string(), must_be_known };
-        let write = produce(partition, batch, Some(sender), serving)
-            .inspect_err(|_| serving.shared.producers.rejected(producer, stream, serving.cluster, serving.cx))?;
+        let write = produce(partition, batch, Some(sender), context)
+            .inspect_err(|_| context.shared.producers.rejected(producer, stream, context.cluster, context.cx))?;
         if must_be_known {
             self.doubtful.insert(write.number, UncertainBatch { source: source.clone(), header });
             self.last_doubtful.insert(source.clone(), write.number);
             return Ok(write);
         }
         self.established = Some(producer);
-        if !is_known(producer, stream, serving.cluster).unwrap_or(standing == ProducerStatus::Established) {
-            serving.shared.usage.add_producer(holder.owner(), serving.cluster.me());
+        if !is_known(producer, stream, context.cluster).unwrap_or(status == ProducerStatus::Established) {
+            context.shared.usage.add_producer(holder.owner(), context.cluster.me());
         }
         Ok(write)
     }

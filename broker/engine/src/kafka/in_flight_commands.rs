@@ -8,13 +8,13 @@ use holdfast_machines::queue::{QueueCommand, QueueReply};
 use holdfast_machines::time::{Duration, Instant};
 
 use super::soft_memory_limit::SoftLimitAccounts;
-use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::amqp::routing_headers::OVERHEAD_BYTES;
 use crate::clients::Clients;
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
 use crate::cluster::Cluster;
 use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::io::ConnId;
-use crate::io::kafka_jobs::Holder;
+use crate::io::kafka_background_jobs::Holder;
 use crate::peer_protocol::stream_reads::StreamId;
 
 /// Longer than an election. A partition without a leader then fails, so that it does not stop its whole connection.

@@ -6,7 +6,7 @@ use holdfast_machines::time::{Duration, Instant};
 
 use crate::cx::Cx;
 use crate::io::Severity;
-use crate::io::kafka_jobs::Holder;
+use crate::io::kafka_background_jobs::Holder;
 
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 /// Of one kind, within that time.

@@ -5,13 +5,13 @@ use std::task::Poll;
 
 use holdfast_access::Permitted;
 use holdfast_kafka::Code;
-use holdfast_kafka::api::Response;
 use holdfast_kafka::messages::{ListOffsetsRequest, ListOffsetsResponse, Listed, OfTopic, ToList, map_partitions};
 use holdfast_kafka::records::Unpacked;
+use holdfast_kafka::supported_apis::Response;
 use holdfast_machines::time::{Duration, Instant};
 
 use super::request_context::RequestContext;
-use crate::clients::streams::kafka_readers::{CachedRecord, PeekResult};
+use crate::clients::streams::kafka_cursors::{CachedRecord, PeekResult};
 use crate::peer_protocol::kafka::{Bounds, KafkaQuery};
 use crate::peer_protocol::stream_reads::{Isolation, Record, StreamId};
 
@@ -56,8 +56,8 @@ impl Part {
     }
 
     /// `None` if it has to wait.
-    fn step(&mut self, isolation: Isolation, serving: &mut RequestContext<'_>) -> Option<Search> {
-        let RequestContext { conn, shared, clients, cluster, cx, .. } = serving;
+    fn step(&mut self, isolation: Isolation, context: &mut RequestContext<'_>) -> Option<Search> {
+        let RequestContext { conn, shared, clients, cluster, cx, .. } = context;
         match self.search {
             Search::Asked(stream, number) => match shared.queries.poll(number).map(|finding| finding.bounds()) {
                 Poll::Pending => return None,
@@ -87,32 +87,32 @@ impl Part {
 }
 
 impl PendingListOffsets {
-    pub(super) fn begin(request: ListOffsetsRequest, serving: &mut RequestContext<'_>) -> PendingListOffsets {
+    pub(super) fn begin(request: ListOffsetsRequest, context: &mut RequestContext<'_>) -> PendingListOffsets {
         let mut seen = std::collections::BTreeSet::new();
         let topics = map_partitions(request.topics, |topic, ToList { index, timestamp, .. }| {
-            let partition = serving.partition::<ListOffsetsRequest>(topic, index);
+            let partition = context.partition::<ListOffsetsRequest>(topic, index);
             let (code, search) = match partition.map(Permitted::into_inner) {
                 Ok(_) if timestamp < ToList::MAX_TIMESTAMP => (Code::UNSUPPORTED_VERSION, Search::Done),
                 Ok(stream) if !seen.insert(stream) => (Code::INVALID_REQUEST, Search::Done),
                 Ok(stream) => {
-                    (Code::NONE, Search::Asked(stream, serving.ask_leader(stream, KafkaQuery::Bounds { timestamp })))
+                    (Code::NONE, Search::Asked(stream, context.ask_leader(stream, KafkaQuery::Bounds { timestamp })))
                 }
                 Err(code) => (code, Search::Done),
             };
             Part { listed: Listed { index, code, ..Default::default() }, search }
         });
-        PendingListOffsets { topics, isolation: Isolation::of_level(request.isolation), until: serving.cx.now + WITHIN }
+        PendingListOffsets { topics, isolation: Isolation::of_level(request.isolation), until: context.cx.now + WITHIN }
     }
 
-    pub(super) fn poll(&mut self, serving: &mut RequestContext<'_>) -> Option<Response> {
+    pub(super) fn poll(&mut self, context: &mut RequestContext<'_>) -> Option<Response> {
         let mut is_done = true;
         for part in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-            while let Some(next) = part.step(self.isolation, serving) {
+            while let Some(next) = part.step(self.isolation, context) {
                 part.search = next;
             }
             is_done &= matches!(part.search, Search::Done);
         }
-        let topics = (is_done || serving.cx.now >= self.until).then(|| std::mem::take(&mut self.topics))?;
+        let topics = (is_done || context.cx.now >= self.until).then(|| std::mem::take(&mut self.topics))?;
         let topics = map_partitions(topics, |_, Part { listed, search }| match search {
             Search::Done => listed,
             _ => Listed { code: Code::LEADER_NOT_AVAILABLE, ..listed },

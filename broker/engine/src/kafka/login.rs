@@ -7,8 +7,8 @@ use bytes::Bytes;
 use holdfast_access::scram::{Algorithm, Challenge, ClientFirst};
 use holdfast_access::{Candidates, Gate, Identity, LoginName, LoginRefusal, MQTT_ONLY_TAG};
 use holdfast_amqp_codec::ShortStr;
-use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 use holdfast_kafka::{Code, sasl};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
@@ -22,8 +22,8 @@ use crate::clients::gate::http_authorization;
 use crate::clients::logins::credentials::{LoginCredential, PresentedLogin};
 use crate::clients::logins::mqtt_login::candidates;
 use crate::cluster::serving_state;
-use crate::io::kafka_jobs::Holder;
-use crate::io::listeners::ListenerClient;
+use crate::io::kafka_background_jobs::Holder;
+use crate::io::listener_settings::ListenerClient;
 
 const WITHIN: Duration = Duration::from_secs(10);
 const REFUSED: &str = "Authentication failed: invalid credentials";
@@ -67,18 +67,18 @@ struct Scram {
 }
 
 impl Awaited {
-    fn send(&self, message: &str, lifetime_ms: u64, serving: &mut RequestContext<'_>) {
+    fn send(&self, message: &str, lifetime_ms: u64, context: &mut RequestContext<'_>) {
         match self {
             Self::Nothing => {}
             Self::BareFrame => {
                 let size = (message.len() as u32).to_be_bytes();
-                send(Bytes::from([&size, message.as_bytes()].concat()).into(), serving);
+                send(Bytes::from([&size, message.as_bytes()].concat()).into(), context);
             }
             Self::Response(header) => {
                 // Java's client converts the time to nanoseconds.
                 let (message, lifetime_ms) = (message.to_owned().into(), lifetime_ms.min(1 << 40) as i64);
                 let response = SaslAuthenticateResponse { message, lifetime_ms, ..Default::default() };
-                send(Response::SaslAuthenticate(response).encode(header), serving);
+                send(Response::SaslAuthenticate(response).encode(header), context);
             }
         }
     }
@@ -120,31 +120,31 @@ impl Login {
     }
 
     /// Checks that the connection may be served, and gives `serving` its present user.
-    pub(super) fn check(&mut self, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
-        if serving.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::KAFKA) {
+    pub(super) fn check(&mut self, context: &mut RequestContext<'_>) -> Result<(), CloseReason> {
+        if context.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::KAFKA) {
             return Err(CloseReason::UpgradeUnfinished);
         }
-        if let Some(why) = serving_state::why_closed(serving.cluster.metadata()) {
+        if let Some(why) = serving_state::why_closed(context.cluster.metadata()) {
             return Err(CloseReason::Unavailable(why));
         }
-        self.enter(serving)?;
-        if let Some(endpoint) = serving.clients.connections.endpoint(serving.conn).filter(|_| self.is_done()) {
+        self.enter(context)?;
+        if let Some(endpoint) = context.clients.connections.endpoint(context.conn).filter(|_| self.is_done()) {
             self.user.identity = endpoint.identity.clone();
         }
-        serving.user = self.user.clone();
+        context.user = self.user.clone();
         match self.step {
-            _ if !self.is_late(serving.cx.now) => Ok(()),
+            _ if !self.is_late(context.cx.now) => Ok(()),
             // Clients open connections before they need them.
-            Step::Fresh => self.without_sasl(serving),
-            Step::InProgress(_) => Err(CloseReason::LoginTimedOut(serving.cx.config.login_timeout)),
+            Step::Fresh => self.without_sasl(context),
+            Step::InProgress(_) => Err(CloseReason::LoginTimedOut(context.cx.config.login_timeout)),
             _ => Err(CloseReason::LoginTimedOut(WITHIN)),
         }
     }
 
-    pub(super) fn without_sasl(&mut self, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
+    pub(super) fn without_sasl(&mut self, context: &mut RequestContext<'_>) -> Result<(), CloseReason> {
         let listener = &self.client.listener;
-        let certified = self.client.tls_subject.as_ref().and_then(|it| it.name_in(serving.cluster.metadata()));
-        let (name, proof) = match (&self.step, certified, listener.anonymous_user.as_deref()) {
+        let certified = self.client.tls_subject.as_ref().and_then(|it| it.name_in(context.cluster.metadata()));
+        let (name, credential) = match (&self.step, certified, listener.anonymous_user.as_deref()) {
             (Step::Fresh, Some(user), _) => (user, LoginCredential::Certificate),
             (Step::Fresh, None, Some(user)) => (
                 user,
@@ -154,19 +154,19 @@ impl Login {
                     .map_or(LoginCredential::Anonymous, |it| LoginCredential::Password(it.into())),
             ),
             _ => {
-                return Err(serving.deny_login(
+                return Err(context.deny_login(
                     "it has not logged in: give it security.protocol=SASL_PLAINTEXT or SASL_SSL, and a user",
                 ));
             }
         };
-        self.begin(Awaited::Nothing, PresentedLogin { name: name.to_owned(), credential: proof }, serving);
+        self.begin(Awaited::Nothing, PresentedLogin { name: name.to_owned(), credential }, context);
         Ok(())
     }
 
-    fn begin(&mut self, awaited: Awaited, applicant: PresentedLogin, serving: &mut RequestContext<'_>) {
-        (self.step, self.until) = (Step::InProgress(awaited), serving.cx.now + serving.cx.config.login_timeout);
-        let Clients { logins, connections, .. } = serving.clients;
-        logins.authenticate(serving.conn, applicant, connections, serving.cluster, serving.cx);
+    fn begin(&mut self, awaited: Awaited, presented: PresentedLogin, context: &mut RequestContext<'_>) {
+        (self.step, self.until) = (Step::InProgress(awaited), context.cx.now + context.cx.config.login_timeout);
+        let Clients { logins, connections, .. } = context.clients;
+        logins.authenticate(context.conn, presented, connections, context.cluster, context.cx);
     }
 
     /// Takes SaslHandshake or SaslAuthenticate, and sends the response when it is due.
@@ -174,22 +174,22 @@ impl Login {
         &mut self,
         header: &Header,
         request: &Request,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Result<(), CloseReason> {
         let asked = match request {
-            Request::SaslAuthenticate(request) => return self.authenticate(Some(header), &request.message, serving),
+            Request::SaslAuthenticate(request) => return self.authenticate(Some(header), &request.message, context),
             Request::SaslHandshake(request) if matches!(self.step, Step::Fresh | Step::Done) => &request.mechanism,
-            _ => return Err(serving.deny_login("it has sent two SASL handshakes")),
+            _ => return Err(context.deny_login("it has sent two SASL handshakes")),
         };
         let mut offered = Vec::from(sasl::Mechanism::ALL);
-        offered.retain(|it| serving.cx.config.offers_scram || !matches!(it, sasl::Mechanism::Scram(_)));
+        offered.retain(|it| context.cx.config.offers_scram || !matches!(it, sasl::Mechanism::Scram(_)));
         let known = offered.iter().copied().find(|mechanism| mechanism.name() == asked);
         let code = if known.is_some() { Code::NONE } else { Code::UNSUPPORTED_SASL_MECHANISM };
         let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
-        send(Response::SaslHandshake(SaslHandshakeResponse { code, mechanisms }).encode(header), serving);
+        send(Response::SaslHandshake(SaslHandshakeResponse { code, mechanisms }).encode(header), context);
         let why = "its SASL mechanism is not supported: use PLAIN or OAUTHBEARER, or SCRAM with authentication.scram";
-        let mechanism = known.ok_or_else(|| serving.deny_login(why))?;
-        (self.step, self.until) = (Step::Agreed { mechanism, is_bare: header.version == 0 }, serving.cx.now + WITHIN);
+        let mechanism = known.ok_or_else(|| context.deny_login(why))?;
+        (self.step, self.until) = (Step::Agreed { mechanism, is_bare: header.version == 0 }, context.cx.now + WITHIN);
         Ok(())
     }
 
@@ -197,34 +197,34 @@ impl Login {
         &mut self,
         header: Option<&Header>,
         message: &Bytes,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Result<(), CloseReason> {
         let Step::Agreed { mechanism, .. } = self.step else {
-            return Err(serving.deny_login("it has sent no SASL handshake"));
+            return Err(context.deny_login("it has sent no SASL handshake"));
         };
         let awaited = header.cloned().map_or(Awaited::BareFrame, Awaited::Response);
-        let applicant = match (mechanism, self.scram.take()) {
-            (_, Some(scram)) => Some(self.verify(*scram, message, serving)),
+        let presented = match (mechanism, self.scram.take()) {
+            (_, Some(scram)) => Some(self.verify(*scram, message, context)),
             (sasl::Mechanism::Scram(algorithm), None) => {
-                self.scram = self.challenge(algorithm, message, serving).map(Box::new);
+                self.scram = self.challenge(algorithm, message, context).map(Box::new);
                 if let Some(scram) = &self.scram {
-                    awaited.send(&scram.challenge.message, 0, serving);
+                    awaited.send(&scram.challenge.message, 0, context);
                     return Ok(());
                 }
                 None
             }
             _ => mechanism.credentials(message).map(|sasl::Credentials { vhost, user, login_name, secret }| {
-                let proof = LoginCredential::Password(secret);
+                let credential = LoginCredential::Password(secret);
                 let name =
-                    self.read_name(vhost.as_deref(), &user, &login_name, candidates(&proof, serving.cx), serving);
-                PresentedLogin { name, credential: proof }
+                    self.read_name(vhost.as_deref(), &user, &login_name, candidates(&credential, context.cx), context);
+                PresentedLogin { name, credential }
             }),
         };
-        let Some(applicant) = applicant else {
+        let Some(presented) = presented else {
             self.step = Step::InProgress(awaited);
-            return self.refuse(serving.deny_login("Authentication failed: the SASL message is malformed"), serving);
+            return self.refuse(context.deny_login("Authentication failed: the SASL message is malformed"), context);
         };
-        self.begin(awaited, applicant, serving);
+        self.begin(awaited, presented, context);
         Ok(())
     }
 
@@ -235,24 +235,24 @@ impl Login {
         user: &str,
         sent: &str,
         candidates: Candidates,
-        serving: &RequestContext<'_>,
+        context: &RequestContext<'_>,
     ) -> String {
         let default_vhost = &self.client.listener.default_vhost;
         let usual = LoginName { vhost: vhost.unwrap_or(default_vhost), user };
         let name =
-            serving.cluster.metadata().map_or(usual, |meta| usual.or_other(sent, default_vhost, candidates, meta));
+            context.cluster.metadata().map_or(usual, |meta| usual.or_other(sent, default_vhost, candidates, meta));
         self.vhost = name.vhost.to_owned();
         ShortStr::truncated(name.user).as_str().to_owned()
     }
 
     /// `None` if the client's first message is malformed.
-    fn challenge(&mut self, algorithm: Algorithm, message: &[u8], serving: &mut RequestContext<'_>) -> Option<Scram> {
-        let (first, meta) = (ClientFirst::parse(message)?, serving.cluster.metadata()?);
+    fn challenge(&mut self, algorithm: Algorithm, message: &[u8], context: &mut RequestContext<'_>) -> Option<Scram> {
+        let (first, meta) = (ClientFirst::parse(message)?, context.cluster.metadata()?);
         let (vhost, user) = sasl::vhost_and_user(&first.name);
-        let user = self.read_name(vhost, user, &first.name, Candidates::Undisclosed, serving);
+        let user = self.read_name(vhost, user, &first.name, Candidates::Undisclosed, context);
         // The oldest member's UUID is random, rarely changes, and is known to all members but to no client.
         let (_, oldest) = meta.members().next()?;
-        let unique = u128::from(serving.cluster.local.boot().0) << 64 | u128::from(serving.cx.rng.next_u64());
+        let unique = u128::from(context.cluster.local.boot().0) << 64 | u128::from(context.cx.rng.next_u64());
         let challenge = first.challenge(algorithm, &user, meta.user(&user), oldest.uuid.as_bytes(), unique);
         Some(Scram { user, challenge })
     }
@@ -261,9 +261,9 @@ impl Login {
         &mut self,
         Scram { user, challenge }: Scram,
         message: &[u8],
-        serving: &RequestContext<'_>,
+        context: &RequestContext<'_>,
     ) -> PresentedLogin {
-        let result = challenge.verify(message, serving.cluster.metadata().and_then(|meta| meta.user(&user)));
+        let result = challenge.verify(message, context.cluster.metadata().and_then(|meta| meta.user(&user)));
         let refusal = |why| LoginRefusal::because(format!("{}: {why}", challenge.algorithm.name()));
         PresentedLogin {
             name: user,
@@ -274,41 +274,41 @@ impl Login {
     pub(super) fn authenticated(
         &mut self,
         is_accepted: bool,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Result<(), CloseReason> {
-        let Some(endpoint) = serving.clients.connections.endpoint(serving.conn).filter(|_| is_accepted) else {
-            return self.refuse(CloseReason::LoginDenied(REFUSED.to_owned()), serving);
+        let Some(endpoint) = context.clients.connections.endpoint(context.conn).filter(|_| is_accepted) else {
+            return self.refuse(CloseReason::LoginDenied(REFUSED.to_owned()), context);
         };
         self.entering = Some(endpoint.identity.clone());
-        self.enter(serving)
+        self.enter(context)
     }
 
-    fn enter(&mut self, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
+    fn enter(&mut self, context: &mut RequestContext<'_>) -> Result<(), CloseReason> {
         let Some(new) = self.entering.clone() else { return Ok(()) };
-        if let (Some(delegation), Some(meta)) = (new.delegation(), serving.cluster.metadata()) {
+        if let (Some(delegation), Some(meta)) = (new.delegation(), context.cluster.metadata()) {
             let gate = Gate::new(meta, &new, &self.vhost);
-            if !http_authorization::preflight(serving.conn, delegation, serving.cx, |_| drop(gate.enter())) {
+            if !http_authorization::preflight(context.conn, delegation, context.cx, |_| drop(gate.enter())) {
                 return Ok(());
             }
         }
         self.entering = None;
-        let Clients { logins, connections, .. } = serving.clients;
+        let Clients { logins, connections, .. } = context.clients;
         self.user.identity = new;
         if self.user.vhost.is_empty() {
-            logins.open_vhost(serving.conn, &self.vhost, connections, serving.cluster, serving.cx);
+            logins.open_vhost(context.conn, &self.vhost, connections, context.cluster, context.cx);
             return Ok(());
         }
-        match *self.user.vhost == self.vhost && self.may_enter(serving) {
-            true => self.opened(Ok(()), serving),
+        match *self.user.vhost == self.vhost && self.may_enter(context) {
+            true => self.opened(Ok(()), context),
             false => self.refuse(
-                serving.deny_login("Authentication failed: a connection must keep its user and virtual host"),
-                serving,
+                context.deny_login("Authentication failed: a connection must keep its user and virtual host"),
+                context,
             ),
         }
     }
 
-    fn may_enter(&self, serving: &RequestContext<'_>) -> bool {
-        let meta = serving.cluster.metadata().filter(|meta| meta.vhost(&self.vhost).is_some());
+    fn may_enter(&self, context: &RequestContext<'_>) -> bool {
+        let meta = context.cluster.metadata().filter(|meta| meta.vhost(&self.vhost).is_some());
         meta.is_some_and(|meta| {
             Gate::new(meta, &self.user.identity, &self.vhost).enter().is_ok()
                 && !self.user.identity.has_tag(meta, MQTT_ONLY_TAG)
@@ -318,32 +318,32 @@ impl Login {
     pub(super) fn opened(
         &mut self,
         result: Result<(), Refusal>,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Result<(), CloseReason> {
         if let Err(Refusal { text, .. }) = result {
             // Clients give up after a failed authentication, but must retry at a limit or during a switchover.
-            return if self.may_enter(serving) {
+            return if self.may_enter(context) {
                 Err(CloseReason::Unavailable(text))
             } else {
-                self.refuse(CloseReason::LoginDenied(text), serving)
+                self.refuse(CloseReason::LoginDenied(text), context)
             };
         }
         self.user.vhost = self.vhost.as_str().into();
         self.user.holder = Holder { vhost: self.user.vhost.clone(), user: self.user.identity.name.as_str().into() };
-        self.user.audit = serving.audit_template();
+        self.user.audit = context.audit_template();
         let lifetime_ms =
-            self.user.identity.expires_ms.map_or(0, |at_ms| at_ms.saturating_sub(serving.cx.wall_ms).max(1));
+            self.user.identity.expires_ms.map_or(0, |at_ms| at_ms.saturating_sub(context.cx.wall_ms).max(1));
         if let Step::InProgress(awaited) = std::mem::replace(&mut self.step, Step::Done) {
-            awaited.send(&std::mem::take(&mut self.last_message), lifetime_ms, serving);
+            awaited.send(&std::mem::take(&mut self.last_message), lifetime_ms, context);
         }
         Ok(())
     }
 
-    fn refuse(&self, why: CloseReason, serving: &mut RequestContext<'_>) -> Result<(), CloseReason> {
+    fn refuse(&self, why: CloseReason, context: &mut RequestContext<'_>) -> Result<(), CloseReason> {
         if let Step::InProgress(Awaited::Response(header)) = &self.step {
             let (code, text) = (Code::SASL_AUTHENTICATION_FAILED, Some(why.to_string()));
             let response = SaslAuthenticateResponse { code, text, ..Default::default() };
-            send(Response::SaslAuthenticate(response).encode(header), serving);
+            send(Response::SaslAuthenticate(response).encode(header), context);
         }
         Err(why)
     }

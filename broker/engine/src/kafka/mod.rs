@@ -4,10 +4,10 @@
 //! | file | holds |
 //! |---|---|
 //! | `connection`, `login` | a connection's requests and responses, in order; SASL and logins without it |
-//! | `permissions` | which permission each request needs on its partitions |
-//! | `preflight` | what the HTTP back end must decide before a request |
+//! | `required_permissions` | which permission each request needs on its partitions |
+//! | `authorization_preflight` | what the HTTP back end must decide before a request |
 //! | `close_reason` | why this member closes a connection |
-//! | `arrival_time` | when a request has reached this member |
+//! | `request_arrival_time` | when a request has reached this member |
 //! | `request_context` | what a request may use |
 //! | `partition_writes`, `in_flight_commands` | Produce and DeleteRecords; the commands that are under way |
 //! | `transaction_verification`, `transaction_markers`, `hanging_transactions` | transactions: their batches; their ends; those that no coordinator knows |
@@ -18,7 +18,7 @@
 //! | `fetch`, `list_offsets`, `describe_log_dirs` | Fetch; ListOffsets; DescribeLogDirs |
 //! | `topic_requests` | the requests that read or change the metadata |
 //! | `coordinator_forwarding`, `pending_queries` | the requests for the coordinator; what a gateway asks leaders |
-//! | `leader_responses`, `coordinator` | a leader's answers; the coordinators that run here |
+//! | `leader_query_handler`, `coordinator` | a leader's answers; the coordinators that run here |
 //! | `consumer_lag` | the offsets of groups, at the leaders of their partitions |
 //! | `idempotent_ordering`, `producer_expiry` | the order of idempotent producers' batches; when idle producers are forgotten |
 //! | `user_budgets`, `connection_eviction` | what connections hold, and whose turn it is; which of them are closed at a limit |
@@ -26,7 +26,7 @@
 //! | `cluster_memory_usage`, `memory_usage`, `limit_warnings` | what producers and groups take on all members; for administrators; for the log |
 //! | `soft_memory_limit`, `work_throttle` | a memory account that may overshoot; work that is paced for each user |
 
-mod arrival_time;
+mod authorization_preflight;
 mod close_reason;
 mod cluster_memory_usage;
 mod connection;
@@ -41,18 +41,18 @@ mod fetch;
 mod hanging_transactions;
 mod idempotent_ordering;
 mod in_flight_commands;
-mod leader_responses;
+mod leader_query_handler;
 mod limit_warnings;
 mod list_offsets;
 mod login;
 mod memory_usage;
 mod partition_writes;
 mod pending_queries;
-mod permissions;
-mod preflight;
 mod produce_throttling;
 mod producer_expiry;
+mod request_arrival_time;
 mod request_context;
+mod required_permissions;
 mod soft_memory_limit;
 mod topic_requests;
 mod transaction_markers;
@@ -74,13 +74,13 @@ use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::ConnId;
-use crate::io::kafka_jobs::Work;
-use crate::io::listeners::ListenerClient;
+use crate::io::kafka_background_jobs::Work;
+use crate::io::listener_settings::ListenerClient;
 use crate::peer_protocol::kafka::{KafkaMessage, KafkaQuery, QueryRequest, QueryResponse};
-use arrival_time::ReadGap;
 use connection::Connection;
 use in_flight_commands::{CompletedCommand, Sender};
-use leader_responses::Requester;
+use leader_query_handler::Requester;
+use request_arrival_time::ReadGap;
 use request_context::{KafkaShared, RequestContext};
 
 /// Without a lease, connections are closed after this time, so that their clients reach another member.
@@ -96,7 +96,7 @@ pub(crate) struct Kafka {
     /// Those whose sockets are gone. They stay until their logins end, since with `acks=0` a client awaits nothing.
     hung_up: BTreeSet<ConnId>,
     shared: KafkaShared,
-    responder: leader_responses::LeaderResponder,
+    responder: leader_query_handler::LeaderResponder,
     pub(crate) lags: consumer_lag::ConsumerGroupLags,
     hanging_transactions: hanging_transactions::HangingTransactions,
     fresh_at: Instant,
@@ -204,7 +204,7 @@ impl Kafka {
                 Requester { member: from, number }.respond(QueryResponse::Noted, cluster, cx);
             }
             KafkaMessage::Ask { ask } => self.responder.handle_query(from, ask, &mut self.shared, cluster, cx),
-            KafkaMessage::Answer { number, finding } => {
+            KafkaMessage::Answer { number, response: finding } => {
                 self.touched.extend(self.shared.queries.record_response(number, finding))
             }
             KafkaMessage::Positions { of, positions } => self.lags.reported(of, positions, cx.now),

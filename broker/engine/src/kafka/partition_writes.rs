@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::{Operation, Permitted};
-use holdfast_kafka::api::Response;
 use holdfast_kafka::messages::{
     DeleteRecordsRequest, DeleteRecordsResponse, OfTopic, ProduceResponse, Produced, Trimmed, map_partitions,
 };
 use holdfast_kafka::records::{Checked, CheckedProduce, append_time};
-use holdfast_kafka::topics::settings::{has_append_time, max_message_bytes};
+use holdfast_kafka::supported_apis::Response;
+use holdfast_kafka::topics::config_keys::{has_append_time, max_message_bytes};
 use holdfast_kafka::{Code, Failure, audit};
 use holdfast_machines::codec::Message;
 use holdfast_machines::queue::{BatchSender, QueueCommand, QueueReply, TransactionalSender};
@@ -51,8 +51,8 @@ pub(super) struct Writes {
     throttle_ms: i32,
 }
 
-fn why_unavailable(target: PublishTarget, serving: &RequestContext<'_>) -> Option<String> {
-    let RequestContext { shared, clients, cluster, cx, .. } = serving;
+fn why_unavailable(target: PublishTarget, context: &RequestContext<'_>) -> Option<String> {
+    let RequestContext { shared, clients, cluster, cx, .. } = context;
     let leaderless =
         shared.in_flight.is_leaderless(target.group, cx.now).then(|| "the partition has no leader".to_owned());
     leaderless
@@ -64,18 +64,18 @@ fn send(
     target: PublishTarget,
     command: QueueCommand,
     bytes: usize,
-    serving: &mut RequestContext<'_>,
+    context: &mut RequestContext<'_>,
 ) -> Result<Write, Failure> {
-    if let Some(why) = why_unavailable(target, serving) {
+    if let Some(why) = why_unavailable(target, context) {
         return Err(Code::NOT_ENOUGH_REPLICAS.because(why));
     }
     // Above the budget, each connection has only one request under way. This bounds many connections, and timeouts.
-    let (holder, most) = (serving.user.holder.clone(), 2 * serving.cx.config.budgets.unconfirmed_bytes as u64);
-    if !serving.shared.in_flight.unstored.admits(holder.owner(), most) {
-        serving.warn(&Warning::Unstored);
+    let (holder, max) = (context.user.holder.clone(), 2 * context.cx.config.budgets.unconfirmed_bytes as u64);
+    if !context.shared.in_flight.unstored.admits(holder.owner(), max) {
+        context.warn(&Warning::Unstored);
         return Err(Code::NOT_ENOUGH_REPLICAS.because(Warning::Unstored.to_string()));
     }
-    let RequestContext { conn, shared, clients, cluster, .. } = serving;
+    let RequestContext { conn, shared, clients, cluster, .. } = context;
     let number = shared.in_flight.send(Sender::Client(*conn, holder), target, command, bytes, clients, cluster);
     Ok(Write { number, target, records: 0 })
 }
@@ -84,18 +84,18 @@ pub(super) fn produce(
     partition: Permitted<StreamId>,
     checked: Checked,
     sender: Option<BatchSender>,
-    serving: &mut RequestContext<'_>,
+    context: &mut RequestContext<'_>,
 ) -> Result<Write, Failure> {
     let stream = partition.for_operation(Operation::Publish);
     let transaction = transaction_of(&checked, stream.queue)?;
     let mut message = Message::of_batch(checked.batch?);
     let (bytes, records) = (message.body.len(), u64::from(message.offsets()));
-    let meta = serving.cluster.metadata().ok_or(Code::LEADER_NOT_AVAILABLE)?;
+    let meta = context.cluster.metadata().ok_or(Code::LEADER_NOT_AVAILABLE)?;
     let settings = meta.topic_settings(stream.queue);
-    let most = serving.cx.config.max_message_bytes.min(max_message_bytes(meta, stream.queue));
-    if bytes as u64 > most {
+    let max = context.cx.config.max_message_bytes.min(max_message_bytes(meta, stream.queue));
+    if bytes as u64 > max {
         return Err(
-            Code::MESSAGE_TOO_LARGE.because(format!("the batch has {bytes} bytes, and max.message.bytes is {most}"))
+            Code::MESSAGE_TOO_LARGE.because(format!("the batch has {bytes} bytes, and max.message.bytes is {max}"))
         );
     }
     if checked.lacks_a_key && settings.compacts() {
@@ -104,10 +104,10 @@ pub(super) fn produce(
     if has_append_time(settings) {
         append_time::mark(&mut message);
     }
-    if let Some(alarm) = alarm_for(&serving.user.vhost, Destination::Queue(stream.queue), serving.cluster) {
+    if let Some(alarm) = alarm_for(&context.user.vhost, Destination::Queue(stream.queue), context.cluster) {
         return Err(Code::NOT_ENOUGH_REPLICAS.because(format!("the cluster has an alarm: {alarm}")));
     }
-    if let Some(why) = serving.clients.publishers.quotas.rejection(&serving.user.vhost, serving.cx) {
+    if let Some(why) = context.clients.publishers.quotas.rejection(&context.user.vhost, context.cx) {
         return Err(Code::NOT_ENOUGH_REPLICAS.because(why));
     }
     let command = match (sender, transaction) {
@@ -119,9 +119,9 @@ pub(super) fn produce(
         (Some(sender), None) => QueueCommand::ProduceAs { queue: stream.queue, sender: sender.into(), message },
         (None, _) => QueueCommand::Produce { queue: stream.queue, message },
     };
-    let write = send(target_of(stream, serving.cluster), command, bytes, serving)?;
-    serving.clients.connections.count_published(bytes, serving.cx);
-    let metrics = &mut serving.cx.metrics;
+    let write = send(target_of(stream, context.cluster), command, bytes, context)?;
+    context.clients.connections.count_published(bytes, context.cx);
+    let metrics = &mut context.cx.metrics;
     for counter in [&mut metrics.published, &mut metrics.published_with_confirm, &mut metrics.routed] {
         *counter += records;
     }
@@ -140,31 +140,31 @@ impl Writes {
         request: CheckedProduce,
         throttle_ms: i32,
         refused: &mut RefusedBatches,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Writes {
         let topics = map_partitions(request.topics, |topic, batch| Part {
             index: batch.index,
-            write: refused.in_order(topic, batch, serving),
+            write: refused.in_order(topic, batch, context),
         });
-        Writes { is_silent: request.acks == 0, throttle_ms, ..Writes::of(topics, request.timeout_ms, serving.cx.now) }
+        Writes { is_silent: request.acks == 0, throttle_ms, ..Writes::of(topics, request.timeout_ms, context.cx.now) }
     }
 
-    pub(super) fn trim(request: DeleteRecordsRequest, serving: &mut RequestContext<'_>) -> Writes {
+    pub(super) fn trim(request: DeleteRecordsRequest, context: &mut RequestContext<'_>) -> Writes {
         let mut trim = |topic: &str, index: i32, offset: i64| {
-            let stream = serving.partition::<DeleteRecordsRequest>(topic, index)?.into_inner();
-            if serving.cluster.metadata().is_some_and(|meta| !meta.topic_settings(stream.queue).deletes()) {
+            let stream = context.partition::<DeleteRecordsRequest>(topic, index)?.into_inner();
+            if context.cluster.metadata().is_some_and(|meta| !meta.topic_settings(stream.queue).deletes()) {
                 return Err(Code::POLICY_VIOLATION.into());
             }
             // Other negative offsets become too high.
             let command =
                 QueueCommand::DeleteRecords { queue: stream.queue, before: (offset != -1).then_some(offset as u64) };
-            send(target_of(stream, serving.cluster), command, 0, serving)
+            send(target_of(stream, context.cluster), command, 0, context)
         };
         let topics = map_partitions(request.topics, |topic, it| Part {
             index: it.index,
             write: trim(topic, it.index, it.offset),
         });
-        Writes::of(topics, request.timeout_ms, serving.cx.now)
+        Writes::of(topics, request.timeout_ms, context.cx.now)
     }
 
     /// Returns false if the command is not one of this request.
@@ -172,10 +172,10 @@ impl Writes {
         self.replies.get_mut(&number).map(|slot| *slot = Some(reply.clone())).is_some()
     }
 
-    fn offset_of(&mut self, write: Write, serving: &mut RequestContext<'_>) -> Result<u64, Failure> {
+    fn offset_of(&mut self, write: Write, context: &mut RequestContext<'_>) -> Result<u64, Failure> {
         // The operator may have counted the stream's messages before this batch arrived.
         let is_closed =
-            serving.clients.publishers.closed_target(&[write.target], serving.cluster, serving.cx).is_some();
+            context.clients.publishers.closed_target(&[write.target], context.cluster, context.cx).is_some();
         let offset = match self.replies.remove(&write.number).flatten().filter(|_| !is_closed) {
             Some(
                 QueueReply::Produced { offset } | QueueReply::ProducedAt { offset, .. } | QueueReply::Floor { offset },
@@ -185,24 +185,24 @@ impl Writes {
             Some(QueueReply::OutOfSequence) => Err(Code::OUT_OF_ORDER_SEQUENCE_NUMBER),
             // After a final error, clients would start a new epoch, and repeat their open batches in other partitions.
             Some(QueueReply::NoCapacityForProducer) => {
-                serving.warn(&Warning::Producers);
+                context.warn(&Warning::Producers);
                 return Err(Code::NOT_ENOUGH_REPLICAS.because(Warning::Producers.to_string()));
             }
             Some(QueueReply::OutOfRange) => Err(Code::OFFSET_OUT_OF_RANGE),
             Some(_) => Err(Code::UNKNOWN_TOPIC_OR_PARTITION),
             None => Err(Code::REQUEST_TIMED_OUT),
         }?;
-        serving.cx.metrics.confirmed += write.records;
-        if let Some(endpoint) = serving.clients.connections.endpoint_mut(serving.conn) {
-            endpoint.traffic.published.add(write.records, serving.cx.wall_ms);
+        context.cx.metrics.confirmed += write.records;
+        if let Some(endpoint) = context.clients.connections.endpoint_mut(context.conn) {
+            endpoint.traffic.published.add(write.records, context.cx.wall_ms);
         }
         Ok(offset)
     }
 
-    fn poll(&mut self, serving: &mut RequestContext<'_>) -> Option<Vec<OfTopic<Produced>>> {
-        let now = serving.cx.now;
+    fn poll(&mut self, context: &mut RequestContext<'_>) -> Option<Vec<OfTopic<Produced>>> {
+        let now = context.cx.now;
         let is_awaited = |it: &Write| {
-            self.replies[&it.number].is_none() && !serving.shared.in_flight.is_leaderless(it.target.group, now)
+            self.replies[&it.number].is_none() && !context.shared.in_flight.is_leaderless(it.target.group, now)
         };
         if now < self.until && self.topics.iter().flat_map(|it| &it.partitions).flat_map(|it| &it.write).any(is_awaited)
         {
@@ -213,22 +213,22 @@ impl Writes {
                 Some(Some(QueueReply::ProducedAt { at_ms, .. })) => *at_ms as i64,
                 _ => -1,
             };
-            match write.and_then(|write| self.offset_of(write, serving)) {
+            match write.and_then(|write| self.offset_of(write, context)) {
                 Ok(offset) => Produced { index, offset: offset as i64, append_time, ..Default::default() },
                 Err(Failure { code, text }) => Produced { index, code, text, ..Default::default() },
             }
         }))
     }
 
-    pub(super) fn poll_produce(&mut self, serving: &mut RequestContext<'_>) -> Option<Response> {
-        Some(Response::Produce(ProduceResponse { topics: self.poll(serving)?, throttle_ms: self.throttle_ms }))
+    pub(super) fn poll_produce(&mut self, context: &mut RequestContext<'_>) -> Option<Response> {
+        Some(Response::Produce(ProduceResponse { topics: self.poll(context)?, throttle_ms: self.throttle_ms }))
     }
 
     /// Whether the request is done. As in Kafka, a producer with `acks=0` learns of an error by losing its connection.
-    pub(super) fn poll_silently(&mut self, serving: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
-        let Some(topics) = self.poll(serving) else { return Ok(false) };
+    pub(super) fn poll_silently(&mut self, context: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
+        let Some(topics) = self.poll(context) else { return Ok(false) };
         let failed = topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.code).find(|it| *it != Code::NONE);
-        serving.audit_all(|| audit::of_response(&Response::Produce(ProduceResponse { topics, throttle_ms: 0 })));
+        context.audit_all(|| audit::of_response(&Response::Produce(ProduceResponse { topics, throttle_ms: 0 })));
         match failed {
             Some(code) => Err(CloseReason::SilentBatchFailed(code)),
             None => Ok(true),
@@ -236,22 +236,22 @@ impl Writes {
     }
 
     /// Whether all gateways know of the records that are deleted so far. Their replicas and caches may still have them.
-    fn announce_deletions(&mut self, serving: &mut RequestContext<'_>) -> bool {
+    fn announce_deletions(&mut self, context: &mut RequestContext<'_>) -> bool {
         for Write { number, target, .. } in self.topics.iter().flat_map(|it| &it.partitions).flat_map(|it| &it.write) {
             if let Some(QueueReply::Floor { offset }) = self.replies[number] {
                 let of = StreamId { group: target.group, queue: target.queue };
-                let open = self.announcements.entry(*number).or_insert_with(|| serving.announce_floor(of, offset));
-                open.retain(|question| serving.shared.queries.poll(*question).is_pending());
+                let open = self.announcements.entry(*number).or_insert_with(|| context.announce_floor(of, offset));
+                open.retain(|question| context.shared.queries.poll(*question).is_pending());
             }
         }
         self.announcements.values().all(Vec::is_empty)
     }
 
-    pub(super) fn poll_trim(&mut self, serving: &mut RequestContext<'_>) -> Option<Response> {
-        if !self.announce_deletions(serving) {
+    pub(super) fn poll_trim(&mut self, context: &mut RequestContext<'_>) -> Option<Response> {
+        if !self.announce_deletions(context) {
             return None;
         }
-        let topics = map_partitions(self.poll(serving)?, |_, it| Trimmed {
+        let topics = map_partitions(self.poll(context)?, |_, it| Trimmed {
             index: it.index,
             log_start: it.offset,
             code: it.code,

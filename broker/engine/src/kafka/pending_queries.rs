@@ -88,23 +88,15 @@ impl PendingQueries {
         conn: ConnId,
         to: Addressee,
         of: StreamId,
-        question: KafkaQuery,
+        query: KafkaQuery,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> u64 {
         let number = self.last.map_or_else(|| cx.rng.next_u64() >> 1, |last| last + 1);
         let within =
-            if matches!(question, KafkaQuery::Group { may_wait: true, .. }) { REBALANCE_WITHIN } else { ANSWER_WITHIN };
-        let mut open = PendingQuery {
-            to,
-            conn,
-            of,
-            query: question,
-            asked: None,
-            asked_at: cx.now,
-            until: cx.now + within,
-            response: None,
-        };
+            if matches!(query, KafkaQuery::Group { may_wait: true, .. }) { REBALANCE_WITHIN } else { ANSWER_WITHIN };
+        let mut open =
+            PendingQuery { to, conn, of, query, asked: None, asked_at: cx.now, until: cx.now + within, response: None };
         open.send(number, cluster, cx);
         // It is never sent again, and may wait for a whole rebalance.
         if let KafkaQuery::Group { frame, access, .. } = &mut open.query {
@@ -116,9 +108,9 @@ impl PendingQueries {
     }
 
     /// Returns the connection that waits for the answer.
-    pub(super) fn record_response(&mut self, number: u64, finding: QueryResponse) -> Option<ConnId> {
+    pub(super) fn record_response(&mut self, number: u64, response: QueryResponse) -> Option<ConnId> {
         let open = self.open.get_mut(&number)?;
-        open.response.get_or_insert(finding);
+        open.response.get_or_insert(response);
         Some(open.conn)
     }
 

@@ -9,13 +9,13 @@ use super::request_context::RequestContext;
 use crate::peer_protocol::quotas::Amount;
 
 /// The throttle time for the response, or `None` while the request must wait.
-pub(super) fn admit(request: &CheckedProduce, serving: &mut RequestContext<'_>) -> Option<i32> {
-    let quotas = &serving.clients.publishers.quotas;
+pub(super) fn admit(request: &CheckedProduce, context: &mut RequestContext<'_>) -> Option<i32> {
+    let quotas = &context.clients.publishers.quotas;
     if !quotas.is_in_use() {
         return Some(0);
     }
-    let amount = if quotas.has_ticket(serving.conn) { Amount::default() } else { amount_of(request) };
-    let RequestContext { conn, user, clients, cx, .. } = serving;
+    let amount = if quotas.has_ticket(context.conn) { Amount::default() } else { amount_of(request) };
+    let RequestContext { conn, user, clients, cx, .. } = context;
     let owner = Owner { vhost: &user.vhost, user: &user.identity.name };
     let pause = clients.publishers.quotas.ask(*conn, owner, amount, cx)?;
     Some(i32::try_from(pause.as_millis()).unwrap_or(i32::MAX))

@@ -12,7 +12,7 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
 
 use super::cluster_memory_usage::Usage;
-use super::leader_responses::machine_of;
+use super::leader_query_handler::machine_of;
 use super::pending_queries::leader_of;
 use crate::clients::Clients;
 use crate::cluster::Cluster;

@@ -14,15 +14,15 @@ use super::coordinator_inbox::ResponseThrottle;
 use super::in_flight_commands::InFlightCommands;
 use super::limit_warnings::{Warning, Warnings};
 use super::pending_queries::{Addressee, PendingQueries};
-use super::permissions::PartitionRequest;
 use super::producer_expiry::IdleProducers;
+use super::required_permissions::PartitionRequest;
 use super::user_budgets::UserBudgets;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::ConnId;
 use crate::io::audit::{AuditLevel, AuditOutcome, AuditRecord};
-use crate::io::kafka_jobs::Holder;
+use crate::io::kafka_background_jobs::Holder;
 use crate::peer_protocol::kafka::KafkaQuery;
 use crate::peer_protocol::raft_group_ids::group_of;
 use crate::peer_protocol::stream_reads::StreamId;
@@ -91,8 +91,8 @@ impl RequestContext<'_> {
         self.cluster.metadata().map_or(MachineVersion::OLDEST, Machine::version)
     }
 
-    pub(super) fn ask_leader(&mut self, of: StreamId, question: KafkaQuery) -> u64 {
-        self.shared.queries.ask(self.conn, Addressee::Leader, of, question, self.cluster, self.cx)
+    pub(super) fn ask_leader(&mut self, of: StreamId, query: KafkaQuery) -> u64 {
+        self.shared.queries.ask(self.conn, Addressee::Leader, of, query, self.cluster, self.cx)
     }
 
     /// Tells all gateways that the records below `floor` are deleted. Returns the numbers of the questions.

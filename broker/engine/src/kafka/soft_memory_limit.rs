@@ -3,7 +3,7 @@
 
 use holdfast_machines::memory_accounts::{MemoryAccounts, Owner, Shares};
 
-use crate::io::kafka_jobs::Holder;
+use crate::io::kafka_background_jobs::Holder;
 
 #[derive(Default)]
 pub(super) struct SoftLimitAccounts {

@@ -1,8 +1,8 @@
 //! Handles the Kafka requests that read or change topic metadata.
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::audit::{CREATE, Event};
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 use holdfast_kafka::topics::{Address, Changes, Pending};
 use holdfast_machines::meta::{MetaCommand, MetaReply, TopicCommand};
 
@@ -25,13 +25,13 @@ pub(super) struct PendingTopicRequest {
 }
 
 /// Checks that the cluster has capacity for a command's partitions, besides the `planned` ones of the same request.
-fn check_capacity(command: &TopicCommand, planned: &mut u64, serving: &mut RequestContext<'_>) -> Result<(), String> {
+fn check_capacity(command: &TopicCommand, planned: &mut u64, context: &mut RequestContext<'_>) -> Result<(), String> {
     let (new, from) = match command {
         TopicCommand::Create { new, .. } => (new, 0),
         TopicCommand::Grow { to, from, .. } => (to, *from as usize),
         _ => return Ok(()),
     };
-    let RequestContext { cluster, cx, .. } = serving;
+    let RequestContext { cluster, cx, .. } = context;
     let total = *planned + (new.count() - from) as u64;
     if let Some(why) = cluster.metadata().and_then(|meta| cx.config.budgets.queues.reached_after(meta, total - 1)) {
         return Err(why);
@@ -62,37 +62,37 @@ impl PendingTopicRequest {
         &mut self,
         header: &Header,
         own: &Address,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Option<Response> {
         if matches!(&self.request, Request::Metadata(it) if it.topics.as_ref().is_none_or(|it| it.is_empty() && header.version == 0))
         {
-            serving.count_listing();
+            context.count_listing();
         }
         let mut planned = 0;
         while self.awaited == 0 {
-            let response = serving.viewing(|view| view.respond(&self.request, header, own, &mut self.changes))?;
+            let response = context.viewing(|view| view.respond(&self.request, header, own, &mut self.changes))?;
             if self.changes.pending.is_empty() {
                 for (item, name) in &self.created {
-                    serving.audit(Event::new(CREATE, name, self.changes.code_of(*item)));
+                    context.audit(Event::new(CREATE, name, self.changes.code_of(*item)));
                 }
                 for name in &self.changes.denied_creations {
-                    serving.audit(Event::new(CREATE, name, Code::TOPIC_AUTHORIZATION_FAILED));
+                    context.audit(Event::new(CREATE, name, Code::TOPIC_AUTHORIZATION_FAILED));
                 }
                 return response;
             }
             for Pending { item, mut command } in std::mem::take(&mut self.changes.pending) {
                 if let MetaCommand::Topics { command, silent } = &mut command {
-                    *silent = serving.cluster.member_view().silent_members();
+                    *silent = context.cluster.member_view().silent_members();
                     if let (Request::Metadata(_), TopicCommand::Create { new, .. }) = (&self.request, &*command) {
                         self.created.push((item, new.name.clone()));
                     }
-                    if let Err(why) = check_capacity(command, &mut planned, serving) {
+                    if let Err(why) = check_capacity(command, &mut planned, context) {
                         self.changes.refuse(item, why);
                         continue;
                     }
                 }
-                serving.count_work(COMMAND_WORK);
-                let RequestContext { conn, user, cluster, cx, .. } = serving;
+                context.count_work(COMMAND_WORK);
+                let RequestContext { conn, user, cluster, cx, .. } = context;
                 match charged(command, Some(&user.identity), cluster.replicas.metadata(), &mut cluster.alarms, cx) {
                     Ok(command) => {
                         cluster.ask_metadata(command, Waiter::Topic { conn: *conn, item });

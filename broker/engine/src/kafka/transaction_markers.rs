@@ -11,7 +11,7 @@ use holdfast_machines::queue::{BatchSender, QueueCommand, TransactionalSender};
 
 use super::cluster_memory_usage::ProducerStatus;
 use super::in_flight_commands::{Sender, target_of};
-use super::leader_responses::may_respond;
+use super::leader_query_handler::may_respond;
 use super::request_context::KafkaShared;
 use crate::clients::Clients;
 use crate::cluster::Cluster;

@@ -33,12 +33,12 @@ fn transactional_batches(request: &mut CheckedProduce) -> impl Iterator<Item = (
     })
 }
 
-fn partition_of(topic: &str, index: i32, serving: &RequestContext<'_>) -> Result<Enlisted, Code> {
-    Ok(Enlisted { index, stream: serving.partition::<ProduceRequest>(topic, index)?.into_inner().queue.0 })
+fn partition_of(topic: &str, index: i32, context: &RequestContext<'_>) -> Result<Enlisted, Code> {
+    Ok(Enlisted { index, stream: context.partition::<ProduceRequest>(topic, index)?.into_inner().queue.0 })
 }
 
-fn add(topic: &str, batch: &Checked, to: &mut Verification, serving: &RequestContext<'_>) -> Result<(), Failure> {
-    let (header, partition) = (batch.header.ok_or(Code::INVALID_RECORD)?, partition_of(topic, batch.index, serving)?);
+fn add(topic: &str, batch: &Checked, to: &mut Verification, context: &RequestContext<'_>) -> Result<(), Failure> {
+    let (header, partition) = (batch.header.ok_or(Code::INVALID_RECORD)?, partition_of(topic, batch.index, context)?);
     if !to.partitions.is_empty() && (to.producer, to.epoch) != (header.producer, header.epoch) {
         return Err(
             Code::INVALID_RECORD.because("the transactional batches of a request need one producer id and epoch")
@@ -49,34 +49,34 @@ fn add(topic: &str, batch: &Checked, to: &mut Verification, serving: &RequestCon
     Ok(())
 }
 
-fn ask(verification: &Verification, serving: &mut RequestContext<'_>) -> Result<u64, Failure> {
+fn ask(verification: &Verification, context: &mut RequestContext<'_>) -> Result<u64, Failure> {
     let admitted =
-        serving.viewing(|view| view.admit_transactional_id(&verification.id)).ok_or(Code::LEADER_NOT_AVAILABLE)?;
-    admitted.inspect_err(|denial| serving.audit(Event::new(TRANSACTION_ACCESS, &verification.id, denial.code)))?;
-    let queue = serving.cluster.metadata().and_then(|meta| consumer_groups_queue(meta, &serving.user.vhost));
+        context.viewing(|view| view.admit_transactional_id(&verification.id)).ok_or(Code::LEADER_NOT_AVAILABLE)?;
+    admitted.inspect_err(|denial| context.audit(Event::new(TRANSACTION_ACCESS, &verification.id, denial.code)))?;
+    let queue = context.cluster.metadata().and_then(|meta| consumer_groups_queue(meta, &context.user.vhost));
     let queue = queue.filter(|_| !verification.partitions.is_empty()).ok_or(Code::INVALID_PRODUCER_ID_MAPPING)?;
-    Ok(serving.ask_leader(
+    Ok(context.ask_leader(
         queue,
-        KafkaQuery::Verify { user: serving.user.holder.user.to_string(), verification: verification.clone() },
+        KafkaQuery::Verify { user: context.user.holder.user.to_string(), verification: verification.clone() },
     ))
 }
 
 impl PendingVerification {
     /// Its batches fail unless the coordinator is asked.
-    pub(super) fn of(mut request: CheckedProduce, version: i16, serving: &RequestContext<'_>) -> PendingVerification {
+    pub(super) fn of(mut request: CheckedProduce, version: i16, context: &RequestContext<'_>) -> PendingVerification {
         let (id, enlists) =
             (request.transactional_id.take().unwrap_or_default(), version >= ProduceRequest::ENLISTS_FROM);
         let mut asked = Verification { id, enlists, ..Verification::default() };
         for (topic, batch) in transactional_batches(&mut request) {
-            if let Err(failure) = add(topic, batch, &mut asked, serving) {
+            if let Err(failure) = add(topic, batch, &mut asked, context) {
                 batch.batch = Err(failure);
             }
         }
         PendingVerification { query: Err(Code::NOT_ENOUGH_REPLICAS.into()), request, version, asked }
     }
 
-    pub(super) fn asking(self, serving: &mut RequestContext<'_>) -> PendingVerification {
-        PendingVerification { query: ask(&self.asked, serving), ..self }
+    pub(super) fn asking(self, context: &mut RequestContext<'_>) -> PendingVerification {
+        PendingVerification { query: ask(&self.asked, context), ..self }
     }
 
     /// Producers know few of the coordinator's codes.
@@ -96,8 +96,8 @@ impl PendingVerification {
     }
 
     /// Returns the request, in which each transactional batch has its transaction's number, or has failed.
-    pub(super) fn poll(&mut self, serving: &mut RequestContext<'_>) -> Option<CheckedProduce> {
-        let number = match self.query.clone().map(|question| serving.shared.queries.poll(question)) {
+    pub(super) fn poll(&mut self, context: &mut RequestContext<'_>) -> Option<CheckedProduce> {
+        let number = match self.query.clone().map(|question| context.shared.queries.poll(question)) {
             Ok(Poll::Pending) => return None,
             Ok(Poll::Ready(QueryResponse::Verified { number })) => Ok(number),
             Ok(Poll::Ready(QueryResponse::Unverified { code })) => Err(self.failure_for(Code(code))),

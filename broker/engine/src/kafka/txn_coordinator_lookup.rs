@@ -5,8 +5,8 @@
 //! that follows it was sent after the transaction began.
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::messages::AddPartitionsToTxnRequest;
+use holdfast_kafka::supported_apis::{Request, Response};
 
 use super::coordinator_forwarding::ForwardedRequest;
 use super::request_context::RequestContext;
@@ -36,16 +36,16 @@ impl TxnCoordinatorLookup {
         response: &Response,
         arrived_ms: u64,
         peer: &str,
-        serving: &mut RequestContext<'_>,
+        context: &mut RequestContext<'_>,
     ) -> Option<Self> {
         let empty = AddPartitionsToTxnRequest { id: found_id(request, response)?.clone(), ..Default::default() };
-        let forwarded = ForwardedRequest::begin(Request::AddPartitionsToTxn(empty), arrived_ms, peer, serving);
+        let forwarded = ForwardedRequest::begin(Request::AddPartitionsToTxn(empty), arrived_ms, peer, context);
         Some(Self { forwarded, response: response.clone() })
     }
 
     /// The lookup succeeds even if no coordinator responds.
-    pub(super) fn poll(&mut self, serving: &mut RequestContext<'_>) -> Option<Response> {
+    pub(super) fn poll(&mut self, context: &mut RequestContext<'_>) -> Option<Response> {
         let header = self.forwarded.request.header(0);
-        self.forwarded.poll(&header, &mut None, serving).map(|_| self.response.clone())
+        self.forwarded.poll(&header, &mut None, context).map(|_| self.response.clone())
     }
 }

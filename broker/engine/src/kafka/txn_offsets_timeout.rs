@@ -5,7 +5,7 @@
 //! later. Its connection for transactions is new by then, and closing that one does not make it bootstrap again.
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::Response;
+use holdfast_kafka::supported_apis::Response;
 use holdfast_machines::time::{Duration, Instant};
 
 const WAIT: Duration = Duration::from_secs(3);

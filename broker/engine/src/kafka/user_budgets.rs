@@ -10,7 +10,7 @@ use super::soft_memory_limit::SoftLimitAccounts;
 use super::work_throttle::WorkThrottle;
 use crate::cx::memory_budgets::Budgets;
 use crate::io::ConnId;
-use crate::io::kafka_jobs::Holder;
+use crate::io::kafka_background_jobs::Holder;
 
 /// Work is counted in elements of requests, such as partitions.
 const WORK_PER_TICK: usize = 25_000;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::io::kafka_jobs::Holder;
+use crate::io::kafka_background_jobs::Holder;
 
 #[derive(Default)]
 pub(super) struct WorkThrottle<const PER_TICK: usize>(BTreeMap<Holder, usize>);

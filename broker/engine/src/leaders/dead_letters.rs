@@ -9,7 +9,7 @@
 //! |---|---|
 //! | `sender`, `in_flight` | sends one letter; which target queues have it |
 //! | `target_backlogs`, `capacity_waiters`, `number_set` | letters that wait for a full queue to report capacity |
-//! | `parking_lot` | sets waiting letters aside, so that they hold up no others, and checks them again |
+//! | `park_undeliverable` | sets waiting letters aside, so that they hold up no others, and checks them again |
 //! | `transient_queues`, `exclusive_queue_flush` | letters of transient queues; those of a connection that is closed |
 //! | `x_death_headers`, `delayed_messages` | the headers of a dead letter, and of a delayed message |
 
@@ -18,7 +18,7 @@ mod delayed_messages;
 mod exclusive_queue_flush;
 mod in_flight;
 mod number_set;
-mod parking_lot;
+mod park_undeliverable;
 mod sender;
 mod target_backlogs;
 mod transient_queues;
@@ -39,14 +39,14 @@ use target_backlogs::Backlog;
 use x_death_headers::Death;
 
 use crate::amqp::arguments::arguments_of;
-use crate::amqp::messages::{CcRoutingKeys, property_of};
 use crate::amqp::reply_address::{MAX_REPLY_NAMES, ReplyAddress};
+use crate::amqp::routing_headers::{CcRoutingKeys, property_of};
 use crate::cluster::Cluster;
-use crate::cluster::gateway_trait::Gateway;
+use crate::cluster::queue_command_trait::Gateway;
 use crate::command_waiters::Tracked;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
-use crate::leaders::delivery_contents::ContentUnavailable;
+use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::leaders::disk_reads::DeferredRequest;
 use crate::peer_protocol::raft_group_ids::group_of;
 
@@ -78,7 +78,7 @@ struct RaftGroupDeadLetters {
     moving: BTreeSet<u64>,
     /// When the machine was last told to park letters.
     told_to_park: Option<Instant>,
-    round: parking_lot::ParkedScan,
+    round: park_undeliverable::ParkedScan,
     /// How often the letters were checked.
     passes: u64,
 }
@@ -272,7 +272,7 @@ struct Target {
     /// This many disks must have the letter before it counts as stored; 0 means a majority.
     copies: u8,
     /// The most that the queue holds, if it refuses dead letters while it is full.
-    most: Option<QueueCapacity>,
+    max_capacity: Option<QueueCapacity>,
 }
 
 /// Where a dead letter goes. If that is nowhere, it is dropped, unless it has been waiting.
@@ -524,7 +524,7 @@ impl DeadLetterPublisher<'_> {
                 continue;
             }
             match self.send_dead_letter(group, letter, stored) {
-                Ok(is_news) => any |= is_news,
+                Ok(has_changed) => any |= has_changed,
                 Err(ContentUnavailable::Lost) => {}
                 Err(ContentUnavailable::OnDisk) => {
                     // Read this letter and the later ones from the disk. Later letters must not overtake this one.
@@ -579,8 +579,9 @@ fn targets_of(meta: &MetaMachine, queues: Vec<QueueId>) -> Vec<Target> {
     let target = |queue| {
         let copies = u8::try_from(meta.copies_to_confirm(queue)).unwrap_or(u8::MAX);
         let refuses = meta.version() >= MachineVersion::WAITING_DEAD_LETTERS && meta.refuses_publishes(queue);
-        let most = refuses.then(|| meta.settings_of(queue)).flatten().map(|(_, limits)| QueueCapacity::within(&limits));
-        Some(Target { queue, group: group_of(meta, queue)?, copies, most })
+        let max_capacity =
+            refuses.then(|| meta.settings_of(queue)).flatten().map(|(_, limits)| QueueCapacity::within(&limits));
+        Some(Target { queue, group: group_of(meta, queue)?, copies, max_capacity })
     };
     queues.into_iter().filter_map(target).collect()
 }

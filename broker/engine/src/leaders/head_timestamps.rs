@@ -11,7 +11,7 @@ use holdfast_machines::time::{Duration, Instant};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
-use crate::leaders::delivery_contents::ContentUnavailable;
+use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::leaders::disk_reads::DeferredRequest;
 
 /// The most messages that one request looks up. Later requests look up the others.

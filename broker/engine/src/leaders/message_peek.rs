@@ -6,12 +6,12 @@ use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{MemberId, MessageRef, QueueId, RaftGroupId};
 use holdfast_machines::queue::{Bookmark, Ready, WantedPage};
 
-use crate::amqp::messages::detached;
+use crate::amqp::routing_headers::detached;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
-use crate::leaders::delivery_contents::ContentUnavailable;
+use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::leaders::disk_reads::DeferredRequest;
 use crate::peer_protocol::queue_browsing::{BrowsedMessage, BrowsedPage};
 use crate::peer_protocol::raft_group_ids::group_of;

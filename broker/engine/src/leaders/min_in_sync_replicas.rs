@@ -192,10 +192,10 @@ impl Leaders {
             self.copies.next_broadcast = cx.now + BROADCAST_EVERY;
         }
         let all = std::mem::take(&mut self.copies.recheck);
-        let mut news = Vec::new();
+        let mut updates = Vec::new();
         for (group, told) in &mut self.copies.watched {
             if repeats && told.is_some() {
-                news.push(*group);
+                updates.push(*group);
             }
             if !all && !awake.contains(group) {
                 continue;
@@ -206,11 +206,11 @@ impl Leaders {
             let now = (in_sync < wanted).then_some(in_sync);
             if *told != now {
                 *told = now;
-                news.push(*group);
+                updates.push(*group);
             }
         }
-        news.dedup();
-        for group in news {
+        updates.dedup();
+        for group in updates {
             broadcast_in_sync(group, &cluster.replicas, &cluster.leaders, &mut cluster.network, cx);
         }
     }

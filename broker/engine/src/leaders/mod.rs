@@ -6,53 +6,53 @@
 //! | `raft_proposals`, `entry_builder` | the groups led here; turns batches of commands into entries |
 //! | `proposal_linger`, `cross_queue_batching` | entries that wait for more commands |
 //! | `queue_reconciler` | keeps a group's queues and version in line with the metadata |
-//! | `dead_gateway_cleanup` | tells the groups, a few at a time, that a boot has ended |
-//! | `gateway_resync` | tells gateways who leads, and what they have missed |
-//! | `effect_routing`, `delivery_contents` | send the effects of entries to the gateways, with their messages |
+//! | `dead_member_cleanup` | tells the groups, a few at a time, that a boot has ended |
+//! | `announce_and_resend` | tells gateways who leads, and what they have missed |
+//! | `send_confirms_and_deliveries`, `attach_message_contents` | send the effects of entries to the gateways, with their messages |
 //! | `delivery_by_reference` | leaves out the messages that a gateway has in its own replica |
 //! | `min_in_sync_replicas` | `min-in-sync-replicas`: confirms that wait for more disks than a majority |
 //! | `dead_letters` | publishes dead letters to their dead-letter exchanges |
 //! | `expiry_timers` | entries that let messages and queues expire while nothing else happens |
-//! | `stream_packing` | the rules of streams; packs their chunks |
-//! | `follower_stream_packing` | followers build the same packs, so that these need not be sent |
+//! | `stream_entry_merging` | the rules of streams; packs their chunks |
+//! | `follower_entry_merging` | followers build the same packs, so that these need not be sent |
 //! | `sparse_entry_repacking` | moves the last live messages out of old entries |
 //! | `topic_compaction` | compacts Kafka topics |
 //! | `entry_timestamps` | the time that entries get |
 //! | `oldest_message_age`, `stats_history` | when the oldest messages of queues arrived; an hour of stats |
 //! | `head_timestamps` | the timestamps of the first messages of queues |
 //! | `disk_reads`, `message_peek` | read messages from the disk; show waiting messages to people |
-//! | `mqtt_retained` | pages of MQTT's retained messages |
+//! | `read_mqtt_retained` | pages of MQTT's retained messages |
 //! | `stream_end_offsets` | tells the gateways of readers where a stream ends |
-//! | `push_budget` | limits how many bytes of messages a round sends |
-//! | `transient_queues`, `transient_exchanges` | queues without Raft; exchanges that end when all members are down |
+//! | `delivery_byte_budget` | limits how many bytes of messages a round sends |
+//! | `transient_queues`, `transient_exchange_cleanup` | queues without Raft; exchanges that end when all members are down |
 
+mod announce_and_resend;
+pub(crate) mod attach_message_contents;
 mod cross_queue_batching;
-mod dead_gateway_cleanup;
 pub(crate) mod dead_letters;
+mod dead_member_cleanup;
 mod delivery_by_reference;
-pub(crate) mod delivery_contents;
+mod delivery_byte_budget;
 pub(crate) mod disk_reads;
-mod effect_routing;
 mod entry_builder;
 mod entry_timestamps;
 mod expiry_timers;
-mod follower_stream_packing;
-mod gateway_resync;
+mod follower_entry_merging;
 pub(crate) mod head_timestamps;
 pub(crate) mod message_peek;
 pub(crate) mod min_in_sync_replicas;
-mod mqtt_retained;
 pub(crate) mod oldest_message_age;
 mod proposal_linger;
-mod push_budget;
 mod queue_reconciler;
 mod raft_proposals;
+mod read_mqtt_retained;
+mod send_confirms_and_deliveries;
 mod sparse_entry_repacking;
 mod stats_history;
 mod stream_end_offsets;
-mod stream_packing;
+mod stream_entry_merging;
 pub(crate) mod topic_compaction;
-mod transient_exchanges;
+mod transient_exchange_cleanup;
 pub(crate) mod transient_queues;
 
 use std::collections::BTreeSet;
@@ -60,6 +60,7 @@ use std::collections::BTreeSet;
 use holdfast_machines::ids::RaftGroupId;
 
 use dead_letters::DeadLetters;
+use delivery_byte_budget::PushBudget;
 use disk_reads::Reads;
 use entry_timestamps::FallbackClocks;
 use expiry_timers::Deadlines;
@@ -67,18 +68,17 @@ use head_timestamps::HeadTimestamps;
 use min_in_sync_replicas::InSyncTracker;
 use oldest_message_age::ArrivalTimes;
 use proposal_linger::ProposalLinger;
-use push_budget::PushBudget;
 use raft_proposals::Leaderships;
 use stats_history::StatsHistory;
-use stream_packing::StreamPacker;
+use stream_entry_merging::StreamPacker;
 use transient_queues::TransientHost;
 
 #[derive(Default)]
 pub(crate) struct Leaders {
     leaderships: Leaderships,
     linger: ProposalLinger,
-    unproven: Vec<gateway_resync::UnprovenAttach>,
-    ended_boots: dead_gateway_cleanup::EndedBoots,
+    unproven: Vec<announce_and_resend::UnprovenAttach>,
+    ended_boots: dead_member_cleanup::EndedBoots,
     copies: InSyncTracker,
     pub(crate) dead_letters: DeadLetters,
     deadlines: Deadlines,
@@ -91,7 +91,7 @@ pub(crate) struct Leaders {
     pub(crate) misses: delivery_by_reference::Misses,
     packing: StreamPacker,
     repacking: sparse_entry_repacking::Repacker,
-    follower_packs: follower_stream_packing::FollowerPacks,
+    follower_packs: follower_entry_merging::FollowerPacks,
     pub(crate) cleaner: topic_compaction::LogCleaner,
     pub(crate) stream_ends: stream_end_offsets::StreamEnds,
     /// Groups led here whose version may have to be raised to that of the metadata.

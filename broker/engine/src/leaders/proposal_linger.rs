@@ -80,7 +80,7 @@ pub(super) struct ProposalLinger {
     /// All that wait are proposed at this time at the latest.
     limit: Option<Instant>,
     until: Option<Instant>,
-    scatter: CrossQueueBatching,
+    batching: CrossQueueBatching,
 }
 
 impl ProposalLinger {
@@ -97,16 +97,16 @@ impl ProposalLinger {
         wait_of: impl Fn(RaftGroupId) -> LingerReason,
     ) -> Vec<RaftGroupId> {
         if new.iter().any(|group| wait_of(*group) == LingerReason::ForOtherQueues) {
-            self.scatter.arrived(now);
+            self.batching.arrived(now);
         }
         self.groups.extend(new);
-        let gathers = self.scatter.is_gathered(now) && self.groups.len() < MANY as usize;
+        let gathers = self.batching.is_gathered(now) && self.groups.len() < MANY as usize;
         let is_urgent = |wait| wait == LingerReason::Nothing || (wait == LingerReason::ForOtherQueues && !gathers);
         let longest = if gathers { (write_time * GATHERED_WRITES).clamp(LONGEST, LONGEST_GATHERED) } else { LONGEST };
         let limit = self.limit.unwrap_or(now + longest);
         let has_company = self.groups.iter().any(|group| is_urgent(wait_of(*group)));
         if has_company || limit <= now {
-            self.scatter.proposed();
+            self.batching.proposed();
         }
         let mut until = limit;
         let is_due = |group: &RaftGroupId| match wait_of(*group) {

@@ -19,8 +19,8 @@ use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::io::Severity;
 use crate::leaders::Leaders;
+use crate::leaders::announce_and_resend::reply_not_leader;
 use crate::leaders::entry_builder::{CommandKinds, PendingEntry};
-use crate::leaders::gateway_resync::reply_not_leader;
 use crate::leaders::proposal_linger::{LingerInputs, LingerReason};
 
 /// The most payload bytes of a group that may wait until the replica host, which runs this member's Raft groups,
@@ -66,7 +66,7 @@ pub(crate) struct Leaderships {
     /// No group in `unswept` has waited since before this time.
     unswept_since: Instant,
     /// Groups that this member has begun to lead in this round.
-    news: Vec<RaftGroupId>,
+    updates: Vec<RaftGroupId>,
     /// The payload that was read last. The next delivery is usually in the same one.
     pub(crate) last_payload: Option<(RaftGroupId, u64, Bytes)>,
     pub(crate) message_group_payloads: MessageGroupPayloads,
@@ -118,8 +118,8 @@ impl Leaderships {
         self.led.get(&group).is_some_and(|leading| leading.entry.is_some() || leading.in_flight.is_some())
     }
 
-    pub(super) fn take_news(&mut self) -> Vec<RaftGroupId> {
-        std::mem::take(&mut self.news)
+    pub(super) fn take_updates(&mut self) -> Vec<RaftGroupId> {
+        std::mem::take(&mut self.updates)
     }
 
     /// The bytes of all payloads that wait for the replica host.
@@ -265,8 +265,9 @@ impl Leaders {
                 entry.push(Batch { origin: None, commands: vec![clock] });
             }
             (leading.last, leading.flowing_at) = (entry.kinds(), None);
-            let last_adrift = self.fallback_clocks.end(group, stamp, cx).map(|last| (PendingEntry::default(), last));
-            for (entry, stamp) in last_adrift.into_iter().chain([(entry, stamp)]) {
+            let last_fallback_time =
+                self.fallback_clocks.end(group, stamp, cx).map(|last| (PendingEntry::default(), last));
+            for (entry, stamp) in last_fallback_time.into_iter().chain([(entry, stamp)]) {
                 let payload = entry.finish(stamp.to_bits());
                 leading.refused_bytes += payload.len();
                 leading.refused.push_back(payload);
@@ -563,7 +564,7 @@ impl Leaders {
     pub(crate) fn accept_commands(&mut self, group: RaftGroupId) -> bool {
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return false };
         leading.adopted = true;
-        self.leaderships.news.push(group);
+        self.leaderships.updates.push(group);
         self.leaderships.dirty.push(group);
         true
     }

@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::Severity;
 use crate::leaders::Leaders;
-use crate::leaders::delivery_contents::ContentUnavailable;
+use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::leaders::disk_reads::DeferredRequest;
 
 const LOOKS_PER_TICK: usize = 64;
@@ -91,7 +91,7 @@ struct Pass {
 pub(crate) struct Repacker {
     /// The group that was looked at last; `None` between two turns through all groups.
     cursor: Option<RaftGroupId>,
-    next_turn: Instant,
+    next_scan: Instant,
     watched: BTreeMap<RaftGroupId, Watched>,
     pass: Option<Pass>,
     /// What was proposed in the present [`SPACE_INTERVAL`], and when that ends.
@@ -156,17 +156,8 @@ impl Repacker {
         if watched.passed == Some((usage, up_to)) {
             return None;
         }
-        let (survey, sparse) = (machine.scan_live(0..=up_to)?, VecDeque::new());
-        Some(Pass {
-            group,
-            usage,
-            up_to,
-            scan: survey,
-            sparse,
-            awaited: None,
-            read_messages: 0,
-            read_overhead_bytes: 0,
-        })
+        let (scan, sparse) = (machine.scan_live(0..=up_to)?, VecDeque::new());
+        Some(Pass { group, usage, up_to, scan, sparse, awaited: None, read_messages: 0, read_overhead_bytes: 0 })
     }
 
     fn complete(&mut self, pass: &Pass) {
@@ -210,14 +201,14 @@ impl Leaders {
     }
 
     fn next_pass(&mut self, cluster: &Cluster, cx: &Cx) -> Option<Pass> {
-        if cx.now < self.repacking.next_turn {
+        if cx.now < self.repacking.next_scan {
             return None;
         }
         let mut groups = self.leaderships.led.range((self.repacking.cursor.map_or(Unbounded, Excluded), Unbounded));
         for _ in 0..LOOKS_PER_TICK {
             self.repacking.cursor = groups.next().map(|(group, _)| *group);
             let Some(group) = self.repacking.cursor else {
-                self.repacking.next_turn = cx.now + cx.config.repacking.interval;
+                self.repacking.next_scan = cx.now + cx.config.repacking.interval;
                 break;
             };
             if self.leaderships.is_adopted(group)

@@ -68,7 +68,7 @@ impl StreamEnds {
 impl Leaders {
     /// Returns true if anything was sent.
     pub(crate) fn send_stream_ends(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        let mut news = Vec::new();
+        let mut updates = Vec::new();
         let StreamEnds { watched, due } = &mut self.stream_ends;
         due.retain(|id| {
             let Some(host) = cluster.replicas.hosts().filter(|_| cluster.leaders.leads(id.group)) else {
@@ -94,20 +94,20 @@ impl Leaders {
             }
             for (member, watcher) in watchers {
                 for (number, start) in std::mem::take(&mut watcher.starts) {
-                    news.push((
+                    updates.push((
                         *member,
                         ReaderMessage::Located { number, around: around(start, stream), end, removed },
                     ));
                 }
                 if !knows_all(watcher) {
-                    news.push((*member, ReaderMessage::End { stream: *id, end, removed }));
+                    updates.push((*member, ReaderMessage::End { stream: *id, end, removed }));
                 }
                 (watcher.end, watcher.removed) = (end, removed);
             }
             false
         });
-        let any = !news.is_empty();
-        for (member, message) in news {
+        let any = !updates.is_empty();
+        for (member, message) in updates {
             cluster.network.send_or_take(member, PeerMessage::Stream(message), cx);
         }
         any

@@ -10,7 +10,7 @@ use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::io::kafka_jobs::{Content, Job, KafkaJob};
+use crate::io::kafka_background_jobs::{Content, Job, KafkaJob};
 use crate::io::{Output, Severity};
 use crate::leaders::Leaders;
 use crate::peer_protocol::raft_group_ids::group_of;

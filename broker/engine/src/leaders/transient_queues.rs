@@ -12,7 +12,7 @@ use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueMachine};
 use holdfast_machines::time::{Duration, Instant, Stamp};
 use holdfast_machines::{ApplyMeta, Machine};
 
-use crate::amqp::messages::detached;
+use crate::amqp::routing_headers::detached;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::Severity;
@@ -265,8 +265,9 @@ impl Leaders {
         }
         let group = cluster.local.transient_group();
         let (entry, stamp) = (std::mem::take(&mut self.transient.entry), self.stamp(group, cluster, cx));
-        let last_adrift = self.fallback_clocks.end(group, stamp, cx);
-        let mut effects = last_adrift.map_or_else(Vec::new, |last| self.transient.apply(EntryBuilder::new(), last));
+        let last_fallback_time = self.fallback_clocks.end(group, stamp, cx);
+        let mut effects =
+            last_fallback_time.map_or_else(Vec::new, |last| self.transient.apply(EntryBuilder::new(), last));
         effects.extend(self.transient.apply(entry, stamp));
         for effect in effects {
             self.route_effect(group, 0, effect, cluster, cx);

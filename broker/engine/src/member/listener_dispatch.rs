@@ -1,12 +1,12 @@
 //! Dispatches the connections of the Kafka, MQTT and STOMP listeners to the parts that serve them.
 
-use crate::clients::connections::caller_kind::Caller;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
+use crate::clients::connections::origin::Caller;
 use crate::clients::logins::mqtt_login::LoginOrigin;
 use crate::io::ConnId;
-use crate::io::kafka_jobs::{JobOutcome, KafkaJobResult};
-use crate::io::listeners::{ListenerClient, Protocol};
-use crate::io::protocol_adapters::{AdapterKind, ListenerSettings};
+use crate::io::kafka_background_jobs::{JobOutcome, KafkaJobResult};
+use crate::io::listener_settings::{ListenerClient, Protocol};
+use crate::io::protocol_adapter_kind::{AdapterKind, ListenerSettings};
 use crate::leaders::topic_compaction::clean;
 use crate::member::Member;
 

@@ -22,7 +22,7 @@ use crate::member::Member;
 impl Member {
     /// Handles a whole frame. A link that sends messages before its hello is closed.
     pub(crate) fn link_frame(&mut self, link: LinkId, bytes: Bytes) {
-        let bytes = match self.cluster.network.short_frames.expand(bytes) {
+        let bytes = match self.cluster.network.compressor.expand(bytes) {
             Ok(bytes) => bytes.unwrap_or_default(),
             Err(error) => {
                 return self.cluster.close_link(link, format!("it sent a malformed frame: {error}"), &mut self.cx);
@@ -50,7 +50,7 @@ impl Member {
                 }
                 (PeerMessage::Denounced, _) => self.cluster.denounced(&mut self.cx),
                 // A blank member dials nobody, so it cannot resolve a doubt before it has joined.
-                (PeerMessage::Invite(invite), _) if from.is_some() || self.cluster.duplicates.doubts(link) => {
+                (PeerMessage::Invite(invite), _) if from.is_some() || self.cluster.duplicates.suspects(link) => {
                     self.cluster.invited(link, invite, &mut self.cx)
                 }
                 (message, Some(Some(member))) => {
@@ -58,7 +58,7 @@ impl Member {
                     self.peer_message(member, message);
                 }
                 (_, Some(None)) => {} // Ignore other messages of a member without a cluster.
-                (_, None) if self.cluster.duplicates.doubts(link) => self.cluster.duplicates.ignore_message(link),
+                (_, None) if self.cluster.duplicates.suspects(link) => self.cluster.duplicates.ignore_message(link),
                 (_, None) => {
                     return self.cluster.close_link(link, "it spoke before it said hello".into(), &mut self.cx);
                 }
@@ -99,7 +99,7 @@ impl Member {
             PeerMessage::AskClock(question) => {
                 self.cluster.time.handle_clock_query(from, question, &mut self.cluster.network, &mut self.cx)
             }
-            PeerMessage::Clock { question, wall_ms, agreed_ms } => {
+            PeerMessage::Clock { query: question, wall_ms, agreed_ms } => {
                 if question.boot == self.cluster.local.boot() {
                     self.cluster.slowness.sampler.responded(from, self.cx.now.since(question.asked));
                 }
@@ -199,8 +199,8 @@ impl Member {
             PeerMessage::AskCapacity(wanted) => {
                 self.leaders.dead_letters.capacity_waiters.asked(from, wanted, self.cx.now)
             }
-            PeerMessage::Capacity { from, queue, room } => {
-                self.leaders.dead_letters.capacity_reported(from, queue, room)
+            PeerMessage::Capacity { from, queue, capacity } => {
+                self.leaders.dead_letters.capacity_reported(from, queue, capacity)
             }
             PeerMessage::AskReplyConsumer { address } => {
                 let is_there = self.clients.connections.awaits_reply(&address, &self.cluster);
@@ -212,7 +212,7 @@ impl Member {
                 &mut self.clients.connections,
                 &mut self.cx,
             ),
-            PeerMessage::AskReport { number, question } => self.handle_report_query(from, number, question),
+            PeerMessage::AskReport { number, query: question } => self.handle_report_query(from, number, question),
             PeerMessage::Report { number, is_last, part } | PeerMessage::DetailedReport { number, is_last, part } => {
                 self.admin.handle_report_part(
                     IncomingReport { from, number, is_last, part: *part },
@@ -225,8 +225,8 @@ impl Member {
             PeerMessage::CloseClient { conn, reason } => {
                 self.clients.connections.close_client(ConnId(conn), &reason, &self.cx);
             }
-            PeerMessage::ArchiveBroadcast(bulletin) => {
-                self.backup_recovery.archive.handle_broadcast(from, *bulletin, &mut self.cluster, &mut self.cx)
+            PeerMessage::ArchiveBroadcast(broadcast) => {
+                self.backup_recovery.archive.handle_broadcast(from, *broadcast, &mut self.cluster, &mut self.cx)
             }
             PeerMessage::ArchiveBroadcastAck(receipt) => {
                 self.backup_recovery.archive.coordinator.handle_ack(from, receipt)
@@ -309,14 +309,14 @@ impl Member {
 
     fn take_own_effect(&mut self, applied: AppliedEffect) {
         let group = applied.group;
-        let has_room = match &applied.effect {
+        let has_capacity = match &applied.effect {
             QueueEffect::Deliver { delivery } => {
                 !self.leaders.comes_from_disk(&delivery.consumer)
                     && self.clients.connections.wants_deliveries(place_of(&delivery.consumer).0, &self.cx)
             }
             _ => true,
         };
-        if let Some(effect) = self.leaders.for_gateway(applied, has_room, &mut self.cluster, &mut self.cx) {
+        if let Some(effect) = self.leaders.for_gateway(applied, has_capacity, &mut self.cluster, &mut self.cx) {
             self.clients.gateway_effect(group, effect, &mut self.cluster, &mut self.cx);
         }
     }

@@ -24,7 +24,7 @@ impl Member {
             | Waiter::InPlace { .. }
             | Waiter::DeadLetter { .. }
             | Waiter::Offer { .. } => {}
-            Waiter::Call { conn, channel, then } => {
+            Waiter::Call { conn, channel, continuation: then } => {
                 self.clients.metadata_call_answered(conn, channel, then, reply, &mut self.cluster, &mut self.cx)
             }
             Waiter::Admin(request) => admin_answered(request, reply, &mut self.cluster.admin_requests, &mut self.cx),
@@ -90,7 +90,7 @@ impl Member {
     /// Handles a group's answer to a request that this member made itself, not for a client.
     pub(crate) fn handle_response(&mut self, waiter: Waiter, reply: QueueReply) {
         match waiter {
-            Waiter::InPlace { request, then } => self.in_place().restore_answered(request, then, reply),
+            Waiter::InPlace { request, continuation: then } => self.in_place().restore_answered(request, then, reply),
             Waiter::DeadLetter { group, number, attempt } => {
                 self.leaders.dead_letters.replied(group, number, attempt, &reply)
             }

@@ -27,7 +27,7 @@ pub(crate) struct ShipOrder {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ShipItem {
-    pub(crate) lack: MissingRange,
+    pub(crate) missing: MissingRange,
     pub(crate) for_base: bool,
     /// [`holdfast_archive::Head::shared_page`], if a whole state is to have shared parts. That needs
     /// [`holdfast_machines::MachineVersion::SHARED_PARTS`].
@@ -168,7 +168,7 @@ impl Codec for ShipMessage {
 
 impl Codec for ShipItem {
     fn encode(&self, out: &mut Writer) {
-        let MissingRange { group, incarnation, after, to } = self.lack;
+        let MissingRange { group, incarnation, after, to } = self.missing;
         ((group, incarnation), (after, to)).encode(out);
         // Without shared parts, this is the boolean that older members expect.
         out.u8(u8::from(self.for_base) | (u8::from(self.shared_page.is_some()) << 1));
@@ -183,7 +183,7 @@ impl Codec for ShipItem {
             2 | 3 => Some(Codec::decode(input)?),
             tag => return Err(DecodeError::UnknownTag { what: "order for an archive", tag }),
         };
-        Ok(Self { lack: MissingRange { group, incarnation, after, to }, for_base: flags & 1 == 1, shared_page })
+        Ok(Self { missing: MissingRange { group, incarnation, after, to }, for_base: flags & 1 == 1, shared_page })
     }
 }
 
@@ -207,7 +207,7 @@ impl Codec for ShipError {
 
 #[cfg(test)]
 pub(crate) fn samples() -> Vec<ShipMessage> {
-    let lack = MissingRange {
+    let missing = MissingRange {
         group: RaftGroupId(300),
         incarnation: Incarnation { counter: 2, nonce: 77 },
         after: 5,
@@ -225,7 +225,7 @@ pub(crate) fn samples() -> Vec<ShipMessage> {
         }))
     };
     let order =
-        ShipOrder { id: u64::MAX, next_page: 3, wanted: vec![ShipItem { lack, for_base: true, shared_page: None }] };
+        ShipOrder { id: u64::MAX, next_page: 3, wanted: vec![ShipItem { missing, for_base: true, shared_page: None }] };
     let kinds = [ShipErrorKind::Unreachable, ShipErrorKind::Refuses, ShipErrorKind::Keys, ShipErrorKind::NotConfigured];
     let others = [ShipMessage::Order(order), ShipMessage::Working { id: 8 }, report(None)];
     kinds.map(Some).map(report).into_iter().chain(others).collect()

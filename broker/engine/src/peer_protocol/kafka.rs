@@ -21,7 +21,7 @@ pub(crate) enum KafkaMessage {
     },
     Answer {
         number: u64,
-        finding: QueryResponse,
+        response: QueryResponse,
     },
     /// From a coordinator to the leader of partitions.
     Positions {
@@ -136,7 +136,7 @@ pub(crate) enum KafkaQuery {
         verification: Verification,
     },
     Producers {
-        most: u32,
+        max: u32,
     },
 }
 
@@ -207,7 +207,7 @@ pub(crate) struct ConsumerGroupPosition {
 
 codec_enum!(KafkaMessage, "Kafka message" {
     1 => Ask { ask },
-    2 => Answer { number, finding },
+    2 => Answer { number, response },
     3 => Positions { of, positions },
     4 => Usage { report },
     5 => Free { kept, vhost, user },
@@ -221,7 +221,7 @@ codec_enum!(KafkaQuery, "Kafka question" {
     2 => Group { frame, access, may_wait },
     3 => Deleted { floor },
     4 => Verify { user, verification },
-    5 => Producers { most },
+    5 => Producers { max },
 });
 codec_enum!(QueryResponse, "Kafka answer" {
     1 => Bounds { bounds },

@@ -3,7 +3,7 @@
 use holdfast_journal::RaftGroupKey;
 use holdfast_machines::ids::{BootId, Incarnation, QueueId, RaftGroupId};
 use holdfast_machines::meta::{MetaMachine, Placement};
-pub(crate) use holdfast_manifests::inventory::GroupIncarnation;
+pub(crate) use holdfast_manifests::forced_recovery_types::GroupIncarnation;
 
 /// The bit that is set in the ids of [`transient_group_of`].
 pub(crate) const TRANSIENT: u64 = 1 << 63;

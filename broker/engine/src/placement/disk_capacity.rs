@@ -24,7 +24,7 @@ const REJECTION_KEPT_FOR: Duration = Duration::from_secs(600);
 #[derive(Default)]
 pub(super) struct Capacity {
     next_look: Instant,
-    resting_until: Instant,
+    idle_until: Instant,
     of_moves: Vec<SpaceShortage>,
     of_removal: Vec<SpaceShortage>,
     removal_asked: Instant,
@@ -52,11 +52,11 @@ impl Placer {
         if members != *meta.full_members() {
             commands.push(MetaCommand::SetFullMembers { members });
         }
-        let is_due = cluster.volumes.has_large_replicas() && cx.now >= capacity.resting_until;
+        let is_due = cluster.volumes.has_large_replicas() && cx.now >= capacity.idle_until;
         if is_due || meta.unsettled().next().is_some() || cluster.volumes.bytes_to_move > 0 {
             let usage = disk_usage(cluster);
             let plan = meta.plan_copies(&usage);
-            (capacity.of_moves, capacity.resting_until) = (shortages(&plan, &usage, cluster), cx.now + REST_FOR);
+            (capacity.of_moves, capacity.idle_until) = (shortages(&plan, &usage, cluster), cx.now + REST_FOR);
             for Relocation { group, from, to, why } in plan.redirects.into_iter().take(REDIRECTS_AT_ONCE) {
                 let name = cluster.member_view().name_or_number(to);
                 cx.event_about(group, Severity::Info, format!("a new replica {why}, and is placed on '{name}'"));
@@ -71,8 +71,10 @@ impl Placer {
     /// removed, since that repairs at least the replicas that fit.
     pub(crate) fn check_removal(&mut self, member: MemberId, cluster: &Cluster, cx: &Cx) -> Result<(), AdminError> {
         (self.capacity.of_removal, self.capacity.removal_asked) = (Vec::new(), cx.now);
-        let roster = cluster.member_view();
-        let Some(meta) = cluster.metadata().filter(|_| roster.live_members().contains(&member)) else { return Ok(()) };
+        let member_view = cluster.member_view();
+        let Some(meta) = cluster.metadata().filter(|_| member_view.live_members().contains(&member)) else {
+            return Ok(());
+        };
         let Some(info) = meta.member(member).filter(|info| info.lifecycle == MemberLifecycle::Present) else {
             return Ok(());
         };
@@ -93,7 +95,7 @@ impl Placer {
         }
         for fit in plan.fits.values() {
             if let Fit::Unreported(silent) = fit {
-                let (name, silent) = (&info.name, roster.name_or_number(*silent));
+                let (name, silent) = (&info.name, member_view.name_or_number(*silent));
                 let error =
                     format!("the replicas of member '{name}' may not fit: '{silent}' has not reported its disk usage");
                 return Err(refused(AdminErrorKind::Unavailable, error, "repeat the request once that member is up"));

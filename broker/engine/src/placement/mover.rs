@@ -85,8 +85,9 @@ pub(crate) fn next_step(
         live(voter.member) && (status.learners.contains(voter) || is_next())
     };
     let is_any_coming = !stuck && target.voters.iter().any(is_coming);
-    let has_news = |learner: &ReplicaId| lag(status, *learner).is_some_and(|lag| lag <= CAUGHT_UP_LAG);
-    let stays = |learner: &ReplicaId| is_any_coming && has_news(learner) && target.replica_on(learner.member).is_some();
+    let has_updates = |learner: &ReplicaId| lag(status, *learner).is_some_and(|lag| lag <= CAUGHT_UP_LAG);
+    let stays =
+        |learner: &ReplicaId| is_any_coming && has_updates(learner) && target.replica_on(learner.member).is_some();
     if let Some(stale) = status.learners.iter().find(|learner| !wanted(learner) && !stays(learner)) {
         return Step::Change(MembershipChange::Remove(*stale));
     }
@@ -312,7 +313,7 @@ impl Placer {
         };
         let gives_way = self.mover.gives_way(group, &info.target, &status, cx.now);
         // Group 0 may use nearly full disks too. Every member needs the metadata, and they are small.
-        let has_room = |member: MemberId| {
+        let has_capacity = |member: MemberId| {
             let is_full = |(other, alarms): (MemberId, Alarms)| other == member && alarms.disk;
             group == RaftGroupId::META || !cluster.alarms.of_members(cluster.me(), &cluster.network.peers).any(is_full)
         };
@@ -320,7 +321,7 @@ impl Placer {
             info.target.full_replicas().filter(|new| !info.replicas().any(|there| there == *new) && live(new.member));
         let objection = |new: ReplicaId| Some((new.member, self.copy_guard.blocker(group, new.member, cluster, cx)?));
         let objections: BTreeMap<MemberId, String> = new.filter_map(objection).collect();
-        let fits = |member: MemberId| has_room(member) && !objections.contains_key(&member);
+        let fits = |member: MemberId| has_capacity(member) && !objections.contains_key(&member);
         let step = match (next_step(me, &info, &status, gives_way, &live, &fits), objections.values().next()) {
             (Step::Held(_), Some(why)) => Step::Held(why.clone()),
             (step, _) => step,

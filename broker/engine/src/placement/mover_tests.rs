@@ -25,7 +25,7 @@ struct Case {
     learners: &'static str,
     joint: bool,
     /// Whether the membership has changed since the metadata recorded it.
-    news: bool,
+    has_updates: bool,
     /// Whether too few disks know that the last membership change is committed.
     volatile: bool,
     wanted: &'static str,
@@ -83,7 +83,7 @@ fn step_of(case: &Case) -> Step {
         voters,
         learners,
         joint: case.joint,
-        changed_at: 7 + u64::from(case.news),
+        changed_at: 7 + u64::from(case.has_updates),
         change_durable: !case.volatile,
         quiesced: false,
         quarantined: None,
@@ -117,9 +117,9 @@ fn waits(words: &str, step: &Step) -> bool {
 /// change would need their votes.
 #[test]
 fn a_membership_change_is_recorded_only_when_it_is_durable() {
-    let news = Case { voters: "1", wanted: "1", leader: 1, news: true, ..Case::default() };
-    assert_eq!(step_of(&news), Step::Record);
-    assert!(waits("disks", &step_of(&Case { volatile: true, ..news })));
+    let has_updates = Case { voters: "1", wanted: "1", leader: 1, has_updates: true, ..Case::default() };
+    assert_eq!(step_of(&has_updates), Step::Record);
+    assert!(waits("disks", &step_of(&Case { volatile: true, ..has_updates })));
 }
 
 #[test]

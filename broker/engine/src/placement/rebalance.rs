@@ -121,15 +121,16 @@ fn lacks_voters(group: RaftGroupId, metadata: Option<&MetaMachine>) -> bool {
     info.voters.iter().filter(counts).count() < info.target.voters.len()
 }
 
-fn move_report(group: RaftGroupId, known: &Move, roster: MemberView<'_>) -> MoveReport {
-    let meta = roster.metadata;
+fn move_report(group: RaftGroupId, known: &Move, member_view: MemberView<'_>) -> MoveReport {
+    let meta = member_view.metadata;
     let info = meta.and_then(|meta| meta.group(group));
     let state = if known.note.held { MoveState::Held } else { MoveState::Running };
     MoveReport {
         group: group.0,
-        queues: roster.queue_names(group),
-        from: roster.names_of(info.map(|it| it.replicas().map(|replica| replica.member).collect()).unwrap_or_default()),
-        to: roster
+        queues: member_view.queue_names(group),
+        from: member_view
+            .names_of(info.map(|it| it.replicas().map(|replica| replica.member).collect()).unwrap_or_default()),
+        to: member_view
             .names_of(info.map(|it| it.target.replicas().map(|replica| replica.member).collect()).unwrap_or_default()),
         state,
         why: known.note.text.clone(),
@@ -182,8 +183,8 @@ impl Placer {
 
     /// Called when this member becomes the coordinator. It knows only the metadata and the recorded refusals.
     pub(crate) fn begin_to_coordinate(&mut self, cx: &Cx) {
-        let Rebalance { backoffs: refusals, disturbed, .. } = std::mem::take(&mut self.rebalance);
-        self.rebalance = Rebalance { quiet_since: cx.now, backoffs: refusals, disturbed, ..Rebalance::default() };
+        let Rebalance { backoffs, disturbed, .. } = std::mem::take(&mut self.rebalance);
+        self.rebalance = Rebalance { quiet_since: cx.now, backoffs, disturbed, ..Rebalance::default() };
     }
 
     /// Runs a round of coordination on the leader of group 0.

@@ -32,7 +32,7 @@ impl Placer {
             return Err(format!("member '{}' has not joined yet", absent.name));
         }
         let mut common = cx.config.supports;
-        let fenced = |standing: MemberLifecycle| matches!(standing, MemberLifecycle::Replaced { .. });
+        let fenced = |lifecycle: MemberLifecycle| matches!(lifecycle, MemberLifecycle::Replaced { .. });
         for (id, _) in meta.members().filter(|(id, info)| *id != cluster.me() && !fenced(info.lifecycle)) {
             if let Some(peer) = cluster.network.peers.get(id).filter(|peer| !peer.suspected) {
                 common = common.min(peer.supports);

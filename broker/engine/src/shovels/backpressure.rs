@@ -36,10 +36,10 @@ impl LinkBackpressure {
         if self.read_permit == Some(id) && (run.buffered.bytes == 0 || run.runner.status().pending > 0) {
             self.read_permit = None;
         }
-        let is_crowded = self.is_over_budget(id, run, runs, cx);
-        let is_news = if is_crowded { self.over_budget.insert(id) } else { self.over_budget.remove(&id) };
-        if is_news {
-            run.notify(Event::OverBudget(is_crowded), cx);
+        let is_over_budget = self.is_over_budget(id, run, runs, cx);
+        let has_changed = if is_over_budget { self.over_budget.insert(id) } else { self.over_budget.remove(&id) };
+        if has_changed {
+            run.notify(Event::OverBudget(is_over_budget), cx);
         }
     }
 
@@ -52,22 +52,25 @@ impl LinkBackpressure {
     pub(super) fn forget(&mut self, id: RunId, run: &Run) {
         self.held_bytes -= run.buffered.bytes;
         self.over_budget.remove(&id);
-        self.read_permit.take_if(|turn| *turn == id);
+        self.read_permit.take_if(|holder| *holder == id);
     }
 }
 
 impl Shovels {
     /// Lets over-budget links go on that have capacity again, or whose turn it is.
     pub(crate) fn tick_backpressure(&mut self, cx: &Cx) {
-        let Self { backpressure: crowding, runs, due, .. } = self;
-        let crowded = crowding.over_budget.iter().filter_map(|id| Some((*id, runs.get(id)?)));
-        if crowding.read_permit.is_none() {
-            let (parts, whole): (Vec<_>, Vec<_>) = crowded.clone().partition(|(_, it)| it.runner.status().pending == 0);
+        let Self { backpressure, runs, due, .. } = self;
+        let over_budget = backpressure.over_budget.iter().filter_map(|id| Some((*id, runs.get(id)?)));
+        if backpressure.read_permit.is_none() {
+            let (parts, whole): (Vec<_>, Vec<_>) =
+                over_budget.clone().partition(|(_, it)| it.runner.status().pending == 0);
             // Large messages that their destinations refuse must not pile up, one turn after the other.
-            let most = cx.config.budgets.link_bytes.saturating_add(cx.config.max_message_bytes);
-            let has_room = whole.iter().map(|(_, run)| run.buffered.bytes).sum::<u64>() < most;
-            crowding.read_permit = parts.first().filter(|_| has_room).map(|(id, _)| *id);
+            let max = cx.config.budgets.link_bytes.saturating_add(cx.config.max_message_bytes);
+            let has_capacity = whole.iter().map(|(_, run)| run.buffered.bytes).sum::<u64>() < max;
+            backpressure.read_permit = parts.first().filter(|_| has_capacity).map(|(id, _)| *id);
         }
-        due.extend(crowded.filter(|(id, run)| !crowding.is_over_budget(*id, run, runs.len(), cx)).map(|(id, _)| id));
+        due.extend(
+            over_budget.filter(|(id, run)| !backpressure.is_over_budget(*id, run, runs.len(), cx)).map(|(id, _)| id),
+        );
     }
 }

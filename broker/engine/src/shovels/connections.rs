@@ -146,7 +146,7 @@ impl Shovels {
         } else {
             let id = RemoteId(self.last_end);
             *run.ends.at(side) = Some(End::Remote(id));
-            order(RemoteCommand::Dial { id, uri, standing: run.spec.permissions.standing }, cx);
+            order(RemoteCommand::Dial { id, uri, role: run.spec.permissions.role }, cx);
         }
     }
 
@@ -178,10 +178,10 @@ impl Shovels {
         Some((self.runs.get_mut(&id)?, side))
     }
 
-    pub(crate) fn handle_remote_event(&mut self, news: RemoteEvent, cx: &Cx) {
-        let RemoteId(number) = news.id();
+    pub(crate) fn handle_remote_event(&mut self, remote_event: RemoteEvent, cx: &Cx) {
+        let RemoteId(number) = remote_event.id();
         let Some((run, side)) = self.run_at(number) else { return };
-        let event = match news {
+        let event = match remote_event {
             RemoteEvent::Connected { password, .. } => Event::Connected { side, password },
             RemoteEvent::Bytes { bytes, .. } => Event::Bytes { side, bytes },
             RemoteEvent::Written { total, .. } => Event::Written { side, total },

@@ -31,8 +31,8 @@ const MAX_LINKS: usize = 10_000;
 pub(super) fn links(
     meta: &MetaMachine,
     earlier: impl Iterator<Item = Definition>,
-    most: usize,
-    crowded: &mut BTreeSet<String>,
+    max: usize,
+    over_budget: &mut BTreeSet<String>,
 ) -> Vec<(LinkName, Definition)> {
     let uris_of = |link: Definition| match link.plan {
         Ok(Plan::Federation(upstream)) => Some((link.revision, upstream.uris)),
@@ -43,7 +43,7 @@ pub(super) fn links(
     let has_upstreams = |vhost: &&str| meta.link_parameters_of(vhost, Component::Upstream).next().is_some();
     let vhosts: Vec<&str> = meta.vhosts().map(|(vhost, _)| vhost).filter(has_upstreams).collect();
     'vhosts: for &vhost in &vhosts {
-        let allowed = most.saturating_sub(links.len()).max(most / vhosts.len()).min(MAX_LINKS);
+        let allowed = max.saturating_sub(links.len()).max(max / vhosts.len()).min(MAX_LINKS);
         let limit = links.len() + allowed;
         let exchanges = meta.federated_exchanges(vhost).map(|(name, upstreams)| (name, upstreams, true));
         let queues = meta.federated_queues(vhost).map(|(name, upstreams)| (name, upstreams, false));
@@ -59,7 +59,7 @@ pub(super) fn links(
                 let name = LinkName { vhost: vhost.to_owned(), name: name.clone(), kind };
                 if links.len() == limit {
                     links.push((name, Definition { plan: Err(too_many(allowed)), paused: None, ..definition.clone() }));
-                    crowded.insert(vhost.to_owned());
+                    over_budget.insert(vhost.to_owned());
                     continue 'vhosts;
                 }
                 let mut definition = definition.clone();

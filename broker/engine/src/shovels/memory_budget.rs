@@ -42,13 +42,13 @@ impl<'a> LinkMemoryBudget<'a> {
         meta: &'a MetaMachine,
     ) -> Self {
         let share = budget / running.len().max(1) as u64;
-        let mut room =
+        let mut read_budget =
             LinkMemoryBudget { meta, budget, used: MemoryAccounts::default(), share, bindings: BTreeMap::new() };
         for name in running {
-            let cost = room.cost(name);
-            room.used.charge(owner_of(name), cost);
+            let cost = read_budget.cost(name);
+            read_budget.used.charge(owner_of(name), cost);
         }
-        room
+        read_budget
     }
 
     fn cost(&mut self, LinkName { vhost, kind, .. }: &'a LinkName) -> u64 {
@@ -85,9 +85,9 @@ mod tests {
         let [many, other] =
             ["many", "other"].map(|vhost| LinkName { vhost: vhost.into(), name: "s".into(), kind: LinkKind::Shovel });
         let meta = MetaMachine::new();
-        let mut room = LinkMemoryBudget::new(8 * LINK_BYTES, [&many; 8].into_iter(), &meta);
-        assert!(room.admit(&many, false).is_err());
-        assert!(room.admit(&other, false).is_ok());
-        assert!(room.admit(&many, true).is_ok() && room.admit(&other, true).is_ok());
+        let mut read_budget = LinkMemoryBudget::new(8 * LINK_BYTES, [&many; 8].into_iter(), &meta);
+        assert!(read_budget.admit(&many, false).is_err());
+        assert!(read_budget.admit(&other, false).is_ok());
+        assert!(read_budget.admit(&many, true).is_ok() && read_budget.admit(&other, true).is_ok());
     }
 }

@@ -13,7 +13,7 @@ use crate::clients::connections::in_process_sessions::Principal;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LinkPermissions {
-    pub(super) standing: AuthorRole,
+    pub(super) role: AuthorRole,
     pub(super) principal: Principal,
     /// The author's permissions in the virtual hosts of the link's local ends. They are only compared.
     permissions: Vec<(Option<[String; 3]>, Vec<TopicPermission>)>,
@@ -40,27 +40,27 @@ impl LinkPermissions {
         meta: &MetaMachine,
     ) -> Result<LinkPermissions, Problem> {
         let Author::User(user) = author else {
-            let (standing, principal) = (AuthorRole::Administrator, Principal::System);
-            return Ok(LinkPermissions { standing, principal, permissions: Vec::new() });
+            let (role, principal) = (AuthorRole::Administrator, Principal::System);
+            return Ok(LinkPermissions { role, principal, permissions: Vec::new() });
         };
         let refusal = |what: &str| Problem {
             cause: format!("user '{user}', who has set the link, {what}"),
             advice: "set the parameter again as an administrator or a policymaker".into(),
         };
         let tags = &meta.user(user).ok_or_else(|| refusal("does not exist any more"))?.tags;
-        let standing = match ["administrator", "policymaker"].map(|wanted| tags.iter().any(|tag| tag == wanted)) {
+        let role = match ["administrator", "policymaker"].map(|wanted| tags.iter().any(|tag| tag == wanted)) {
             [true, _] => AuthorRole::Administrator,
             [_, true] => AuthorRole::Policymaker,
             _ => return Err(refusal("is neither an administrator nor a policymaker any more")),
         };
         // A source can give a message any `user_id`. Only an administrator could also become an impersonator.
-        let principal = Principal::User { name: user.clone(), is_trusted: standing == AuthorRole::Administrator };
+        let principal = Principal::User { name: user.clone(), is_trusted: role == AuthorRole::Administrator };
         let within = |vhost| {
             let patterns = meta.permissions(user, vhost).map(|patterns| patterns.map(str::to_owned));
             (patterns, meta.topic_permissions_of(user, vhost))
         };
         Ok(LinkPermissions {
-            standing,
+            role,
             principal,
             permissions: vhosts_of_author(name, plan).into_iter().map(within).collect(),
         })

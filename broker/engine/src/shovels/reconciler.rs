@@ -64,15 +64,15 @@ pub(super) struct PendingLink {
 fn spec_of(
     name: &LinkName,
     definition: &Definition,
-    seat: LinkOwner,
+    owner: LinkOwner,
     meta: &MetaMachine,
 ) -> Result<(LinkOwner, LinkPermissions), (State, Option<Problem>)> {
     if definition.paused.is_some() {
         return Err((State::Paused, None));
     }
     let plan = definition.plan.as_ref().map_err(Problem::clone);
-    let rights = plan.and_then(|plan| LinkPermissions::of(name, plan, &definition.author, meta));
-    rights.map(|rights| (seat, rights)).map_err(|problem| (State::Down, Some(problem)))
+    let permissions = plan.and_then(|plan| LinkPermissions::of(name, plan, &definition.author, meta));
+    permissions.map(|permissions| (owner, permissions)).map_err(|problem| (State::Down, Some(problem)))
 }
 
 impl Shovels {
@@ -96,21 +96,21 @@ impl Shovels {
 
     /// `is_stopping` tells whether the member is.
     pub(crate) fn reconcile(&mut self, is_stopping: bool, cluster: &mut Cluster, cx: &mut Cx) {
-        let (leave, index) = (self.run_permission(is_stopping, cluster, cx), cluster.freshness.applied());
-        let (now, tending) = (Some((leave, cluster.leaders.led_here().len())), &mut self.reconciler);
-        let has_no_news = tending.index == index && !tending.waits_for_backlog;
-        if tending.compared_with == now && (has_no_news || cx.now < tending.pause_until) {
+        let (permission, index) = (self.run_permission(is_stopping, cluster, cx), cluster.freshness.applied());
+        let (now, reconciler) = (Some((permission, cluster.leaders.led_here().len())), &mut self.reconciler);
+        let is_unchanged = reconciler.index == index && !reconciler.waits_for_backlog;
+        if reconciler.compared_with == now && (is_unchanged || cx.now < reconciler.pause_until) {
             return;
         }
-        let has_moved = tending.index != index;
-        (tending.compared_with, tending.index, tending.waits_for_backlog) = (now, index, false);
+        let has_moved = reconciler.index != index;
+        (reconciler.compared_with, reconciler.index, reconciler.waits_for_backlog) = (now, index, false);
         self.definitions.max_federated = max_federated(cx.config.budgets.link_state_bytes);
         // Metadata that are replayed, or not here, may lack links that exist.
         if let Some(meta) = cluster.metadata().filter(|_| !cluster.freshness.is_replaying()) {
             self.definitions.read(meta, index);
         }
-        self.compare(leave, cluster, cx);
-        if leave == RunPermission::Begin {
+        self.compare(permission, cluster, cx);
+        if permission == RunPermission::Begin {
             self.clean_up_backlogs(cluster, cx);
         }
         let bindings = if has_moved { self.pass_bindings(cluster, cx) } else { 0 };
@@ -123,14 +123,14 @@ impl Shovels {
         self.reconciler.compared_with = None;
     }
 
-    fn compare(&mut self, leave: RunPermission, cluster: &Cluster, cx: &mut Cx) {
+    fn compare(&mut self, permission: RunPermission, cluster: &Cluster, cx: &mut Cx) {
         let is_gone = |(name, _): &(&LinkName, &RunId)| !self.definitions.links.contains_key(name);
         // A deleted federation link removes its queue at the upstream, so only fresh metadata can say that it is deleted.
         let awaited = LazyCell::new(|| self.awaited_queues());
         let is_needed = |name: &LinkName| {
             self.definitions.over_budget.contains(&name.vhost) || awaited.contains(&(name.vhost.as_str(), &name.kind))
         };
-        let ending = |name| match leave {
+        let ending = |name| match permission {
             RunPermission::Begin if !is_needed(name) => Some(StopReason::Deleted),
             RunPermission::GoOn => None,
             RunPermission::Begin | RunPermission::None => Some(StopReason::Moved),
@@ -140,19 +140,20 @@ impl Shovels {
         drop(awaited);
         let (mut starts, mut waiting) = (Vec::new(), BTreeMap::new());
         let (meta, cluster_name) =
-            (cluster.metadata().filter(|_| leave != RunPermission::None), cluster.cluster_name());
-        let mut room =
+            (cluster.metadata().filter(|_| permission != RunPermission::None), cluster.cluster_name());
+        let mut budget =
             meta.map(|meta| LinkMemoryBudget::new(cx.config.budgets.link_state_bytes, self.named.keys(), meta));
         for (name, definition) in &self.definitions.links {
-            let seat = meta.and_then(|meta| LinkOwner::of(name, definition.plan.as_ref().ok(), meta, cluster));
-            let mut terms = seat.zip(meta).map(|(seat, meta)| spec_of(name, definition, seat, meta));
-            if let (Some(Ok(_)), Some(room)) = (&terms, &mut room)
-                && let Err(problem) = room.admit(name, self.named.contains_key(name))
+            let owner = meta.and_then(|meta| LinkOwner::of(name, definition.plan.as_ref().ok(), meta, cluster));
+            let mut terms = owner.zip(meta).map(|(owner, meta)| spec_of(name, definition, owner, meta));
+            if let (Some(Ok(_)), Some(budget)) = (&terms, &mut budget)
+                && let Err(problem) = budget.admit(name, self.named.contains_key(name))
             {
                 terms = Some(Err((State::Down, Some(problem))));
             }
             if let Some((id, run)) = self.named.get(name).and_then(|id| Some((*id, self.runs.get(id)?))) {
-                let is_same = matches!(&terms, Some(Ok((seat, rights))) if run.spec.are(definition, *seat, rights));
+                let is_same =
+                    matches!(&terms, Some(Ok((owner, permissions))) if run.spec.are(definition, *owner, permissions));
                 // Federation names its queues, and finds loops, by the name of the cluster.
                 let is_renamed = name.kind != LinkKind::Shovel && run.spec.cluster_name != cluster_name;
                 // A run from before the upgrade moves to a durable queue, but not while that would lose its backlog.
@@ -160,21 +161,19 @@ impl Shovels {
                 let moves_on = is_outdated && run.state == State::Running && run.runner.held_bytes() == 0;
                 self.reconciler.waits_for_backlog |= is_outdated;
                 let is_unbound =
-                    leave == RunPermission::Begin && meta.is_some_and(|meta| has_lost_binding(run, meta, cx));
+                    permission == RunPermission::Begin && meta.is_some_and(|meta| has_lost_binding(run, meta, cx));
                 if is_same && !is_renamed && !is_unbound && !moves_on && !run.is_stopping() {
                     continue;
                 }
                 stops.push((id, StopReason::Moved));
-            } else if leave == RunPermission::Begin && terms.as_ref().is_some_and(Result::is_ok) {
+            } else if permission == RunPermission::Begin && terms.as_ref().is_some_and(Result::is_ok) {
                 if starts.len() == STARTS_AT_ONCE {
                     self.reconciler.compared_with = None;
-                } else if let Some(Ok((seat, rights))) = terms.take() {
+                } else if let Some(Ok((owner, permissions))) = terms.take() {
                     let (definition, cluster_name) = (definition.clone(), cluster_name.clone());
                     let backlog_queue = backlog_queue(name, &definition, cluster, cx);
-                    starts.push((
-                        name.clone(),
-                        RunSpec { definition, owner: seat, permissions: rights, cluster_name, backlog_queue },
-                    ));
+                    starts
+                        .push((name.clone(), RunSpec { definition, owner, permissions, cluster_name, backlog_queue }));
                 }
             }
             let Some((state, problem)) = terms.map(|terms| terms.err().unwrap_or((State::Starting, None))) else {

@@ -48,8 +48,8 @@ pub(super) struct RunSpec {
 }
 
 impl RunSpec {
-    pub(super) fn are(&self, definition: &Definition, seat: LinkOwner, rights: &LinkPermissions) -> bool {
-        (&self.definition, self.owner, &self.permissions) == (definition, seat, rights)
+    pub(super) fn are(&self, definition: &Definition, owner: LinkOwner, permissions: &LinkPermissions) -> bool {
+        (&self.definition, self.owner, &self.permissions) == (definition, owner, permissions)
     }
 }
 
@@ -121,30 +121,30 @@ impl Run {
 }
 
 impl Shovels {
-    pub(super) fn start(&mut self, name: LinkName, terms: RunSpec, cx: &mut Cx) {
-        let Ok(mut plan) = terms.definition.plan.clone() else { return };
+    pub(super) fn start(&mut self, name: LinkName, spec: RunSpec, cx: &mut Cx) {
+        let Ok(mut plan) = spec.definition.plan.clone() else { return };
         if let Plan::Shovel(shovel) = &mut plan {
-            shovel.backlog_queue.clone_from(&terms.backlog_queue);
+            shovel.backlog_queue.clone_from(&spec.backlog_queue);
         }
         self.last_run += 1;
         let id = RunId(self.last_run);
         let setting = RunnerContext {
             name: name.clone(),
-            cluster_name: terms.cluster_name.clone(),
+            cluster_name: spec.cluster_name.clone(),
             member_name: cx.config.name.clone(),
-            identity: if terms.owner.queue == LocalQueue::Missing { RunMode::Preparing } else { RunMode::Runs },
+            run_mode: if spec.owner.queue == LocalQueue::Missing { RunMode::Preparing } else { RunMode::Runs },
             max_message_bytes: cx.config.max_message_bytes,
             seed: cx.rng.next_u64(),
         };
         if matches!(name.kind, LinkKind::Queue { .. }) {
-            self.watchers.insert((terms.owner.group, id));
+            self.watchers.insert((spec.owner.group, id));
         }
         self.stirred.extend((name.kind != LinkKind::Shovel).then_some(id));
         self.due.insert(id);
         self.named.insert(name.clone(), id);
         let run = Run {
             name,
-            spec: terms,
+            spec,
             runner: Runner::new(plan, setting, cx.now.0),
             ends: Ends::default(),
             buffered: BufferedBytes::default(),
@@ -160,10 +160,10 @@ impl Shovels {
         self.runs.insert(id, Box::new(run));
     }
 
-    pub(super) fn stop(&mut self, id: RunId, ending: StopReason, cx: &Cx) {
+    pub(super) fn stop(&mut self, id: RunId, stop_reason: StopReason, cx: &Cx) {
         if let Some(run) = self.runs.get_mut(&id).filter(|run| !run.is_stopping()) {
             run.stops_by = Some(cx.now + STOP_WITHIN);
-            run.notify(Event::Stop(ending), cx);
+            run.notify(Event::Stop(stop_reason), cx);
             self.due.insert(id);
         }
     }

@@ -1,9 +1,9 @@
 //! The stats that gateways report about their connections, channels and consumers.
 
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 
+use crate::stats::extended_stats::{ClientDetails, ConsumerActivity, ConsumerDetails};
 use crate::stats::rate::Rate;
-use crate::stats::report_details::{ClientDetails, ConsumerActivity, ConsumerDetails};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientReport {

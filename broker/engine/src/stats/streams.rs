@@ -3,9 +3,9 @@
 
 use std::ops::AddAssign;
 
+use crate::stats::extended_stats::ConsumerActivity;
 use crate::stats::queues::LeaderQueueStats;
 use crate::stats::rate::Rate;
-use crate::stats::report_details::ConsumerActivity;
 
 /// The readers of one stream at one member, or at several.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

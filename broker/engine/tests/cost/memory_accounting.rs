@@ -5,10 +5,10 @@ use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method};
 use holdfast_engine::Protocol;
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction, ManagementReply, MemoryKind};
-use holdfast_kafka::api::Request;
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression};
+use holdfast_kafka::supported_apis::Request;
 use holdfast_machines::meta::Component;
 use serde_json::json;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_engine::admin::{AdminAction, AdminRequest, ExpectedMember, UserCredentials};
-use holdfast_engine::identity::MemberUuid;
+use holdfast_engine::member_identity::MemberUuid;
 use holdfast_engine::{AdminRequestId, ConnId, Input, LinkId, LinkOrigin, Member, MemberConfig, Output, Start};
 use holdfast_journal::{
     Batch, CheckpointStored, EntryReader, Location, MaintenanceReport, Op, ReadError, Recovered, Written, WrittenRecord,

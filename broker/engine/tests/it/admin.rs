@@ -3,7 +3,7 @@
 use crate::test_cluster::{Cluster, declare, short};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, ExpectedMember, UserCredentials, UserReport};
-use holdfast_engine::identity::{Identity, MemberUuid, Membership};
+use holdfast_engine::member_identity::{Identity, MemberUuid, Membership};
 use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId};
 use holdfast_machines::time::Duration;
 

@@ -137,7 +137,7 @@ fn a_backlog_that_is_given_up_is_followed_by_a_state_with_only_the_missing_paylo
         cluster.resume_archive();
         run_s(&mut cluster, 8);
         assert_archived(&cluster, &Target::Latest, 170);
-        let [_birth, state] = states(&cluster)[..] else { panic!("{:?}", states(&cluster)) };
+        let [_initial_state, state] = states(&cluster)[..] else { panic!("{:?}", states(&cluster)) };
         assert!(state.after > 20 && state.bytes < 180_000, "{state:?}");
     }
 }
@@ -189,14 +189,14 @@ fn a_large_base_goes_on_after_faults_and_delays_no_entries() {
     run_s(&mut cluster, 4);
     assert!(back_up(&mut cluster) && bodies(&cluster) <= 110);
     assert_archived(&cluster, &Target::Backup("b".into()), 110);
-    let [_birth, state] = states(&cluster)[..] else { panic!("{:?}", states(&cluster)) };
+    let [_initial_state, state] = states(&cluster)[..] else { panic!("{:?}", states(&cluster)) };
     assert!(state.kind == Kind::BaseState && state.bytes > 160 * 60_000, "{state:?}");
 }
 
 #[test]
 fn a_payload_that_a_member_cannot_read_is_repaired_and_still_archived() {
     // The coordinator may ask the member with the intact payload first, but not in both rounds.
-    let mended = [0, 1].map(|intact| {
+    let repaired = [0, 1].map(|intact| {
         let (mut cluster, mut client) = with_queue(ArchiveSettings { continuous: false, ..archive_settings() });
         publish(&mut cluster, &mut client, "m", 120, 10);
         run_s(&mut cluster, 2);
@@ -209,7 +209,7 @@ fn a_payload_that_a_member_cannot_read_is_repaired_and_still_archived() {
         assert_eq!(read(&cluster, &plan(&cluster, &Target::Backup("b".into())).unwrap()).1.len(), 120);
         (0..3).any(|at| cluster.member(at).metrics().replicas_repaired == 1)
     });
-    assert!(mended.contains(&true));
+    assert!(repaired.contains(&true));
 }
 
 #[test]

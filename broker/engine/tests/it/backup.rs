@@ -4,7 +4,7 @@ use crate::test_cluster::Cluster;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminErrorKind, AdminReply};
 use holdfast_engine::backup::{BarrierReport, BarrierRequest, HoldCommand};
 use holdfast_engine::{AdminRequestId, Input};
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;

@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_machines::MachineVersion;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;
@@ -21,12 +21,12 @@ const SOURCE: RaftGroupId = RaftGroupId(1);
 
 type Argument = (&'static str, FieldValue);
 
-fn limit(most: i32) -> [Argument; 2] {
-    [("x-max-length", FieldValue::I32(most)), ("x-overflow", FieldValue::text("reject-publish"))]
+fn limit(max: i32) -> [Argument; 2] {
+    [("x-max-length", FieldValue::I32(max)), ("x-overflow", FieldValue::text("reject-publish"))]
 }
 
-fn limited(most: i64) -> Arguments {
-    [("max-length", Value::I64(most)), ("overflow", Value::string("reject-publish"))].into()
+fn limited(max: i64) -> Arguments {
+    [("max-length", Value::I64(max)), ("overflow", Value::string("reject-publish"))].into()
 }
 
 fn strategy(name: &str) -> Argument {
@@ -251,10 +251,10 @@ fn a_limited_queue_that_is_away_holds_up_no_other_transient_queue() {
 
 #[test]
 fn a_close_waits_for_the_dead_letters_of_an_exclusive_queue() {
-    for most in [5_000, 7] {
+    for max in [5_000, 7] {
         let mut cluster = Cluster::ready(3);
         let mut client = cluster.client(0);
-        target(&mut client, &mut cluster, "limited", true, &limit(most));
+        target(&mut client, &mut cluster, "limited", true, &limit(max));
         client.call(&mut cluster, 1, declare("q", false, true));
         let to = [("dead-letter-exchange", Value::string("")), ("dead-letter-routing-key", Value::string("limited"))];
         set_policy(&mut cluster, "q", to.into());

@@ -58,8 +58,8 @@ fn each_member_leads_its_canary_queue_at_the_oldest_machine_version() {
 
 #[test]
 fn the_canary_may_use_only_its_own_queue() {
-    let rights = PermissionSource::Canary { member: "m0".into() };
-    let (canary, meta) = (Identity { permissions: rights, ..Identity::default() }, MetaMachine::new());
+    let permissions = PermissionSource::Canary { member: "m0".into() };
+    let (canary, meta) = (Identity { permissions, ..Identity::default() }, MetaMachine::new());
     let gate = Gate::new(&meta, &canary, CANARY_VHOST);
     let enters = |identity, vhost| Gate::new(&meta, identity, vhost).allows(Operation::Enter, Resource::Vhost);
     let may = |operation, name| gate.allows(operation, Resource::Queue(name));

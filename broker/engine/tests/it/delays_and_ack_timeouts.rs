@@ -6,7 +6,7 @@ use crate::ttl_and_max_length::expect_declared;
 use bytes::BytesMut;
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;

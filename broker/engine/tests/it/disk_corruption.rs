@@ -50,7 +50,7 @@ fn assert_all_come_once(cluster: &mut Cluster, at: usize, count: u64) {
     consumer.expect_silence(cluster);
 }
 
-fn wait_until_mended(cluster: &mut Cluster, at: usize, entries: u64) {
+fn wait_until_repaired(cluster: &mut Cluster, at: usize, entries: u64) {
     cluster.wait("what was lost is there again", |cluster| {
         let host = cluster.member(at).host().expect("in a cluster");
         let metrics = cluster.member(at).metrics();
@@ -73,7 +73,7 @@ fn damage_found_by_a_scrub_is_repaired_on_followers_and_leaders() {
             at,
             Input::Maintenance(MaintenanceReport { damaged: damaged.clone(), ..MaintenanceReport::default() }),
         );
-        wait_until_mended(&mut cluster, at, 2);
+        wait_until_repaired(&mut cluster, at, 2);
         for lost in damaged {
             let payload = |at: usize| cluster.member(at).host().expect("in a cluster").payload(QUEUE, lost.index);
             assert_eq!(payload(at), payload((leader + 2) % 3));
@@ -88,7 +88,7 @@ fn a_leader_that_cannot_read_a_message_hands_over_the_lead() {
     assert_eq!(cluster.rot(leader, &text(5)).len(), 1);
     assert_all_come_once(&mut cluster, (leader + 1) % 3, 150);
     assert_ne!(cluster.leader_of(QUEUE), Some(leader), "it has left the lead to a member that can read it");
-    wait_until_mended(&mut cluster, leader, 1);
+    wait_until_repaired(&mut cluster, leader, 1);
 }
 
 /// Regression: the leader could read a message only at the second attempt, and never sent it. Its consumer, which takes

@@ -247,8 +247,8 @@ fn a_silent_link_between_gateway_and_leader_is_bypassed() {
             let sent = cluster.now;
             client.publish(&mut cluster, "q", &number.to_string());
             client.wait_confirmed(&mut cluster, number);
-            let (took, most) = (cluster.now.since(sent), if number == 1 { 1_000 } else { 100 });
-            assert!(took < Duration::from_millis(most), "{took:?} for message {number}, {to_gateway}, {to_leader}");
+            let (took, max) = (cluster.now.since(sent), if number == 1 { 1_000 } else { 100 });
+            assert!(took < Duration::from_millis(max), "{took:?} for message {number}, {to_gateway}, {to_leader}");
             cluster.run(Duration::from_millis(500));
         }
         cluster.losses.clear();

@@ -6,7 +6,7 @@ use holdfast_amqp_codec::{FieldTable, Method};
 use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply, LinkReport};
 use holdfast_machines::MachineVersion;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, Component, LinkCommand, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;

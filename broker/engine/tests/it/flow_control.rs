@@ -214,8 +214,8 @@ fn clients_that_do_not_read_do_not_slow_down_others() {
         }
         cluster.run(Duration::from_secs(1));
         let kept = cluster.member(0).metrics().backlog_bytes as usize;
-        let most = (32 * MIB).max(never_reading * (size + MIB));
-        assert!(kept <= most, "{kept} bytes are kept");
+        let max = (32 * MIB).max(never_reading * (size + MIB));
+        assert!(kept <= max, "{kept} bytes are kept");
 
         // The client's socket accepts all waiting data every 10 ms.
         let mut reader = cluster.client(0);

@@ -5,10 +5,10 @@ use holdfast_engine::admin::{
 };
 use holdfast_engine::{Budgets, Input, KafkaJobScheduler, Memory};
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression};
+use holdfast_kafka::supported_apis::{Request, Response};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::NewUser;
 use holdfast_machines::time::Duration;
@@ -386,12 +386,12 @@ fn only_permitted_batches_are_decompressed_and_virtual_hosts_and_users_take_turn
         cluster.run(Duration::from_millis(100));
         client
     });
-    let (mut turns, mut steps) = (KafkaJobScheduler::default(), Vec::new());
-    cluster.kafka_jobs.take().into_iter().flatten().flat_map(|job| job.of_client()).for_each(|job| turns.push(job));
-    while let Some(mut job) = turns.begin() {
+    let (mut scheduler, mut steps) = (KafkaJobScheduler::default(), Vec::new());
+    cluster.kafka_jobs.take().into_iter().flatten().flat_map(|job| job.of_client()).for_each(|job| scheduler.push(job));
+    while let Some(mut job) = scheduler.begin() {
         steps.push(clients.each_ref().map(|client| u8::from(client.has_response(cluster))));
         job.step();
-        turns.end(job).into_iter().for_each(|done| cluster.input(0, Input::Kafka(done)));
+        scheduler.end(job).into_iter().for_each(|done| cluster.input(0, Input::Kafka(done)));
         cluster.run(Duration::from_millis(100));
     }
     assert_eq!(steps[..4], [[1, 0, 0, 0, 0], [1, 0, 0, 0, 0], [1, 0, 0, 0, 1], [1, 0, 0, 1, 1]]);

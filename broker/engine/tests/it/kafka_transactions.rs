@@ -2,10 +2,10 @@
 
 use holdfast_engine::{Input, Memory};
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression};
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 use holdfast_machines::MachineVersion;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::queue::BatchHeader;

@@ -96,11 +96,11 @@ fn a_commit_with_too_many_copies_is_refused() {
         client.declare(&mut cluster, queue);
         client.call(&mut cluster, 1, bind(queue, "amq.fanout", ""));
     }
-    let [most, more] = [25, 26].map(|count| {
+    let [max, more] = [25, 26].map(|count| {
         (0..count).for_each(|_| client.publish_to(&mut cluster, "amq.fanout", "", false, ""));
         client.call(&mut cluster, 1, Method::TxCommit {})
     });
-    assert_eq!(most, Method::TxCommitOk {});
+    assert_eq!(max, Method::TxCommitOk {});
     assert!(format!("{more:?}").contains("a commit may make 100 copies"), "{more:?}");
     assert_eq!(cluster.client(0).declare(&mut cluster, "q").0, 25);
 }

@@ -241,12 +241,17 @@ fn properties_arrive_as_they_were_published() {
     let text = |bytes| FieldTable::from_entries([("mine", FieldValue::text(&"x".repeat(bytes)))]).ok();
     let mark = Mark { source: 1, message: 1, run: 1, number: 1, done_below: 1, is_repeated: false };
     let lookalike = mark.put(&with(None), 0);
-    let no_room_for_a_mark = with(text(131_072 - 60));
+    let no_capacity_for_a_mark = with(text(131_072 - 60));
     let mut link = once();
     let (mut from, mut to) = (source(&mut cluster, 0, &mut link), destination(&mut cluster, 0, &mut link));
-    for own in
-        [with(None), with(Some(FieldTable::default())), with(text(5)), lookalike.clone(), lookalike, no_room_for_a_mark]
-    {
+    for own in [
+        with(None),
+        with(Some(FieldTable::default())),
+        with(text(5)),
+        lookalike.clone(),
+        lookalike,
+        no_capacity_for_a_mark,
+    ] {
         user.send_bytes(&mut cluster, frames(("", "q"), &own, "body"));
         let mut held = take(&mut cluster, &mut from, &link);
         assert_eq!(send(&mut cluster, &mut to, held.copy(TO, &link)), STORED);

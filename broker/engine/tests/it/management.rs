@@ -434,8 +434,8 @@ fn no_message_counts_twice_when_a_member_leads_a_queue_again() {
         let ManagementReply::History { samples, .. } = ask(&mut cluster, 2, ManagementAction::History { queue }) else {
             panic!("no history")
         };
-        let most = samples.iter().map(|(_, sample)| sample.published).max();
-        assert!(most <= Some(10), "ten messages a minute: {samples:?}");
+        let max = samples.iter().map(|(_, sample)| sample.published).max();
+        assert!(max <= Some(10), "ten messages a minute: {samples:?}");
         cluster.run(Duration::from_secs(59));
     }
 }

@@ -4,7 +4,7 @@ use crate::test_cluster::recovery::{plan, recover};
 use crate::test_cluster::{Client, Cluster};
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, QueueAction, QueueReport};
 use holdfast_journal::Recovered;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;

@@ -4,7 +4,7 @@ use crate::test_cluster::{Cluster, bind};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminReply, ExpectedMember};
 use holdfast_journal::Recovered;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;
@@ -29,7 +29,7 @@ fn is_listed(cluster: &Cluster, member: u64) -> bool {
 #[test]
 fn a_removed_member_confirms_no_message_that_it_cannot_route() {
     // A new leader of the metadata does not know which leases its predecessor granted.
-    for is_led_anew in [false, true] {
+    for has_new_leader in [false, true] {
         let mut cluster = Cluster::ready(4);
         place_on_three(&mut cluster);
         let mut client = cluster.client(1);
@@ -38,14 +38,14 @@ fn a_removed_member_confirms_no_message_that_it_cannot_route() {
         late.confirm_select(&mut cluster);
         assert_eq!(cluster.admin(0, AdminAction::RemoveMember { name: "m3".into() }), Ok(AdminReply::Done));
         cluster.wait("it is removed", |cluster| !is_listed(cluster, 4));
-        if is_led_anew {
+        if has_new_leader {
             cluster.lead(RaftGroupId::META, 1);
         }
         assert_eq!(client.call(&mut cluster, 1, bind("q", "amq.direct", "k")), Method::QueueBindOk {});
         late.publish_to(&mut cluster, "amq.direct", "k", false, "late");
         cluster.run(Duration::from_secs(5));
         let is_confirmed = late.methods(&mut cluster).iter().any(|method| matches!(method, Method::BasicAck { .. }));
-        assert_eq!(is_confirmed, client.get(&mut cluster, "q").is_some(), "led anew: {is_led_anew}");
+        assert_eq!(is_confirmed, client.get(&mut cluster, "q").is_some(), "led anew: {has_new_leader}");
     }
 }
 

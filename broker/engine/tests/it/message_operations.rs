@@ -5,7 +5,7 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{AdminAction, AdminError, ImportedObject, ManagementAction, TypedRequest, Vhosts};
 use holdfast_machines::MachineVersion;
-use holdfast_machines::arguments::Value;
+use holdfast_machines::field_table::Value;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::queue::{Grouping, UnackedPlace};
 use holdfast_machines::time::Duration;

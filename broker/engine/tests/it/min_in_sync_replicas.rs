@@ -4,7 +4,7 @@
 use crate::test_cluster::{Client, Cluster, publish_frames};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply, GroupReport};
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;

@@ -383,7 +383,7 @@ const A_CALLER_IS_A_TYPE: &[Reserved] = &[
         only_in: &[
             "engine/src/clients/adapters/",
             "engine/src/member/listener_dispatch.rs",
-            "engine/src/io/protocol_adapters.rs",
+            "engine/src/io/protocol_adapter_kind.rs",
         ],
         instead: "add a field to `Needs`, or move the code to the protocol's adapter",
     },
@@ -439,7 +439,7 @@ const ONE_GATE: &[Reserved] = &[
     Reserved {
         code: &["Resource::Queue(", ".queue_named("],
         within: "engine/src/admin/",
-        only_in: &["engine/src/admin/gate.rs"],
+        only_in: &["engine/src/admin/authorize_queue_access.rs"],
         instead: "use `Member::led_queue` or `Member::led_stream`",
     },
     Reserved {
@@ -447,10 +447,10 @@ const ONE_GATE: &[Reserved] = &[
         within: "engine/src/admin/",
         // The others look up queues for requests that carry no user: the HTTP APIs authorize those.
         only_in: &[
-            "engine/src/admin/gate.rs",
+            "engine/src/admin/authorize_queue_access.rs",
             "engine/src/admin/management_requests.rs",
             "engine/src/admin/conditional_delete.rs",
-            "engine/src/admin/message_paths.rs",
+            "engine/src/admin/message_flow_report.rs",
             "engine/src/admin/queue_reports.rs",
         ],
         instead: "use `Member::led_queue` or `Member::led_stream`",
@@ -557,7 +557,7 @@ fn another_way_in_is_found() {
         ("engine/src/clients/dispatch/channel_methods.rs", "gate.allows(Operation::Purge, queue)", 1),
         ("engine/src/kafka/fetch.rs", "view.partition(topic, index, Operation::Consume)", 1),
         ("engine/src/admin/scatter_gather.rs", "meta.vhost(vhost)?.queues.get(name)", 1),
-        ("engine/src/admin/stream_pages.rs", "gate.admit(operation, Resource::Queue(name))?;", 1),
+        ("engine/src/admin/browse_stream.rs", "gate.admit(operation, Resource::Queue(name))?;", 1),
         ("engine/src/leaders/mod.rs", "impl Cluster {}", 1),
     ];
     for (file, code, faults) in cases {

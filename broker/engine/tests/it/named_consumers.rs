@@ -168,10 +168,10 @@ fn new_names_are_refused_during_a_memory_alarm_and_beyond_the_budget_of_all_stre
     cluster.stream("s", &[]);
     cluster.stream("t", &[]);
     assert!(is_accepted(&mut cluster, "s", "first"));
-    for (used_bytes, has_room) in [(1100, false), (10, true)] {
+    for (used_bytes, has_capacity) in [(1100, false), (10, true)] {
         cluster.input(2, Input::Memory(Memory { used_bytes, high_watermark_bytes: 1000, limit_bytes: 2000 }));
         cluster.run(Duration::from_secs(2));
-        assert_eq!(is_accepted(&mut cluster, "t", "second"), has_room);
+        assert_eq!(is_accepted(&mut cluster, "t", "second"), has_capacity);
         assert!(is_accepted(&mut cluster, "s", "first"));
     }
     for _ in 0..2 {

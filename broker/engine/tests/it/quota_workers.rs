@@ -259,7 +259,7 @@ fn the_headroom_is_bounded_for_workers_that_never_acknowledge() {
     reader.read(cluster);
     reader.confirm_select(cluster);
     assert!(!is_confirmed(cluster, &mut reader, 1), "reading a stream frees nothing");
-    for (connections, publishes, most) in [(1, 200, 110_000), (200, 1, 202_000)] {
+    for (connections, publishes, max) in [(1, 200, 110_000), (200, 1, 202_000)] {
         for _ in 0..connections {
             let mut worker = cluster.client(0);
             worker.confirm_select(cluster);
@@ -271,7 +271,7 @@ fn the_headroom_is_bounded_for_workers_that_never_acknowledge() {
         }
         cluster.run(SECOND);
         let used = used(cluster, 0);
-        assert!((most - 2_000..=most).contains(&used), "{used}");
+        assert!((max - 2_000..=max).contains(&used), "{used}");
     }
 }
 

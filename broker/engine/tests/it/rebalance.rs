@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::test_cluster::{Client, Cluster};
 use holdfast_engine::admin::{AdminAction, AdminReply, ExpectedMember, MoveState, RebalanceReport};
 use holdfast_journal::Corruption;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;

@@ -3,7 +3,7 @@
 use crate::test_cluster::Cluster;
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction, PermissionRecord};
 use holdfast_machines::MachineVersion;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind, TopicPermission};
 
 /// Each way to set a pattern.

@@ -3,7 +3,7 @@
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_engine::{Input, ResourceUsage};
 use holdfast_machines::MachineVersion;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;

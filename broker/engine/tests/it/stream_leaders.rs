@@ -5,7 +5,7 @@ use crate::test_cluster::{Client, Cluster};
 use crate::ttl_and_max_length::expect_declared;
 use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::queue::Stream;

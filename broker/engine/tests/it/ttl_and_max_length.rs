@@ -5,7 +5,7 @@ use crate::test_cluster::{Client, Cluster, bind, exchange, short};
 use bytes::BytesMut;
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;

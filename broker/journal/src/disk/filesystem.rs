@@ -1,6 +1,6 @@
 //! The file system interface of the journal, and its implementation on the operating system's files.
 
-use crate::disk::backup_hold::HoldingFileSystem;
+use crate::disk::backup_file_pinning::HoldingFileSystem;
 use rustix::fs::{self, FallocateFlags, FlockOperation, SeekFrom};
 use rustix::io::Errno;
 use std::fs::{File, OpenOptions};
@@ -131,11 +131,11 @@ impl RealFileSystem {
         Self { root: Arc::new(root), only_reads: false }
     }
 
-    /// Creates a file, and removes it again if `take_room` fails.
-    fn create_with(&self, name: &str, take_room: impl FnOnce(&File) -> io::Result<()>) -> io::Result<File> {
+    /// Creates a file, and removes it again if `reserve_space` fails.
+    fn create_with(&self, name: &str, reserve_space: impl FnOnce(&File) -> io::Result<()>) -> io::Result<File> {
         let path = self.path_to_change(name)?;
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
-        if let Err(error) = take_room(&file) {
+        if let Err(error) = reserve_space(&file) {
             let _ = std::fs::remove_file(&path);
             return Err(error);
         }
@@ -205,13 +205,13 @@ impl FileSystem for RealFileSystem {
     }
 
     fn reserve(&self, name: &str, size_bytes: u64) -> io::Result<()> {
-        let take_room = |file: &File| match allocate(file, size_bytes)? && takes_space(file, size_bytes)? {
+        let reserve_space = |file: &File| match allocate(file, size_bytes)? && takes_space(file, size_bytes)? {
             true => Ok(()),
             // The file is emptied first, and gets its full length only with the last byte. An unfinished file therefore
             // does not count as reserved.
             false => file.set_len(0).and_then(|()| fill(file, size_bytes, fill_with_noise)),
         };
-        self.create_with(name, take_room).map(drop)
+        self.create_with(name, reserve_space).map(drop)
     }
 
     fn is_reserved(&self, name: &str, size_bytes: u64) -> bool {

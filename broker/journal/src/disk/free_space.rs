@@ -33,7 +33,7 @@ pub(crate) struct SpaceMonitor {
     seen: DiskSpace,
     /// Files were removed since `seen` was measured.
     is_outdated: bool,
-    /// A [pass](crate::maintenance::gc_pass) uses space that it is about to give back; see [`Self::loan_bytes`].
+    /// A [pass](crate::maintenance::gc_planning) uses space that it is about to give back; see [`Self::loan_bytes`].
     pub(crate) is_lending: bool,
     /// Files of dead segments that wait to be used again ([`crate::maintenance::segment_reuse`]). They count as free space, since they are
     /// removed as soon as space is needed.

@@ -4,10 +4,10 @@
 //! |---|---|
 //! | `filesystem` | the file operations, and the real file system |
 //! | `free_space` | free space and the reserve |
-//! | `backup_hold` | keeps files for a backup |
+//! | `backup_file_pinning` | keeps files for a backup |
 //! | `member_identity` | the member's identity |
 
-pub(crate) mod backup_hold;
+pub(crate) mod backup_file_pinning;
 pub(crate) mod filesystem;
 pub(crate) mod free_space;
 pub(crate) mod member_identity;

@@ -57,16 +57,17 @@ pub(crate) fn store<F: FileSystem>(
 
 /// Writes a temporary file, syncs it and renames it. The name is durable after the caller's `sync_dir`.
 pub(crate) fn replace_file<F: FileSystem>(fs: &F, name: &str, bytes: &[u8]) -> Result<(), JournalError> {
-    let aside = format!("{name}.tmp");
-    let file = fs.create(&aside, 0).map_err(|error| JournalError::io("create", &aside, error))?;
-    let written = file.write_at(0, bytes).map_err(|error| JournalError::io("write", &aside, error));
-    let synced = written.and_then(|()| file.sync_data().map_err(|error| JournalError::io("sync", &aside, error)));
+    let temporary_name = format!("{name}.tmp");
+    let file = fs.create(&temporary_name, 0).map_err(|error| JournalError::io("create", &temporary_name, error))?;
+    let written = file.write_at(0, bytes).map_err(|error| JournalError::io("write", &temporary_name, error));
+    let synced =
+        written.and_then(|()| file.sync_data().map_err(|error| JournalError::io("sync", &temporary_name, error)));
     if synced.is_err() {
         // An incomplete temporary file takes space, and would prevent another attempt.
-        let _ = fs.remove(&aside);
+        let _ = fs.remove(&temporary_name);
     }
     synced?;
-    fs.rename(&aside, name).map_err(|error| JournalError::io("rename", &aside, error))
+    fs.rename(&temporary_name, name).map_err(|error| JournalError::io("rename", &temporary_name, error))
 }
 
 /// Returns `None` if the checkpoint's file is missing, damaged or another group's.

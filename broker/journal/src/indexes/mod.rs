@@ -5,15 +5,15 @@
 //! | `index_set` | a compact set |
 //! | `range_set` | a set that is fast for runs of neighbours |
 //! | `block_map` | a map that is fast for runs of neighbours |
-//! | `entry_run` | consecutive entries, handled together |
+//! | `consecutive_entries` | consecutive entries, handled together |
 //! | `live_set` | the live records of a group, with their sizes |
-//! | `kept_bodies` | the bodies that remain after a compaction |
+//! | `payloads_after_compaction` | the bodies that remain after a compaction |
 //! | `large_map` | a map whose steps are counted in tests |
 
 pub(crate) mod block_map;
-pub(crate) mod entry_run;
+pub(crate) mod consecutive_entries;
 pub(crate) mod index_set;
-pub(crate) mod kept_bodies;
 pub(crate) mod large_map;
 pub(crate) mod live_set;
+pub(crate) mod payloads_after_compaction;
 pub(crate) mod range_set;

@@ -62,7 +62,7 @@ pub(crate) struct BackgroundCheckpoints {
     /// Unreadable segments without a readable live record. They are renamed, not removed.
     doubtful: Vec<String>,
     /// Checkpoint files that damaged groups may need, although no record names them.
-    unnamed: OrphanCheckpoints,
+    orphans: OrphanCheckpoints,
 }
 
 impl BackgroundCheckpoints {
@@ -97,21 +97,21 @@ impl BackgroundCheckpoints {
         waiting.chain(storing).chain(&self.stored).chain(&self.leaving).any(|pending| pending.key == key)
     }
 
-    pub(crate) fn keep(&mut self, unnamed: OrphanCheckpoints, unread: BTreeSet<u32>) {
-        (self.unnamed, self.unread) = (unnamed, unread);
+    pub(crate) fn keep(&mut self, orphans: OrphanCheckpoints, unread: BTreeSet<u32>) {
+        (self.orphans, self.unread) = (orphans, unread);
     }
 
     /// Lets the next task remove the file of a segment that has no readable live records. If a part of the segment is
     /// unreadable and the disk has space for it, the task renames the file instead.
-    pub(crate) fn schedule_segment_removal(&mut self, number: u32, is_room: bool) {
-        let is_doubtful = self.unread.remove(&number) && is_room;
+    pub(crate) fn schedule_segment_removal(&mut self, number: u32, has_space: bool) {
+        let is_doubtful = self.unread.remove(&number) && has_space;
         let files = if is_doubtful { &mut self.doubtful } else { &mut self.gone };
         files.push(segment_name(number));
     }
 
     /// Checkpoint files kept for the group although no record names them.
     pub(crate) fn orphans(&self, key: &RaftGroupKey) -> &[String] {
-        self.unnamed.get(key).map_or(&[], Vec::as_slice)
+        self.orphans.get(key).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn schedule_removal(&mut self, name: String) {
@@ -145,15 +145,18 @@ impl BackgroundCheckpoints {
 impl<F: FileSystem> Journal<F> {
     /// Whether a checkpoint of [`Op::BackgroundCheckpoint`] is not valid yet.
     pub fn has_pending_checkpoints(&self) -> bool {
-        let aside = &self.scheduler.background;
-        !aside.waiting.is_empty() || !aside.storing.is_empty() || aside.has_stored()
+        let background = &self.scheduler.background;
+        !background.waiting.is_empty() || !background.storing.is_empty() || background.has_stored()
     }
 
     /// Whether checkpoints have not kept pace with the writes. The caller should then act as for
     /// [`Journal::is_relocation_behind`].
     pub fn are_checkpoints_behind(&self) -> bool {
-        let aside = &self.scheduler.background;
-        aside.waiting.front().is_some_and(|(oldest, ..)| aside.written_bytes - oldest.requested_at > MAX_LAG_BYTES)
+        let background = &self.scheduler.background;
+        background
+            .waiting
+            .front()
+            .is_some_and(|(oldest, ..)| background.written_bytes - oldest.requested_at > MAX_LAG_BYTES)
     }
 
     /// Before [`Journal::close`], stores pending checkpoints on this thread for as long as `has_time` allows. No task
@@ -185,7 +188,7 @@ impl<F: FileSystem> Journal<F> {
                     self.scheduler.background.cancel(*key);
                     if matches!(op, Op::Destroy { .. }) {
                         // `Journal::plan` has noted the files. They are removed once the destruction is durable.
-                        self.scheduler.background.unnamed.remove(key);
+                        self.scheduler.background.orphans.remove(key);
                     }
                 }
                 Op::BackgroundCheckpoint { key, id, index, term, conf, machine } => {
@@ -198,11 +201,12 @@ impl<F: FileSystem> Journal<F> {
                     number += 1;
                     let mark = mark_for(*key, &checkpoint, sequence, self.small_checkpoint_bytes());
                     let name = checkpoint_name(*key, &mark);
-                    let aside = &mut self.scheduler.background;
-                    let pending = Pending { key: *key, id: *id, term: *term, mark, requested_at: aside.written_bytes };
+                    let background = &mut self.scheduler.background;
+                    let pending =
+                        Pending { key: *key, id: *id, term: *term, mark, requested_at: background.written_bytes };
                     match name {
-                        Some(name) => aside.waiting.push_back((pending, name, checkpoint)),
-                        None => aside.stored.push(pending),
+                        Some(name) => background.waiting.push_back((pending, name, checkpoint)),
+                        None => background.stored.push(pending),
                     }
                 }
                 Op::ReadBack { key } => self.scheduler.background.read_back.push_back(*key),
@@ -212,27 +216,27 @@ impl<F: FileSystem> Journal<F> {
     }
 
     pub(crate) fn background_checkpoint_task(&mut self) -> Option<TaskKind<F>> {
-        let aside = &mut self.scheduler.background;
-        if !aside.gone.is_empty() {
-            return Some(TaskKind::Remove { names: std::mem::take(&mut aside.gone) });
+        let background = &mut self.scheduler.background;
+        if !background.gone.is_empty() {
+            return Some(TaskKind::Remove { names: std::mem::take(&mut background.gone) });
         }
-        if !aside.doubtful.is_empty() {
-            return Some(TaskKind::SetAside { names: std::mem::take(&mut aside.doubtful) });
+        if !background.doubtful.is_empty() {
+            return Some(TaskKind::SetAside { names: std::mem::take(&mut background.doubtful) });
         }
         // A read waits while the group has an unfinished checkpoint.
-        if let Some(at) = aside.read_back.iter().position(|key| !aside.is_in_flight(*key))
-            && let Some(key) = aside.read_back.remove(at)
+        if let Some(at) = background.read_back.iter().position(|key| !background.is_in_flight(*key))
+            && let Some(key) = background.read_back.remove(at)
         {
             return Some(TaskKind::ReadBack { key, mark: self.accounting().mark(key).cloned() });
         }
         let (mut files, mut bytes) = (Vec::new(), 0);
         while files.len() < MAX_FILES_AT_ONCE
             && bytes < MAX_BYTES_AT_ONCE
-            && let Some((pending, name, checkpoint)) = aside.waiting.pop_front()
+            && let Some((pending, name, checkpoint)) = background.waiting.pop_front()
         {
             bytes += checkpoint.machine.len();
             files.push(CheckpointFile { name: name.clone(), key: pending.key, checkpoint });
-            aside.storing.push((pending, name));
+            background.storing.push((pending, name));
         }
         (!files.is_empty()).then_some(TaskKind::Store(files))
     }
@@ -244,20 +248,20 @@ impl<F: FileSystem> Journal<F> {
         name: String,
         stored: Result<(), JournalError>,
     ) -> Result<(), JournalError> {
-        let aside = &mut self.scheduler.background;
-        let Some((pending, _)) = aside.storing.extract_if(.., |(_, storing)| *storing == name).next() else {
-            aside.gone.extend([format!("{name}.tmp"), name]);
+        let background = &mut self.scheduler.background;
+        let Some((pending, _)) = background.storing.extract_if(.., |(_, storing)| *storing == name).next() else {
+            background.gone.extend([format!("{name}.tmp"), name]);
             return match stored {
                 Err(JournalError::NoSpace { .. }) | Ok(()) => Ok(()),
                 Err(error) => Err(error),
             };
         };
         match stored {
-            Ok(()) => aside.stored.push(pending),
+            Ok(()) => background.stored.push(pending),
             Err(JournalError::NoSpace { .. }) => {
-                aside.gone.extend([format!("{name}.tmp"), name]);
+                background.gone.extend([format!("{name}.tmp"), name]);
                 let Pending { key, id, .. } = pending;
-                self.scheduler.news.checkpoints.push(CheckpointStored { key, id, stored: false });
+                self.scheduler.pending_report.checkpoints.push(CheckpointStored { key, id, stored: false });
             }
             Err(error) => return Err(error),
         }
@@ -273,7 +277,7 @@ impl<F: FileSystem> Journal<F> {
         checkpoint: Option<Checkpoint>,
     ) {
         if self.accounting().mark(key) == mark.as_ref() {
-            self.scheduler.news.read_back.push((key, checkpoint));
+            self.scheduler.pending_report.read_back.push((key, checkpoint));
         } else {
             self.scheduler.background.read_back.push_back(key);
         }
@@ -296,7 +300,7 @@ impl<F: FileSystem> Journal<F> {
     /// Called when the batch with the marks is durable.
     pub(crate) fn marks_written(&mut self) {
         for Pending { key, id, .. } in std::mem::take(&mut self.scheduler.background.leaving) {
-            self.scheduler.news.checkpoints.push(CheckpointStored { key, id, stored: true });
+            self.scheduler.pending_report.checkpoints.push(CheckpointStored { key, id, stored: true });
         }
     }
 

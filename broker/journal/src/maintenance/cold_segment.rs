@@ -1,7 +1,7 @@
 //! Builds a *cold segment*, which holds only relocated bodies, in a temporary file beside the log.
 //!
 //! Tasks write the records, so commits do not wait for them. The segment's number and its place in the log are not
-//! known yet, so gaps are left for all headers until it is [attached](crate::writing::attach_segment). A start removes
+//! known yet, so gaps are left for all headers until it is [attached](crate::writing::attach_gc_segment). A start removes
 //! the file unread.
 //!
 //! ```text
@@ -14,7 +14,7 @@ use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::checksum::Summed;
 use crate::format::record::{BatchHeader, ListedGroup, Record};
 use crate::format::segment::align_up;
-use crate::maintenance::relocation::LiveBody;
+use crate::maintenance::relocate_live_bodies::LiveBody;
 use crate::reading::reader::{ReadError, ReadableSegment};
 use crate::types::JournalError;
 use crate::writing::writer::records_bytes;

@@ -5,7 +5,7 @@
 
 use crate::disk::filesystem::FileSystem;
 use crate::maintenance::accounting::Candidates;
-use crate::maintenance::gc_pass::NEARLY_ALL_LIVE;
+use crate::maintenance::gc_planning::NEARLY_ALL_LIVE;
 use crate::types::RaftGroupKey;
 use crate::writing::writer::Journal;
 

@@ -6,11 +6,11 @@
 //! | `task` | one piece of work for another thread |
 //! | `background_checkpoints` | stores checkpoints and removes files |
 //! | `accounting` | which segments are still needed |
-//! | `relocation` | moves live bodies out of old segments |
-//! | `gc_pass` | chooses the segments to empty, and where their bodies go |
+//! | `relocate_live_bodies` | moves live bodies out of old segments |
+//! | `gc_planning` | chooses the segments to empty, and where their bodies go |
 //! | `cold_segment` | builds a segment of relocated bodies beside the log |
 //! | `relocation_reports` | reports the new locations |
-//! | `read_locality` | sorts long-lived messages by group |
+//! | `defragmentation` | sorts long-lived messages by group |
 //! | `disk_pressure` | frees space faster as the volume fills |
 //! | `preallocation` | prepares the next segment's file |
 //! | `segment_reuse` | uses the files of dead segments again |
@@ -23,12 +23,12 @@
 pub(crate) mod accounting;
 pub(crate) mod background_checkpoints;
 pub(crate) mod cold_segment;
+pub(crate) mod defragmentation;
 pub(crate) mod disk_pressure;
-pub(crate) mod gc_pass;
+pub(crate) mod gc_planning;
 pub(crate) mod orphan_checkpoints;
 pub(crate) mod preallocation;
-pub(crate) mod read_locality;
-pub(crate) mod relocation;
+pub(crate) mod relocate_live_bodies;
 pub(crate) mod relocation_reports;
 pub(crate) mod scheduler;
 pub(crate) mod scrub;

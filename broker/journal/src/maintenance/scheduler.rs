@@ -4,11 +4,11 @@ use crate::disk::filesystem::FileSystem;
 use crate::disk::free_space::SpaceMonitor;
 use crate::format::segment::segment_name;
 use crate::maintenance::background_checkpoints::BackgroundCheckpoints;
+use crate::maintenance::defragmentation::Locality;
 use crate::maintenance::disk_pressure::Pressure;
-use crate::maintenance::gc_pass::GcPass;
+use crate::maintenance::gc_planning::GcPass;
 use crate::maintenance::preallocation::{self, SpareSegment};
-use crate::maintenance::read_locality::Locality;
-use crate::maintenance::relocation::Relocation;
+use crate::maintenance::relocate_live_bodies::Relocation;
 use crate::maintenance::relocation_reports::PendingMoves;
 use crate::maintenance::scrub::Scrub;
 use crate::maintenance::segment_reuse::{Reuse, WANTED_FILES};
@@ -65,7 +65,7 @@ pub(crate) struct Scheduler<F: FileSystem> {
     pub(crate) reuse: Reuse<F>,
     pub(crate) scrub: Scrub,
     pub(crate) idle_proof: IdleProof,
-    pub(crate) news: MaintenanceReport,
+    pub(crate) pending_report: MaintenanceReport,
     /// Number of the open segment when `pinning` was last reported.
     pins_told_in: u32,
     /// The groups that were reported since that segment began.
@@ -97,7 +97,7 @@ impl<F: FileSystem> Scheduler<F> {
             reuse: Reuse::new(),
             scrub: Scrub::default(),
             idle_proof: IdleProof::default(),
-            news: MaintenanceReport::default(),
+            pending_report: MaintenanceReport::default(),
             pins_told_in: 0,
             pins_told: BTreeSet::new(),
             pins_rest: 0,
@@ -139,7 +139,7 @@ impl<F: FileSystem> Journal<F> {
         }
         let task = self.choose_task()?;
         self.scheduler.busy = true;
-        Some(MaintenanceTask { fs: self.file_system().clone(), task })
+        Some(MaintenanceTask { fs: self.file_system().clone(), kind: task })
     }
 
     /// For a caller that writes few and large batches. Filling the next segment with zeros would only double its writes.
@@ -268,10 +268,10 @@ impl<F: FileSystem> Journal<F> {
             }
             Outcome::ReadBack { key, mark, checkpoint } => self.was_read_back(key, mark, checkpoint),
             Outcome::Removed(findings) => {
-                self.scheduler.news.findings.extend(findings);
+                self.scheduler.pending_report.findings.extend(findings);
                 self.scheduler.space.files_removed();
             }
-            Outcome::SetAside(findings) => self.scheduler.news.findings.extend(findings),
+            Outcome::SetAside(findings) => self.scheduler.pending_report.findings.extend(findings),
             // Check whether the reserve still exists, because it may have been used up again in the meantime.
             Outcome::Reserve(Ok(())) => {
                 let fs = self.file_system().clone();
@@ -323,7 +323,7 @@ impl<F: FileSystem> Journal<F> {
                 self.alarm_began();
             }
             (self.scheduler.spare_refused, self.scheduler.own_refused) = (false, false);
-            self.scheduler.news.space = Some(space);
+            self.scheduler.pending_report.space = Some(space);
         }
         if !self.scheduler.space.has_plenty() || self.scheduler.idle_proof.is_long_idle() {
             self.give_up_spare_files();
@@ -334,9 +334,11 @@ impl<F: FileSystem> Journal<F> {
             self.scheduler.retried.append(&mut self.scheduler.refused);
         }
         self.name_pinning(became_idle);
-        let news =
-            MaintenanceReport { moves: self.scheduler.moves.next_report(), ..std::mem::take(&mut self.scheduler.news) };
-        Ok((news != MaintenanceReport::default()).then_some(news))
+        let report = MaintenanceReport {
+            moves: self.scheduler.moves.next_report(),
+            ..std::mem::take(&mut self.scheduler.pending_report)
+        };
+        Ok((report != MaintenanceReport::default()).then_some(report))
     }
 
     /// Reports the groups whose log keeps old segments, if compacting them would free much space. A group is
@@ -368,8 +370,9 @@ impl<F: FileSystem> Journal<F> {
             self.scheduler.pressure.written_since_pinning = 0;
         }
         self.scheduler.pins_told.extend(&pinning);
-        let with_scattered: BTreeSet<RaftGroupKey> = self.scheduler.news.pinning.drain(..).chain(pinning).collect();
-        self.scheduler.news.pinning.extend(with_scattered);
+        let with_scattered: BTreeSet<RaftGroupKey> =
+            self.scheduler.pending_report.pinning.drain(..).chain(pinning).collect();
+        self.scheduler.pending_report.pinning.extend(with_scattered);
         self.scheduler.pins_told_in = self.active_number();
     }
 

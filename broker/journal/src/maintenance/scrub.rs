@@ -184,9 +184,9 @@ impl<F: FileSystem> Journal<F> {
             let BadRecord { kind, key, index, location } = bad;
             if self.accounting().is_live(kind, key, index, number) {
                 let why = format!("entry {index} in {file} at byte {} has a wrong checksum", location.offset);
-                self.scheduler.news.damaged.push(Damage { key, index, why });
+                self.scheduler.pending_report.damaged.push(Damage { key, index, why });
             }
         }
-        self.scheduler.news.findings.push(Finding { file, what });
+        self.scheduler.pending_report.findings.push(Finding { file, what });
     }
 }

@@ -105,8 +105,8 @@ impl<F: FileSystem> Journal<F> {
                 // A newer checkpoint may have replaced this one meanwhile.
                 let counts = self.accounting().mark(key).and_then(|mark| checkpoint_name(key, mark));
                 if counts.as_ref() == Some(&name) {
-                    self.scheduler.news.lost_checkpoints.push(key);
-                    self.scheduler.news.findings.push(Finding { file: name, what });
+                    self.scheduler.pending_report.lost_checkpoints.push(key);
+                    self.scheduler.pending_report.findings.push(Finding { file: name, what });
                 }
             }
         }

@@ -125,9 +125,9 @@ impl<F: FileSystem> Journal<F> {
     pub(crate) fn segment_died(&mut self, number: u32, segment: Option<Arc<ReadableSegment<F::File>>>) {
         let (reuse, space) = (&mut self.scheduler.reuse, &self.scheduler.space);
         let may = reuse.is_allowed && number >= reuse.first.load(Ordering::Relaxed);
-        let has_room = space.spare_files.len() + reuse.dead.len() < MAX_FILES;
+        let has_space = space.spare_files.len() + reuse.dead.len() < MAX_FILES;
         match segment.filter(|_| may && space.has_plenty()) {
-            Some(segment) if has_room => reuse.dead.push((number, segment)),
+            Some(segment) if has_space => reuse.dead.push((number, segment)),
             _ => self.scheduler.background.schedule_segment_removal(number, !space.is_low()),
         }
     }
@@ -143,7 +143,7 @@ impl<F: FileSystem> Journal<F> {
             Reclaimed::Kept(name) => scheduler.space.spare_files.push(name),
             Reclaimed::Shrunk(name) => scheduler.space.shrunk_file = Some(name),
             Reclaimed::Removed(findings) => {
-                scheduler.news.findings.extend(findings);
+                scheduler.pending_report.findings.extend(findings);
                 scheduler.space.files_removed();
             }
         }
@@ -170,9 +170,9 @@ impl<F: FileSystem> Journal<F> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conformance::{churn, small_config};
-    use crate::disk::backup_hold::HoldingFileSystem;
+    use crate::disk::backup_file_pinning::HoldingFileSystem;
     use crate::disk::filesystem::RealFileSystem;
+    use crate::filesystem_conformance::{churn, small_config};
     use crate::types::{JournalConfig, Location};
     use std::fs::File;
     use std::path::Path;

@@ -9,7 +9,7 @@ use crate::format::record::CheckpointMark;
 use crate::format::segment::{SealedSegment, segment_name};
 use crate::maintenance::cold_segment::{ColdFile, Copied};
 use crate::maintenance::preallocation::{Piece, SpareSegment};
-use crate::maintenance::relocation::LiveBody;
+use crate::maintenance::relocate_live_bodies::LiveBody;
 use crate::maintenance::scrub::{ScrubPlace, Scrubbed, scrub};
 use crate::maintenance::scrub_checkpoints::{CheckpointPlace, CheckpointScrubbed, scrub_checkpoint};
 use crate::maintenance::scrub_progress::ScrubProgress;
@@ -26,7 +26,7 @@ use std::sync::Arc;
 /// speed and disk space, but no data.
 pub struct MaintenanceTask<F: FileSystem> {
     pub(crate) fs: F,
-    pub(crate) task: TaskKind<F>,
+    pub(crate) kind: TaskKind<F>,
 }
 
 pub struct CompletedTask<F: FileSystem>(pub(crate) Outcome<F>);
@@ -140,7 +140,7 @@ impl<F: FileSystem> MaintenanceTask<F> {
     /// Runs the task. This may take as long as writing a whole segment.
     pub fn run(self) -> CompletedTask<F> {
         let fs = self.fs;
-        CompletedTask(match self.task {
+        CompletedTask(match self.kind {
             TaskKind::Spare { number, size_bytes } => {
                 Outcome::Spare { number, spare: SpareSegment::make(&fs, number, size_bytes) }
             }

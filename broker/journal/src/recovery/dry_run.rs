@@ -10,7 +10,7 @@ use crate::recovery::inspection::{Inspection, InspectionDepth, SegmentReport};
 use crate::types::{Finding, JournalConfig, JournalError};
 
 impl<F: FileSystem> Recovery<F> {
-    pub(crate) fn dry_run(fs: &F, scrutiny: InspectionDepth) -> Result<(Inspection, JournalReader<F>), JournalError> {
+    pub(crate) fn dry_run(fs: &F, depth: InspectionDepth) -> Result<(Inspection, JournalReader<F>), JournalError> {
         let names = fs.list().map_err(|error| JournalError::io("list", "the data directory", error))?;
         let mut findings = Vec::new();
         let identity = member_identity::load(fs, &names, &mut findings, &mut UnreadableFiles::default())?;
@@ -20,7 +20,7 @@ impl<F: FileSystem> Recovery<F> {
         }
         let is_damaged = !findings.is_empty();
         let mut recovery = Self::new(fs, JournalConfig::default(), &names, identity, findings);
-        (recovery.inspects, recovery.is_damaged) = (Some(scrutiny), is_damaged);
+        (recovery.inspects, recovery.is_damaged) = (Some(depth), is_damaged);
         let mut present = names.iter().filter_map(|name| segment_number(name)).collect();
         match recovery.find_newest(&mut present)? {
             Some(newest) => drop(recovery.replay_all(newest, present)?),

@@ -53,14 +53,14 @@ pub struct SegmentReport {
 
 /// Reads the directory of a journal. The caller must hold the lock of the data directory, so that nobody writes there.
 /// Returns an error only if a start would fail too.
-pub fn inspect<F: FileSystem>(fs: &F, scrutiny: InspectionDepth) -> Result<Inspection, JournalError> {
-    Recovery::dry_run(fs, scrutiny).map(|(found, _)| found)
+pub fn inspect<F: FileSystem>(fs: &F, depth: InspectionDepth) -> Result<Inspection, JournalError> {
+    Recovery::dry_run(fs, depth).map(|(found, _)| found)
 }
 
 /// As [`inspect`], but also returns a reader for the payloads.
 pub fn inspect_with_reader<F: FileSystem>(
     fs: &F,
-    scrutiny: InspectionDepth,
+    depth: InspectionDepth,
 ) -> Result<(Inspection, JournalReader<F>), JournalError> {
-    Recovery::dry_run(fs, scrutiny)
+    Recovery::dry_run(fs, depth)
 }

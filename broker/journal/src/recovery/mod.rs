@@ -38,12 +38,12 @@ use crate::format::checkpoint::{self, checkpoint_name, is_checkpoint_name};
 use crate::format::footer::{Footer, is_elsewhere};
 use crate::format::record::{CheckpointMark, Record, corrupt_record};
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name, segment_number};
-use crate::indexes::entry_run::EntryRun;
+use crate::indexes::consecutive_entries::EntryRun;
 use crate::indexes::large_map::LargeMap;
 use crate::maintenance::accounting::{Accounting, JOURNAL_KEY};
 use crate::maintenance::orphan_checkpoints;
 use crate::maintenance::task;
-use crate::reading::condensed_scan::{CondensedScan, ScanRest};
+use crate::reading::low_memory_scan::{CondensedScan, ScanRest};
 use crate::reading::reader::{JournalReader, ReadableSegment, Segments};
 use crate::reading::segment_scan::{ScanLimit, ScanPlan, Scanned, ScannedBatch};
 use crate::reading::whole_segment::{self, WholeSegment};
@@ -170,7 +170,7 @@ impl<F: FileSystem> Recovery<F> {
         let mut records = self.first_records(&groups);
         let marked: BTreeSet<String> = marks.iter().filter_map(|(key, mark)| checkpoint_name(*key, mark)).collect();
         checkpoints.retain(|name| !marked.contains(name));
-        let unnamed = orphan_checkpoints::take_needed(&mut checkpoints, &groups);
+        let orphans = orphan_checkpoints::take_needed(&mut checkpoints, &groups);
         self.leftovers.extend(checkpoints);
         let reader = JournalReader::new(std::mem::take(&mut self.segments));
         let is_unread = |number: &u32| self.unread_files.has(&segment_name(*number));
@@ -187,7 +187,7 @@ impl<F: FileSystem> Recovery<F> {
             next_sequence: last_sequence + 1,
             first_bytes: batch_bytes(&records),
             identity_changes: self.identity.as_ref().map_or(0, |identity| identity.changes),
-            unnamed,
+            orphans,
             unread,
         })?;
         let locations = journal.append(&mut records, false)?;

@@ -7,7 +7,7 @@ use crate::format::footer::Footer;
 use crate::format::record::{Kind, indexes_of};
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name};
 use crate::maintenance::accounting::JOURNAL_KEY;
-use crate::reading::condensed_scan::{CondensedScan, ScanRest};
+use crate::reading::low_memory_scan::{CondensedScan, ScanRest};
 use crate::reading::reader::ReadableSegment;
 use crate::reading::segment_scan::{ScanEnd, ScanLimit, ScanPlan, Scanned, find_first_batch, is_torn};
 use crate::reading::whole_segment::WholeSegment;

@@ -6,7 +6,7 @@ use crate::format::record::{
     CheckpointMark, HardStatePayload, Kind, ListedGroup, Record, Summary, corruption_of, indexes_of,
 };
 use crate::indexes::block_map::BlockMap;
-use crate::indexes::entry_run::EntryRun;
+use crate::indexes::consecutive_entries::EntryRun;
 use crate::indexes::range_set::RangeSet;
 use crate::maintenance::accounting::JOURNAL_KEY;
 use crate::types::{Corruption, HardState, Location, RaftGroupKey, RecoveredEntry, RecoveredGroup};

@@ -20,7 +20,7 @@ const REFUSED_STARTS: usize = 6;
 const MARK: &str = ".eio";
 
 /// Added to the name of a file that counts as lost.
-const ASIDE: &str = ".unread";
+const UNREAD_SUFFIX: &str = ".unread";
 
 #[derive(Debug, Default)]
 pub(crate) struct UnreadableFiles {
@@ -85,9 +85,9 @@ fn file_of(name: &str) -> Option<&str> {
 /// Renames a file that could not be read completely, and reports it. If it cannot be renamed, for example because its
 /// inode is damaged, the next start tries again.
 pub(crate) fn set_aside<F: FileSystem>(fs: &F, name: &str) -> Finding {
-    let aside = format!("{name}{ASIDE}");
-    let what = match fs.rename(name, &aside) {
-        Ok(()) => format!("it is kept as {aside}; remove that when no data is missing"),
+    let new_name = format!("{name}{UNREAD_SUFFIX}");
+    let what = match fs.rename(name, &new_name) {
+        Ok(()) => format!("it is kept as {new_name}; remove that when no data is missing"),
         Err(error) => format!("it stays where it is, because it cannot be renamed: {error}"),
     };
     Finding { file: name.to_owned(), what: format!("the disk could not read it completely; {what}") }

@@ -55,12 +55,12 @@ pub(crate) fn create_file<F: FileSystem>(
     let number = scheduler.new_number();
     let name = segment_name(number);
     let block = u64::from(config.block_bytes);
-    let least = align_up(needed_bytes, block) + SPARE_BLOCKS * block;
-    let mut size_bytes = config.segment_bytes.max(least);
+    let min_bytes = align_up(needed_bytes, block) + SPARE_BLOCKS * block;
+    let mut size_bytes = config.segment_bytes.max(min_bytes);
     let file = loop {
         let create = || fs.create(&name, size_bytes).map_err(|error| JournalError::io("create", &name, error));
         match scheduler.space.with_space(fs, create) {
-            Err(JournalError::NoSpace { .. }) if size_bytes > least => size_bytes = (size_bytes / 4).max(least),
+            Err(JournalError::NoSpace { .. }) if size_bytes > min_bytes => size_bytes = (size_bytes / 4).max(min_bytes),
             made => break made?,
         }
     };

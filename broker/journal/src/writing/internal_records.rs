@@ -40,9 +40,9 @@ impl<F: FileSystem> Journal<F> {
         // Removals free space, and checkpoints make removals possible. Write these two kinds of records even if the
         // segment has no space for the others.
         let goes_alone = |journal: &Self| {
-            let has_room = |bytes| bytes <= journal.active_free_bytes();
-            let marks_fit = journal.scheduler.background.has_stored() && has_room(batch_bytes(&[]) + marks_bytes);
-            marks_fit || (!going.is_empty() && has_room(carried_bytes))
+            let has_space = |bytes| bytes <= journal.active_free_bytes();
+            let marks_fit = journal.scheduler.background.has_stored() && has_space(batch_bytes(&[]) + marks_bytes);
+            marks_fit || (!going.is_empty() && has_space(carried_bytes))
         };
         if self.make_space_for_internal_records(bytes)? || goes_alone(self) {
             self.write_batch(&mut Vec::new(), true)?;

@@ -11,8 +11,8 @@ use crate::format::record::{
     corrupt_record, indexes_record,
 };
 use crate::format::segment::{SealedSegment, SegmentHeader, align_up, segment_name};
-use crate::indexes::kept_bodies::KeptBodies;
 use crate::indexes::large_map::LargeMap;
+use crate::indexes::payloads_after_compaction::KeptBodies;
 use crate::indexes::range_set::RangeSet;
 use crate::maintenance::accounting::Accounting;
 use crate::maintenance::orphan_checkpoints::OrphanCheckpoints;
@@ -73,7 +73,7 @@ pub(crate) struct Resume<F: FileSystem> {
     pub first_bytes: u64,
     pub identity_changes: u64,
     /// Checkpoint files that damaged groups may need.
-    pub unnamed: OrphanCheckpoints,
+    pub orphans: OrphanCheckpoints,
     pub unread: BTreeSet<u32>,
 }
 
@@ -100,7 +100,7 @@ impl<F: FileSystem> Journal<F> {
         config.segment_bytes = config.segment_bytes.min(MAX_BATCH_BYTES);
         space.begin(&fs)?;
         let mut scheduler = Scheduler::new(space, next_segment, resume.unsealed);
-        scheduler.background.keep(resume.unnamed, resume.unread);
+        scheduler.background.keep(resume.orphans, resume.unread);
         let needed_bytes = resume.first_bytes + SegmentHeader::bytes_for(older.len(), config.block_bytes);
         let file = create_file(&fs, &config, &mut scheduler, needed_bytes)?;
         let active = begin_segment(&fs, &mut scheduler, &config, &reader, file, next_sequence, &older)?;
@@ -508,7 +508,7 @@ impl<F: FileSystem> Journal<F> {
     }
 
     pub(crate) fn remove(&mut self, name: &str) {
-        self.scheduler.news.findings.extend(task::remove(&self.fs, name));
+        self.scheduler.pending_report.findings.extend(task::remove(&self.fs, name));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Damaged records within a batch, and how much of the batch a forced recovery can still read.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{small_config, test_key};
+use holdfast_journal::filesystem_conformance::{small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, EntryReader, FileSystem, InspectionDepth, Journal, Location, Op, ReadError, RealFileSystem,
     RecoveredGroup, inspect_with_reader,

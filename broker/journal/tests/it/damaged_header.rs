@@ -1,7 +1,7 @@
 //! The newest segment's header is damaged. The list of older segments is lost with it.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{small_config, test_key};
+use holdfast_journal::filesystem_conformance::{small_config, test_key};
 use holdfast_journal::{Batch, BatchId, EntryReader, FileSystem, Journal, Op, RealFileSystem, Recovered};
 use std::path::Path;
 use tempfile::TempDir;

@@ -1,7 +1,7 @@
 //! The record that names a group's newest checkpoint is lost, but the checkpoint's file still exists.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, FileSystem, InspectionDepth, Journal, Op, RealFileSystem, RecoveredGroup, inspect,
 };

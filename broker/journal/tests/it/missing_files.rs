@@ -1,7 +1,7 @@
 //! An inspection of a journal reports every missing file.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{Batch, BatchId, FileSystem, Inspection, InspectionDepth, Journal, Op, RealFileSystem, inspect};
 use std::path::Path;
 
@@ -39,34 +39,34 @@ fn copy(from: &Path) -> tempfile::TempDir {
 }
 
 /// Inspects a copy of the journal without these files.
-fn look_without(from: &Path, files: &[&str], scrutiny: InspectionDepth) -> Inspection {
+fn look_without(from: &Path, files: &[&str], depth: InspectionDepth) -> Inspection {
     let copied = copy(from);
     for file in files {
         std::fs::remove_file(copied.path().join(file)).expect("remove");
     }
-    inspect(&RealFileSystem::to_read(copied.path()).expect("a directory"), scrutiny).expect("look")
+    inspect(&RealFileSystem::to_read(copied.path()).expect("a directory"), depth).expect("look")
 }
 
 #[test]
 fn every_missing_segment_or_identity_file_is_reported_as_damage() {
     let root = tempfile::tempdir().expect("a temporary directory");
     write_journal(root.path());
-    for scrutiny in [InspectionDepth::AsAtStart, InspectionDepth::EveryByte] {
-        let whole = look_without(root.path(), &[], scrutiny);
+    for depth in [InspectionDepth::AsAtStart, InspectionDepth::EveryByte] {
+        let whole = look_without(root.path(), &[], depth);
         assert!(!whole.is_damaged && whole.findings.is_empty(), "{whole:?}");
         let segments: Vec<&str> = whole.segments.iter().map(|segment| segment.file.as_str()).collect();
         assert!(segments.len() > 6, "{segments:?}");
         for first in 0..segments.len() {
             for last in first..segments.len() {
                 let gone = &segments[first..=last];
-                let found = look_without(root.path(), gone, scrutiny);
+                let found = look_without(root.path(), gone, depth);
                 assert!(found.is_damaged, "{gone:?} of {segments:?}");
                 let is_told = found.forgetful || found.segments.is_empty();
                 assert!(is_told, "records that nobody can name are lost with {gone:?}: {:?}", found.findings);
             }
         }
         for gone in ["identity-1", "identity-2"] {
-            let found = look_without(root.path(), &[gone], scrutiny);
+            let found = look_without(root.path(), &[gone], depth);
             assert!(found.is_damaged && found.identity == whole.identity, "{found:?}");
             assert_eq!(found.findings.iter().map(|finding| finding.file.as_str()).collect::<Vec<_>>(), [gone]);
         }

@@ -1,7 +1,7 @@
 //! The journal on a real file system.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{check_all, check_full_disk, check_holds, run_task, test_key};
+use holdfast_journal::filesystem_conformance::{check_all, check_full_disk, check_holds, run_task, test_key};
 use holdfast_journal::{Batch, BatchId, FileSystem, Journal, JournalConfig, Op, RealFileSystem};
 use holdfast_support::skip;
 use std::cell::RefCell;

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use holdfast_engine::identity::Identity;
+use holdfast_engine::member_identity::Identity;
 use holdfast_journal::{
     Corruption, FileSystem, Inspection, InspectionDepth, JournalError, RealFileSystem, RecoveredGroup, SegmentReport,
     inspect_with_reader,
@@ -53,7 +53,7 @@ pub struct VerifyArgs {
 
 /// Runs the command, and prints the report to standard output. Returns false if `verify` has found damage.
 pub fn journal(command: &JournalCommand) -> Result<bool, Failure> {
-    let (args, scrutiny) = match command {
+    let (args, depth) = match command {
         JournalCommand::Inspect(args) => (args, InspectionDepth::AsAtStart),
         JournalCommand::Verify(VerifyArgs { journal, manifest: Some(manifest), member }) => {
             return crate::backup::verify::verify(&journal.dir, manifest, member.as_deref(), journal.json)
@@ -61,12 +61,12 @@ pub fn journal(command: &JournalCommand) -> Result<bool, Failure> {
         }
         JournalCommand::Verify(args) => (&args.journal, InspectionDepth::EveryByte),
     };
-    let found = look(&args.dir, scrutiny)?;
+    let found = inspect(&args.dir, depth)?;
     match args.json {
         true => println!("{:#}", as_json(&args.dir, &found)),
         false => print!("{}", as_text(&args.dir, &found)),
     }
-    Ok(scrutiny == InspectionDepth::AsAtStart || !found.is_damaged())
+    Ok(depth == InspectionDepth::AsAtStart || !found.is_damaged())
 }
 
 struct JournalReport {
@@ -130,7 +130,7 @@ impl JournalReport {
     }
 }
 
-fn look(dir: &Path, scrutiny: InspectionDepth) -> Result<JournalReport, Failure> {
+fn inspect(dir: &Path, depth: InspectionDepth) -> Result<JournalReport, Failure> {
     let data_dir = DataDir::open_to_read(dir)?;
     let problem = |kind, error: &dyn std::fmt::Display, remedy: &str| {
         Failure::new(
@@ -141,7 +141,7 @@ fn look(dir: &Path, scrutiny: InspectionDepth) -> Result<JournalReport, Failure>
     };
     let files = RealFileSystem::to_read(data_dir.existing_journal()?)
         .map_err(|error| problem(ExitKind::Io, &error, "check the volume and its owner"))?;
-    let (journal, reader) = inspect_with_reader(&files, scrutiny).map_err(|error| match error {
+    let (journal, reader) = inspect_with_reader(&files, depth).map_err(|error| match error {
         JournalError::IdentityDamaged => problem(
             ExitKind::Data,
             &error,
@@ -157,8 +157,8 @@ fn look(dir: &Path, scrutiny: InspectionDepth) -> Result<JournalReport, Failure>
     }
     // The inventory fails only if the identity is missing, is unreadable or names no cluster. The report says so in its
     // first line, and lists the groups without their queues.
-    let survey = take_inventory(&journal, &reader).unwrap_or_default();
-    Ok(JournalReport { journal, inventory: survey })
+    let inventory = take_inventory(&journal, &reader).unwrap_or_default();
+    Ok(JournalReport { journal, inventory })
 }
 
 /// The error for a directory without a usable journal. A member writes its identity and a segment before anything else,
@@ -190,11 +190,12 @@ impl GroupText {
         self.problem.is_some() && !self.is_partial
     }
 
-    fn of(group: &RecoveredGroup, survey: &DiskInventory) -> Self {
+    fn of(group: &RecoveredGroup, inventory: &DiskInventory) -> Self {
         let incarnation = GroupIncarnation::from(group.key);
-        let at =
-            survey.copies.binary_search_by_key(&(group.key.group, incarnation), |copy| (copy.group, copy.incarnation));
-        let copy = at.ok().map(|at| &survey.copies[at]);
+        let at = inventory
+            .copies
+            .binary_search_by_key(&(group.key.group, incarnation), |copy| (copy.group, copy.incarnation));
+        let copy = at.ok().map(|at| &inventory.copies[at]);
         let is_read = copy.is_some_and(|copy| copy.damage.is_none());
         let problem = copy.and_then(|copy| copy.damage.clone()).filter(|_| group.corruption.is_none());
         let is_partial = copy.is_some_and(|copy| copy.is_partial);
@@ -207,7 +208,7 @@ impl GroupText {
             let told = |queue: &QueueInventory| format!("{} in {} ({})", queue.name, queue.vhost, messages_text(queue));
             return text(queues.iter().map(told).collect::<Vec<_>>().join(", "), queues);
         }
-        let placed = survey.metadata.as_ref().and_then(|metadata| metadata.groups.get(&group.key.group));
+        let placed = inventory.metadata.as_ref().and_then(|metadata| metadata.groups.get(&group.key.group));
         let known = placed.filter(|placed| placed.incarnation == incarnation && !placed.queues.is_empty());
         let names = known.map(|placed| placed.queues.iter().map(|queue| format!("{} in {}", queue.name, queue.vhost)));
         let unnamed = if is_read { "no queue" } else { "what it holds cannot be read" };

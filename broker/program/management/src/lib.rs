@@ -37,13 +37,13 @@ use axum::http::{StatusCode, Uri};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use holdfast_engine::admin::{AdminAction, DryRun, ManagementAction, TypedRequest};
-use holdfast_server::monitoring::audited_requests::audit_management;
+use holdfast_server::monitoring::http_request_audit::audit_management;
 use holdfast_server::network::clients::Clients;
 use holdfast_server::network::listen::client_listeners;
 use holdfast_server::run::Running;
 use holdfast_server::security::authenticator::Authenticator;
 use holdfast_server::security::certificate_reload::CurrentTls;
-use holdfast_server::threads::inbox::Inbox;
+use holdfast_server::threads::event_loop_inbox::Inbox;
 use holdfast_shovel::egress_guard::Guard;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
@@ -104,7 +104,7 @@ pub fn start(running: Running<'_>) -> Router {
 /// The routes under `/api`, and the console.
 fn router(management: Arc<Management>) -> Router {
     let api = Router::new()
-        .merge(users::access_control::router())
+        .merge(users::vhosts_users_permissions::router())
         .merge(users::logins::router())
         .merge(users::limits_and_topic_permissions::router())
         .merge(settings::policies::router())
@@ -115,7 +115,7 @@ fn router(management: Arc<Management>) -> Router {
         .merge(messages::publish_get_purge::router())
         .merge(clients::memory_usage::router())
         .merge(streams::lists::router())
-        .merge(streams::offsets::router())
+        .merge(streams::read_seek_trim::router())
         .merge(streams::topic_config::router())
         .merge(clients::connections::router())
         .merge(clients::close_connections::router())
@@ -125,13 +125,13 @@ fn router(management: Arc<Management>) -> Router {
         .merge(settings::global_parameters::router())
         .merge(settings::feature_flags::router())
         .merge(links::status::router())
-        .merge(links::control::router())
+        .merge(links::restart_pause_delete::router())
         .merge(links::ownership_transfer::router())
-        .merge(monitoring::cluster_status::router())
+        .merge(monitoring::zones_and_routing_preview::router())
         .merge(monitoring::console_info::router())
         .merge(monitoring::archive_status::router())
         .merge(messages::browse_move_delete::router())
-        .merge(messages::delivery_control::router())
+        .merge(messages::pause_and_inspect_deliveries::router())
         .merge(monitoring::health::router())
         .route_layer(from_fn_with_state(Admission::new(management.clone()), admit))
         .merge(users::logins::open_router())
@@ -155,8 +155,8 @@ fn router(management: Arc<Management>) -> Router {
 fn without_last_slash(mut request: Request) -> Request {
     let uri = request.uri();
     // Here it may be an empty user name, which must not come to mean all users.
-    let frees_holdings = request.method() == axum::http::Method::DELETE && uri.path().contains("/holdfast/holdings/");
-    if let Some(path) = uri.path().strip_suffix('/').filter(|path| !path.is_empty() && !frees_holdings) {
+    let frees_memory = request.method() == axum::http::Method::DELETE && uri.path().contains("/holdfast/holdings/");
+    if let Some(path) = uri.path().strip_suffix('/').filter(|path| !path.is_empty() && !frees_memory) {
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         if let Ok(shorter) = format!("{path}{query}").parse::<Uri>() {
             *request.uri_mut() = shorter;

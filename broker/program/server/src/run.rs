@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::{Extension, Router};
-use holdfast_engine::identity::{Identity, MemberUuid, Membership};
+use holdfast_engine::member_identity::{Identity, MemberUuid, Membership};
 use holdfast_engine::{Input, Member, MemberConfig, Start};
 use holdfast_journal::{Journal, JournalConfig, JournalError, RealFileSystem, Recovered};
 use holdfast_machines::ids::BootId;
@@ -18,10 +18,10 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin;
+use crate::archive::io_threads::ArchiveThreads;
 use crate::archive::source::{Source, SourceContext};
-use crate::archive::threads::ArchiveThreads;
-use crate::backup::hold_manager::HoldManager;
-use crate::backup::restored_journal;
+use crate::backup::restore_from_files;
+use crate::backup::retain_files_until_copied::HoldManager;
 use crate::canary::{self, Canary, CanaryLogin};
 use crate::clock::{Clock, random_u64, random_u128, wall_ms};
 use crate::config::archive::ArchiveConfig;
@@ -29,7 +29,7 @@ use crate::config::listeners::ExtraListener;
 use crate::config::{ClientTls, Config, Listen, host_and_port};
 use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::audit;
-use crate::monitoring::audited_requests::audit_admin;
+use crate::monitoring::http_request_audit::audit_admin;
 use crate::monitoring::log_output;
 use crate::monitoring::memory::{self, Watermark};
 use crate::monitoring::metrics::NodeMetrics;
@@ -54,11 +54,11 @@ use crate::storage::clone_detection::{self, Pod};
 use crate::storage::data_dir::DataDir;
 use crate::storage::demotion_cleanup;
 use crate::storage::disk_metrics::{DiskMeter, MeasuredFiles};
-use crate::storage::disk_stats::{DiskStats, measure};
+use crate::storage::disk_space::{DiskStats, measure};
 use crate::storage::journal_thread::{self, JournalPauser, LAST_CHECKPOINTS_WITHIN};
 use crate::threads::disk_readers::Readers;
 use crate::threads::event_loop::{Core, Ended, Services};
-use crate::threads::inbox::{Arrival, Inbox, Lanes};
+use crate::threads::event_loop_inbox::{Arrival, Inbox, Lanes};
 use crate::threads::raft_worker_pool::{WorkerThreads, default_workers};
 use crate::threads::runtimes::Runtimes;
 use crate::threads::snapshot_encoder::Encoder;
@@ -142,7 +142,7 @@ fn run_from<F: Future<Output = Result<(), Failure>> + Send + 'static>(
     refuse_other_cluster(&data_dir, config, &recovered)?;
     refuse_old_epoch(&data_dir, config, &recovered)?;
     let is_blank = !belongs_to_a_cluster(&recovered);
-    restored_journal::clean_up_at_start(data_dir.path(), is_blank)?;
+    restore_from_files::clean_up_at_start(data_dir.path(), is_blank)?;
     if let Some(own) = membership_of(&recovered) {
         recovery::data_dirs::clean_up_at_start(data_dir.path(), own.cluster_epoch);
     }
@@ -409,7 +409,7 @@ impl Process<'_> {
         passwords.set_connections(self.config.limits.connections);
         let authenticator = self.authenticator(passwords.clone(), &inbox)?;
         let source_scrub_seconds = Arc::new(AtomicU64::new(scrub_interval.as_secs()));
-        let surroundings = SourceContext {
+        let context = SourceContext {
             config: self.config.clone(),
             scrub_seconds: source_scrub_seconds.clone(),
             inbox: inbox.clone(),
@@ -417,7 +417,7 @@ impl Process<'_> {
             pauser: journal.pauser(),
             end_process,
         };
-        let (source, joins_only) = Source::start(surroundings, is_blank)?;
+        let (source, joins_only) = Source::start(context, is_blank)?;
         member.handle(clock.now(), wall_ms(), Input::JoinsOnly(joins_only));
         let login_from = self.config.client_tls().map(|tls| tls.login_from).unwrap_or_default();
         let clients = Clients::new(inbox.clone(), metrics.clone(), budget.clients + budget.refused);
@@ -560,7 +560,7 @@ impl Process<'_> {
         peers: &Peers,
         metrics: &Arc<NodeMetrics>,
         SharedParts { clock, budget, authenticator, clients, guard }: SharedParts,
-        AdminParts { pauser: brake, holds, watermark, source, reconfiguration }: AdminParts,
+        AdminParts { pauser, holds, watermark, source, reconfiguration }: AdminParts,
     ) -> Result<(), Failure> {
         let Runtimes { sockets, links, http, .. } = self.runtimes;
         let _context = http.enter();
@@ -604,14 +604,15 @@ impl Process<'_> {
         }
         if self.config.listeners.admin != Listen::Off {
             let router = admin::routes::router(inbox.clone(), data_dir.clone(), disk.clone())
-                .merge(admin::cluster_recovery::router(inbox.clone(), data_dir.clone(), brake.clone(), end_process));
-            let restore = admin::restore::router(inbox.clone(), data_dir.clone(), brake, end_process)?;
+                .merge(admin::cluster_recovery::router(inbox.clone(), data_dir.clone(), pauser.clone(), end_process));
+            let restore = admin::restore::router(inbox.clone(), data_dir.clone(), pauser, end_process)?;
             let router = router.merge(restore);
             let router = router.merge(admin::restore_in_place::router(inbox.clone(), data_dir.clone()));
             let router = router.merge(admin::backup::router(inbox.clone(), data_dir.clone(), holds));
             let router = router.merge(admin::process_control::router(watermark)).layer(Extension(metrics.clone()));
-            let router =
-                router.merge(admin::archive_source::router(inbox.clone(), data_dir.clone())).layer(Extension(source));
+            let router = router
+                .merge(admin::bootstrap_from_archive::router(inbox.clone(), data_dir.clone()))
+                .layer(Extension(source));
             let router = router.layer(Extension(reconfiguration));
             // The management API is served here too, so that users, permissions and limits can be managed if its own
             // port is off.

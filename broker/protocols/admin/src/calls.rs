@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::Method;
 
-use crate::call::Body;
+use crate::call_trait::Body;
 use crate::*;
 
 /// A row is `Name { parts of the path }: METHOD "route" ? "query", Body => Reply;`. It becomes a struct with these
@@ -118,7 +118,7 @@ calls! {
     GetVhostRestore { vhost: String }: GET "/v1/restore-in-place/{vhost}" => RestoreId;
 
     FreezeMember: POST "/v1/recovery/freeze", Freeze => Frozen;
-    SurveyDisk: GET "/v1/recovery/survey" => RawInventory;
+    TakeInventory: GET "/v1/recovery/survey" => RawInventory;
     /// The body is a [`PlanRequest`].
     PlanRecovery: POST "/v1/recovery/plan", Encoded => RecoveryPlan;
     /// The body is a [`PartRequest`].

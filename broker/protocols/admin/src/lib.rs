@@ -3,12 +3,12 @@
 //! [`holdfast_admin_types`].
 
 pub mod authentication_config;
-mod call;
+mod call_trait;
 pub mod calls;
 mod client;
 mod errors;
 
-pub use call::{Call, Done, Encoded, percent_encoded};
+pub use call_trait::{Call, Done, Encoded, percent_encoded};
 pub use client::{ADMIN_PORT, AdminClient, RawResponse, TOKEN_HEADER};
 pub use errors::{CallError, ErrorBody, STARTING};
 pub use holdfast_admin_types::*;

@@ -16,8 +16,8 @@ use crate::handshake::{Admission, MAX_FRAME_BYTES};
 use crate::inbound_links::Inbound;
 use crate::link_lifecycle::Link;
 use crate::outbound_links::Outbound;
+use crate::session_flow_control::Transport;
 use crate::transactions::Transactions;
-use crate::transport::Transport;
 
 /// Until `open`. The size of a token is added to it.
 const MAX_LOGIN_FRAME_BYTES: u32 = 8192;
@@ -271,16 +271,16 @@ impl ProtocolAdapter for Amqp1 {
         let Some(size) = is_header.then_some(SASL_HEADER.len()).or(Frame::size(input)) else {
             return Ok(Step::NeedsInput);
         };
-        let most = if self.phase == Phase::Open {
+        let max_bytes = if self.phase == Phase::Open {
             MAX_FRAME_BYTES
         } else {
             MAX_LOGIN_FRAME_BYTES + session.config().token_max_bytes
         };
         // Checked before the frame has arrived, so that it is never buffered.
-        if size > most as usize {
+        if size > max_bytes as usize {
             return Err(Refusal::new(
                 ReplyCode::FrameError,
-                format!("a frame has {size} bytes, and the limit is {most}"),
+                format!("a frame has {size} bytes, and the limit is {max_bytes}"),
             ));
         }
         if input.len() < size {

@@ -14,7 +14,7 @@ use crate::inbound_links::{Delivery, Target};
 use crate::management::{self, Operation, Response};
 use crate::message::Sections;
 use crate::outbound_links::Feed;
-use crate::transport::{ACCEPTED, LinkNumbers};
+use crate::session_flow_control::{ACCEPTED, LinkNumbers};
 
 /// The credit of such a link.
 pub(crate) const MAX_REQUESTS: u32 = 64;

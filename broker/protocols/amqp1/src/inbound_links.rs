@@ -20,8 +20,8 @@ use crate::connection::Amqp1;
 use crate::control_requests::{MAX_REQUEST_BYTES, MAX_REQUESTS};
 use crate::error::{Amqp1Error, invalid, required, unexpected, unsupported};
 use crate::message::Sections;
+use crate::session_flow_control::{ACCEPTED, LinkNumbers, Transport};
 use crate::transactions::TransactionId;
-use crate::transport::{ACCEPTED, LinkNumbers, Transport};
 
 /// A link's credit and its unconfirmed messages together. Their bytes are limited as in AMQP 0-9-1.
 const MAX_PUBLISHES: u32 = 4096;
@@ -149,10 +149,10 @@ impl Inbound {
 
     /// Grants new credit when enough is used up, or takes it away from a blocked publisher.
     pub fn refill(&mut self, is_blocked: bool, transport: &mut Transport, session: &mut Session) {
-        let most = if self.publishes() { MAX_PUBLISHES } else { MAX_REQUESTS };
-        let credit = if is_blocked && self.publishes() { 0 } else { most.saturating_sub(self.open) };
+        let max = if self.publishes() { MAX_PUBLISHES } else { MAX_REQUESTS };
+        let credit = if is_blocked && self.publishes() { 0 } else { max.saturating_sub(self.open) };
         // Granting a quarter at a time saves a `flow` for each message.
-        if credit >= self.credit + most / 4 || (credit == 0 && self.credit > 0) {
+        if credit >= self.credit + max / 4 || (credit == 0 && self.credit > 0) {
             self.credit = credit;
             self.flow(None, true, transport, session);
         }
@@ -201,11 +201,11 @@ impl Inbound {
         };
         delivery.id.take_if(|_| settled.is_true());
         delivery.transaction = TransactionId::in_state(state).or(delivery.transaction);
-        let most = if self.publishes() { session.config().message_max_bytes } else { MAX_REQUEST_BYTES };
-        if (self.pieces.len() + piece.len()) as u64 > most {
+        let max = if self.publishes() { session.config().message_max_bytes } else { MAX_REQUEST_BYTES };
+        if (self.pieces.len() + piece.len()) as u64 > max {
             return Err(Refusal::new(
                 ReplyCode::ContentTooLarge,
-                format!("a message on this link has at most {most} bytes"),
+                format!("a message on this link has at most {max} bytes"),
             ));
         }
         // A message in a single frame is not copied.

@@ -43,7 +43,7 @@
 //! | `message` | a message's sections as a stored message, and back |
 //! | `address`, `error` | what addresses mean; error conditions |
 //! | `connection`, `handshake` | who gets which frame and event; SASL and `open` |
-//! | `transport` | sessions, their windows, and the frames that leave |
+//! | `session_flow_control` | sessions, their windows, and the frames that leave |
 //! | `link_lifecycle`, `consumer_sources` | `attach` and `detach`; the queues and filters of consumers |
 //! | `inbound_links`, `outbound_links` | transfers from the client; transfers to it, with credit, drains and outcomes |
 //! | `control_requests`, `management`, `transactions` | messages to the broker itself, and their two kinds |
@@ -68,8 +68,8 @@ mod link_lifecycle;
 mod management;
 mod message;
 mod outbound_links;
+mod session_flow_control;
 mod transactions;
-mod transport;
 
 #[cfg(test)]
 #[path = "../tests/unit/tables.rs"]

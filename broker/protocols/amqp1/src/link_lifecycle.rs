@@ -14,8 +14,8 @@ use crate::consumer_sources::{self, Source};
 use crate::error::{Amqp1Error, no_queue, over_limit, required, unexpected};
 use crate::inbound_links::{Inbound, Target};
 use crate::outbound_links::Outbound;
+use crate::session_flow_control::{LinkNumbers, Transport, max_channels};
 use crate::transactions::no_xa;
-use crate::transport::{LinkNumbers, Transport, max_channels};
 
 /// How long the unsettled deliveries of a detached link wait for their outcomes.
 const LINGER_US: u64 = 2_000_000;
@@ -43,24 +43,10 @@ pub(crate) struct Attach<'a> {
 impl<'a> Attach<'a> {
     /// `bytes` are the encoded performative (§2.7.3).
     fn of(mut bytes: &'a [u8]) -> Self {
-        let [
-            name,
-            handle,
-            role,
-            settle_mode,
-            receiver_settle_mode,
-            source,
-            target,
-            _,
-            _,
-            count,
-            most,
-            _,
-            _,
-            properties,
-        ] = Value::take(&mut bytes).unwrap_or_default().fields();
+        let [name, handle, role, settle_mode, receiver_settle_mode, source, target, _, _, count, max, _, _, properties] =
+            Value::take(&mut bytes).unwrap_or_default().fields();
         let (name, is_receiver) = (name.text().unwrap_or_default(), role.is_true());
-        let (count, max_bytes) = (count.uint().unwrap_or(0), most.unsigned().filter(|most| *most > 0));
+        let (count, max_bytes) = (count.uint().unwrap_or(0), max.unsigned().filter(|max| *max > 0));
         Self {
             name,
             handle,
@@ -242,10 +228,10 @@ fn target_in_place(attach: Attach, target: &Target) -> Vec<u8> {
 impl Amqp1 {
     /// The lowest channel without a link. The keys are sorted, so it is the first gap in them.
     fn free_channel(&self, session: &Session) -> Result<u16, Refusal> {
-        let most = max_channels(session);
+        let max = max_channels(session);
         let mut used = self.links.keys();
-        let free = (1..=most).find(|number| used.next() != Some(number));
-        free.ok_or_else(|| over_limit(format!("a connection has at most {most} links: use several")))
+        let free = (1..=max).find(|number| used.next() != Some(number));
+        free.ok_or_else(|| over_limit(format!("a connection has at most {max} links: use several")))
     }
 
     /// Gives the link a channel, and begins the calls that check or create its node.
@@ -436,12 +422,12 @@ impl Amqp1 {
     }
 
     /// The client has detached a link, or ended its lane.
-    fn leave(&mut self, channel: u16, farewell: ClientDetach, session: &mut Session) {
+    fn leave(&mut self, channel: u16, detach: ClientDetach, session: &mut Session) {
         let Some(link) = self.links.get_mut(&channel) else { return };
-        link.client_detach.get_or_insert(farewell);
+        link.client_detach.get_or_insert(detach);
         // Late outcomes matter only if the queue outlives the link.
         let keeps_queue = matches!(
-            (farewell, &link.owned),
+            (detach, &link.owned),
             (ClientDetach::Closed, None) | (ClientDetach::Detached, None | Some(OwnedQueue::Subscription(_)))
         );
         match (&link.stage, self.outbound.get_mut(&channel)) {

@@ -20,8 +20,8 @@ use crate::connection::Amqp1;
 use crate::control_requests::MAX_REQUESTS;
 use crate::error::{Amqp1Error, invalid, over_limit, required};
 use crate::link_lifecycle::Attach;
+use crate::session_flow_control::{Lane, LinkNumbers, Transport, Unsettled};
 use crate::transactions::TransactionId;
-use crate::transport::{Lane, LinkNumbers, Transport, Unsettled};
 
 /// Space in a frame for its header and `transfer`.
 const TRANSFER_BYTES: usize = 48;
@@ -227,8 +227,8 @@ impl Outbound {
         transport: &mut Transport,
         session: &mut Session,
     ) -> Result<(), Refusal> {
-        if let Some(most) = self.max_bytes.filter(|most| payload.len() as u64 > *most) {
-            let text = format!("a message has {} bytes: raise the link's max-message-size of {most}", payload.len());
+        if let Some(max) = self.max_bytes.filter(|max| payload.len() as u64 > *max) {
+            let text = format!("a message has {} bytes: raise the link's max-message-size of {max}", payload.len());
             return Err(Refusal::new(ReplyCode::ContentTooLarge, text));
         }
         // Credit limits what a queue delivers, but not how many responses a client asks for.

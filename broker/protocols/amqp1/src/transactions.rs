@@ -19,7 +19,7 @@ use crate::connection::RECORD_BYTES;
 use crate::control_requests::RequestOutcome;
 use crate::error::{Amqp1Error, invalid, over_limit, unsupported};
 use crate::inbound_links::Publication;
-use crate::transport::{ACCEPTED, Unsettled, max_channels};
+use crate::session_flow_control::{ACCEPTED, Unsettled, max_channels};
 
 /// Tells the client that its commit has become a rollback (§4.5.8).
 const ROLLBACK: &str = "amqp:transaction:rollback";
@@ -99,10 +99,9 @@ impl Transactions {
         publication: Result<Publication, Refusal>,
         session: &Session,
     ) -> Result<(), Amqp1Error> {
-        let (transaction, most) =
-            (self.open.get_mut(&id).ok_or_else(unknown)?, session.config().assembly_max_bytes / 4);
+        let (transaction, max) = (self.open.get_mut(&id).ok_or_else(unknown)?, session.config().assembly_max_bytes / 4);
         let refusal = match publication {
-            Ok(mut publication) if self.bytes < most => {
+            Ok(mut publication) if self.bytes < max => {
                 // The copy does not keep the receive buffer in memory.
                 publication.message.body = Bytes::copy_from_slice(&publication.message.body);
                 transaction.bytes += publication.message.size_bytes();
@@ -112,7 +111,7 @@ impl Transactions {
             }
             Ok(_) => over_limit(format!(
                 "the open transactions of a connection may take {} MiB: commit more often",
-                most >> 20
+                max >> 20
             )),
             Err(refusal) => refusal,
         };

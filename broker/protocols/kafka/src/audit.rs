@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::Code;
-use crate::api::{Request, Response};
 use crate::groups::{Access, groups_of};
 use crate::messages::{OfTopic, OffsetDeleteResponse};
+use crate::supported_apis::{Request, Response};
 
 pub const CREATE: &str = "topic.create";
 const DESCRIBE: &str = "topic.describe";

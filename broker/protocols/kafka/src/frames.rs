@@ -60,8 +60,8 @@ impl Frames {
     }
 
     /// Takes up to `most` bytes of the first piece.
-    fn take(&mut self, most: usize) -> Option<Bytes> {
+    fn take(&mut self, max_bytes: usize) -> Option<Bytes> {
         let first = self.pieces.front_mut()?;
-        if first.len() > most { Some(first.split_to(most)) } else { self.pieces.pop_front() }
+        if first.len() > max_bytes { Some(first.split_to(max_bytes)) } else { self.pieces.pop_front() }
     }
 }

@@ -37,7 +37,7 @@
 //! # Files
 //! | module | holds |
 //! |---|---|
-//! | `codec`, `messages`, `api`, `frames` | the wire format: values, each message's fields, versions and headers, frames |
+//! | `codec`, `messages`, `supported_apis`, `frames` | the wire format: values, each message's fields, versions and headers, frames |
 //! | `error` | Kafka's error codes |
 //! | `sasl` | the messages of PLAIN and OAUTHBEARER |
 //! | `records` | record batches: checks, compression, conversion to and from AMQP |
@@ -46,7 +46,6 @@
 //! | `audit` | what a response means for the audit log |
 //! | `cleaner` | log compaction |
 
-pub mod api;
 pub mod audit;
 pub mod cleaner;
 pub mod codec;
@@ -56,6 +55,7 @@ pub mod groups;
 pub mod messages;
 pub mod records;
 pub mod sasl;
+pub mod supported_apis;
 pub mod topics;
 
 pub use error::{Code, Failure};

@@ -109,9 +109,9 @@ impl Codec {
             return Err(Reason::ProtocolError.because("an MQTT connection begins with exactly one CONNECT"));
         }
         let Some(Varint { value: length, bytes: length_bytes }) = varint(&input[1..])? else { return Ok(None) };
-        let most = if kind == PUBLISH { max_publish_bytes } else { MAX_CONTROL_BYTES };
-        if length as u64 > most {
-            return Err(Reason::TooLarge.because(format!("a packet has {length} bytes, and the limit is {most}")));
+        let max_bytes = if kind == PUBLISH { max_publish_bytes } else { MAX_CONTROL_BYTES };
+        if length as u64 > max_bytes {
+            return Err(Reason::TooLarge.because(format!("a packet has {length} bytes, and the limit is {max_bytes}")));
         }
         let Some(content) = input[1 + length_bytes..].get_mut(..length) else { return Ok(None) };
         if kind == CONNECT {

@@ -7,14 +7,14 @@ use std::num::NonZeroU16;
 use bytes::BytesMut;
 use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
 use holdfast_session::adapter::{Event, Message, ProtocolAdapter, Session, Step};
-use holdfast_session::mqtt::{MqttCall, MqttReply, OfflineRules, without_share};
+use holdfast_session::mqtt_engine_calls::{MqttCall, MqttReply, OfflineRules, without_share};
 use holdfast_session::{Needs, Refusal};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::Packet;
 
 use crate::blocked_publisher::Blocked;
 use crate::codec::Codec;
-use crate::connect::Negotiated;
+use crate::connect_disconnect::Negotiated;
 use crate::delivery::Deliveries;
 use crate::durability_barrier::{Barrier, Traffic};
 use crate::publish::{Publishes, Receipt};
@@ -181,9 +181,9 @@ impl Mqtt {
             Task::Ask(call) => session.call_mqtt(*self.awaited.insert(CONTROL_CHANNEL), call),
             Task::ConsumeOwnQueue => self.consume_own_queue(session),
             Task::Accept { is_resumed } => self.accept(is_resumed, session),
-            Task::Subscribe(wish) => self.subscribe(wish, session),
+            Task::Subscribe(requested) => self.subscribe(requested, session),
             Task::Join(filter) => self.join(filter, session)?,
-            Task::Subscribed(wish, subscription) => self.subscribed(wish, subscription),
+            Task::Subscribed(requested, subscription) => self.subscribed(requested, subscription),
             Task::SubAck(id) => self.end_subscribing(id, session),
             Task::Respond(packet) => self.respond(packet, session),
             Task::Publish(publish) => self.publish(*publish, session)?,

@@ -9,7 +9,7 @@ use std::num::NonZeroU16;
 
 use holdfast_amqp_codec::{Method, ShortStr};
 use holdfast_session::adapter::{Message, Session};
-use holdfast_session::mqtt::{MqttCall, PacketId, Storage};
+use holdfast_session::mqtt_engine_calls::{MqttCall, PacketId, Storage};
 use holdfast_session::{Outcome, QueuePosition};
 use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason, QoS};
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::BytesMut;
 use holdfast_session::adapter::Session;
-use holdfast_session::mqtt::{FEW_EXCHANGES, MqttCall, PacketId};
+use holdfast_session::mqtt_engine_calls::{FEW_EXCHANGES, MqttCall, PacketId};
 
 use crate::connection::QUEUE_CHANNEL;
 

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_session::mqtt::{ExchangeId, FEW_EXCHANGES, Mark, Opening, PacketId};
+use holdfast_session::mqtt_engine_calls::{ExchangeId, FEW_EXCHANGES, Mark, Opening, PacketId};
 use rmqtt_codec::types::Publish;
 use sha2::{Digest, Sha256};
 

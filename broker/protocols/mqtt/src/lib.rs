@@ -38,8 +38,8 @@
 //! |---|---|
 //! | `codec`, `packet_fixups`, `reason_codes` | packets of all versions as those of version 5; reason codes |
 //! | `topic`, `message_conversion` | topics as routing keys; `PUBLISH` as a stored message |
-//! | `connection`, `connect` | the order of packets and their tasks; `CONNECT` and `DISCONNECT` |
-//! | `publish`, `publish_queue`, `inbound_qos2` | messages from the client; those that wait to be routed; their QoS 2 |
+//! | `connection`, `connect_disconnect` | the order of packets and their tasks; `CONNECT` and `DISCONNECT` |
+//! | `publish`, `pending_publishes`, `inbound_qos2` | messages from the client; those that wait to be routed; their QoS 2 |
 //! | `subscriptions`, `delivery` | `SUBSCRIBE`; live and retained messages to the client |
 //! | `durability_barrier` | packets that wait until packet ids are durable |
 //! | `blocked_publisher` | the packets that are still read during an alarm |
@@ -47,15 +47,15 @@
 
 mod blocked_publisher;
 mod codec;
-mod connect;
+mod connect_disconnect;
 mod connection;
 mod delivery;
 mod durability_barrier;
 mod inbound_qos2;
 mod message_conversion;
 mod packet_fixups;
+mod pending_publishes;
 mod publish;
-mod publish_queue;
 mod reason_codes;
 mod subscriptions;
 mod sys_topics;

@@ -6,7 +6,7 @@ use std::num::NonZeroU32;
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, ShortStr};
 use holdfast_session::adapter::{MAX_HEADER_BYTES, Message};
-use holdfast_session::mqtt::EXCHANGE;
+use holdfast_session::mqtt_engine_calls::EXCHANGE;
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{PublishProperties, QoS, UserProperties};
 

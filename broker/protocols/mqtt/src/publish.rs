@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
 use holdfast_session::adapter::{Message, Publisher, Routing, Session};
-use holdfast_session::mqtt::{ExchangeId, Mark};
+use holdfast_session::mqtt_engine_calls::{ExchangeId, Mark};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason, PublishAckReason, QoS};
 
 use crate::connection::{Mqtt, PUBLISH_CHANNEL, Task};
 use crate::inbound_qos2::Exchanges;
 use crate::message_conversion::to_message;
-use crate::publish_queue::{Next, PublishQueue, Waiting};
+use crate::pending_publishes::{Next, PublishQueue, Waiting};
 use crate::reason_codes::{MqttError, Reason};
 
 /// Announced in `CONNACK`. It is enforced only for QoS 2, whose state the client could otherwise grow without end.

@@ -2,7 +2,7 @@
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_session::Refusal;
-use holdfast_session::mqtt::{FOREIGN_CLIENT_ID, TAKEN_OVER};
+use holdfast_session::mqtt_engine_calls::{FOREIGN_CLIENT_ID, TAKEN_OVER};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {

@@ -7,7 +7,7 @@ use std::num::{NonZeroU16, NonZeroU32};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
 use holdfast_session::Refusal;
 use holdfast_session::adapter::Session;
-use holdfast_session::mqtt::{EXCHANGE, MqttCall};
+use holdfast_session::mqtt_engine_calls::{EXCHANGE, MqttCall};
 use rmqtt_codec::v5::{
     QoS, RetainHandling, Subscribe, SubscribeAck, SubscribeAckReason, Unsubscribe, UnsubscribeAck, UnsubscribeAckReason,
 };
@@ -205,9 +205,9 @@ impl Mqtt {
 
     /// Plans the tasks for one filter. A known filter is replaced without losing messages (§3.8.4), so its new binding
     /// is made before the old one is removed.
-    pub(crate) fn subscribe(&mut self, wish: RequestedFilter, session: &mut Session) {
-        session.set_subscription_qos(Some(wish.options.qos.value()));
-        let (filter, is_shared) = (&wish.filter, shared(&wish.filter).is_some());
+    pub(crate) fn subscribe(&mut self, requested: RequestedFilter, session: &mut Session) {
+        session.set_subscription_qos(Some(requested.options.qos.value()));
+        let (filter, is_shared) = (&requested.filter, shared(&requested.filter).is_some());
         if !is_filter(filter) || (is_shared && shared_queue(filter).is_none()) {
             return self.add_result(SubscribeAckReason::TopicFilterInvalid);
         }
@@ -215,20 +215,20 @@ impl Mqtt {
         if before.is_none() && self.subscriptions.by_filter.len() >= MAX_SUBSCRIPTIONS {
             return self.add_result(SubscribeAckReason::QuotaExceeded);
         }
-        self.record_options(wish.options);
+        self.record_options(requested.options);
         let (mut bindings, outdated): (Vec<_>, Vec<_>) =
-            before.into_iter().flatten().partition(|arguments| Options::of(arguments) == wish.options);
+            before.into_iter().flatten().partition(|arguments| Options::of(arguments) == requested.options);
         let mut tasks = Vec::from_iter(is_shared.then(|| Task::Join(filter.clone())));
         if !is_shared || self.negotiated.expiry_s > 0 {
             if bindings.is_empty() {
-                bindings.push(wish.options.arguments(filter));
+                bindings.push(requested.options.arguments(filter));
             }
             tasks.extend(self.tasks_for_own_queue());
             tasks.push(Task::Call(CONTROL_CHANNEL, bind(self.queue.clone(), filter, bindings[0].clone())));
         }
         tasks.extend(outdated.into_iter().map(|arguments| self.unbind(filter, arguments)));
-        let subscription = Subscription { options: wish.options, bindings };
-        tasks.push(Task::Subscribed(wish, subscription));
+        let subscription = Subscription { options: requested.options, bindings };
+        tasks.push(Task::Subscribed(requested, subscription));
         self.do_first(tasks);
     }
 
@@ -286,9 +286,9 @@ impl Mqtt {
         }
         // Skips the remaining tasks of this filter.
         while let Some(task) = self.tasks.pop_front() {
-            let Task::Subscribed(wish, _) = task else { continue };
-            if !self.subscriptions.by_filter.contains_key(&wish.filter) {
-                self.leave(&wish.filter, session);
+            let Task::Subscribed(requested, _) = task else { continue };
+            if !self.subscriptions.by_filter.contains_key(&requested.filter) {
+                self.leave(&requested.filter, session);
             }
             break;
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_session::adapter::Session;
-use holdfast_session::mqtt::{MqttCall, SysValues};
+use holdfast_session::mqtt_engine_calls::{MqttCall, SysValues};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{PublishProperties, QoS};
 

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, VecDeque};
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, Method, MethodId, Properties, ReplyCode, ShortStr};
 
 use crate::adapter::amqp1_links::{LinkEvent, LinkInput};
+use crate::amqp1_origin_header::without_origin;
 use crate::confirms::Confirms;
 use crate::frame_assembly::{Assembly, Content, Input, PUBLISH};
 use crate::header_truncation::truncate_to_fit;
-use crate::origin_header::without_origin;
 use crate::outbox::Shared;
 use crate::unacked::{Handle, Run, Unacked, ranges, settle_all};
 use crate::{AmqpError, Call, ChannelId, Delivery, Outcome, Publish, Request, Settle};

@@ -177,7 +177,7 @@ pub struct Publish {
     pub properties: Properties,
     pub body: Bytes,
     /// Present if the client may repeat the message, and the queues must store it only once.
-    pub mark: Option<Box<crate::mqtt::Mark>>,
+    pub mark: Option<Box<crate::mqtt_engine_calls::Mark>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -269,7 +269,7 @@ pub enum Call {
     /// → [`Reply::Done`], or [`Reply::Failed`] with code 540 if transactions are not supported.
     SelectTx,
     /// → [`Reply::Mqtt`].
-    Mqtt(Box<crate::mqtt::MqttCall>),
+    Mqtt(Box<crate::mqtt_engine_calls::MqttCall>),
     /// See [`LinkCall`].
     Link(LinkCall),
     /// All publishes and settlements since the last commit. → [`Reply::Done`] once they are durable.
@@ -335,7 +335,7 @@ pub enum Reply {
     },
     /// No message for `basic.get`.
     Empty,
-    Mqtt(crate::mqtt::MqttReply),
+    Mqtt(crate::mqtt_engine_calls::MqttReply),
     /// `None` if the queue does not exist.
     Queue(Option<Box<QueueAttributes>>),
     Bindings(Vec<ListedBinding>),

@@ -14,7 +14,7 @@ pub(crate) const PUBLISH: MethodId = MethodId { class: 60, method: 40 };
 pub(crate) enum Input {
     Method(Method),
     Publish(Content),
-    Mqtt(Box<crate::mqtt::MqttCall>),
+    Mqtt(Box<crate::mqtt_engine_calls::MqttCall>),
     Link(crate::adapter::amqp1_links::LinkInput),
 }
 
@@ -26,7 +26,7 @@ pub(crate) struct Content {
     pub immediate: bool,
     pub properties: Properties,
     pub body: Bytes,
-    pub mark: Option<Box<crate::mqtt::Mark>>,
+    pub mark: Option<Box<crate::mqtt_engine_calls::Mark>>,
 }
 
 /// What a kept method or message takes besides its own bytes.

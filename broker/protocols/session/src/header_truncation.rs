@@ -14,7 +14,7 @@ const KEYS: &str = "routing-keys";
 type Cut = fn(&FieldTable, usize) -> FieldTable;
 
 const CUTS: [Cut; 7] = [
-    |headers, _| headers.without(crate::origin_header::ORIGIN_HEADER),
+    |headers, _| headers.without(crate::amqp1_origin_header::ORIGIN_HEADER),
     without_oldest_deaths,
     without_copied_keys,
     |headers, _| without(headers, |name| name.starts_with("x-first-death-") || name.starts_with("x-last-death-")),
@@ -56,11 +56,11 @@ fn without(headers: &FieldTable, is_left_out: fn(&str) -> bool) -> FieldTable {
 /// because consumers count their attempts with it.
 fn without_oldest_deaths(headers: &FieldTable, excess: usize) -> FieldTable {
     let Some(FieldValue::Array(history)) = headers.get(HISTORY) else { return headers.clone() };
-    let room = history.as_bytes().len().saturating_sub(excess);
+    let budget = history.as_bytes().len().saturating_sub(excess);
     let (mut kept, mut taken) = (Vec::new(), 0);
     for death in history.iter() {
         taken += FieldArray::from_values([death.clone()]).as_bytes().len();
-        if taken > room && !kept.is_empty() {
+        if taken > budget && !kept.is_empty() {
             break;
         }
         kept.push(death);

@@ -6,6 +6,7 @@
 //! client's order.
 
 pub mod adapter;
+pub mod amqp1_origin_header;
 mod channel;
 mod channel_errors;
 mod channel_methods;
@@ -21,8 +22,7 @@ mod handshake;
 mod header_truncation;
 mod heartbeat;
 mod management_view;
-pub mod mqtt;
-pub mod origin_header;
+pub mod mqtt_engine_calls;
 mod outbox;
 mod protocol_requirements;
 mod sasl;

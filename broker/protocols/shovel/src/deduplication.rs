@@ -3,12 +3,12 @@
 //! The source puts a [`Mark`] on each delivery, and the destination's queues remember it. The runner only carries the
 //! mark, and says whether it has published the message on an earlier channel.
 
-mod mark_header;
+mod message_identity_header;
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Properties, ReplyCode};
 
 use crate::link_config::{AckMode, LinkKind, LinkName};
-pub use mark_header::Mark;
+pub use message_identity_header::Mark;
 
 /// A broker with this server property writes and reads marks. A client with this property publishes them.
 pub const CAPABILITY: &str = "holdfast_forwarding";

@@ -39,13 +39,13 @@ pub struct Guard {
 
 impl Guard {
     /// Refuses a URI that no dial could pass, whatever its name resolves to.
-    pub fn check_uri(&self, uri: &Uri, standing: AuthorRole) -> Result<(), Problem> {
-        self.check_files(uri, standing)?;
+    pub fn check_uri(&self, uri: &Uri, role: AuthorRole) -> Result<(), Problem> {
+        self.check_files(uri, role)?;
         if uri.is_local(self.amqp_port) {
             return Ok(());
         }
         let (host, port) = (host_of(uri)?, uri.port());
-        let check = |address| self.check(&host, address, port, standing);
+        let check = |address| self.check(&host, address, port, role);
         match host {
             Host::Address(address) => check(Some(address)),
             _ if host.is_localhost() => {
@@ -56,8 +56,8 @@ impl Guard {
     }
 
     /// Refuses an address that the host of `uri` has resolved to.
-    pub fn check_address(&self, uri: &Uri, address: SocketAddr, standing: AuthorRole) -> Result<(), Problem> {
-        self.check(&host_of(uri)?, Some(address.ip().to_canonical()), address.port(), standing)
+    pub fn check_address(&self, uri: &Uri, address: SocketAddr, role: AuthorRole) -> Result<(), Problem> {
+        self.check(&host_of(uri)?, Some(address.ip().to_canonical()), address.port(), role)
     }
 
     /// The path of a file that a URI names as `SECRET/KEY`, or by that path.
@@ -77,13 +77,13 @@ impl Guard {
         }
     }
 
-    fn check_files(&self, uri: &Uri, standing: AuthorRole) -> Result<(), Problem> {
+    fn check_files(&self, uri: &Uri, role: AuthorRole) -> Result<(), Problem> {
         let tls = uri.tls.iter();
         let tls =
             tls.flat_map(|it| [("cacertfile", &it.cacertfile), ("certfile", &it.certfile), ("keyfile", &it.keyfile)]);
         for (option, file) in tls.chain([("password_file", &uri.password_file)]) {
             let Some(file) = file else { continue };
-            if standing != AuthorRole::Administrator {
+            if role != AuthorRole::Administrator {
                 return Err(Problem {
                     cause: format!("only administrators may use {option} in a URI"),
                     advice: format!("have an administrator set this link, or leave {option} out"),
@@ -101,11 +101,11 @@ impl Guard {
     }
 
     /// `address` is `None` for a name that has not been resolved.
-    fn check(&self, host: &Host, address: Option<IpAddr>, port: u16, standing: AuthorRole) -> Result<(), Problem> {
+    fn check(&self, host: &Host, address: Option<IpAddr>, port: u16, role: AuthorRole) -> Result<(), Problem> {
         let kind = address.map_or(Kind::Ordinary, Kind::of);
         let is_member_port = self.member_ports.contains(&port);
         let lists_it = |rule: &Rule| rule.has_port(port, is_member_port) && rule.has_host(host, address, kind);
-        let needs_no_entry = standing == AuthorRole::Administrator && kind == Kind::Ordinary && !is_member_port;
+        let needs_no_entry = role == AuthorRole::Administrator && kind == Kind::Ordinary && !is_member_port;
         if needs_no_entry || (kind.can_be_listed() && self.allow.iter().any(lists_it)) {
             return Ok(());
         }

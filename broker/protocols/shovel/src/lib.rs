@@ -19,7 +19,7 @@ pub mod link_behavior;
 pub mod link_config;
 pub mod parameters;
 mod runner;
-mod shovel_route;
+mod shovel_behavior;
 pub mod status;
 pub mod uri;
 

@@ -63,7 +63,7 @@ pub trait Route: Send {
 
     /// The link ends. Its consumer is cancelled, and `calls` are made on the connections that are open, until there are
     /// none or a few seconds have passed.
-    fn stop(&mut self, _ending: StopReason) {}
+    fn stop(&mut self, _reason: StopReason) {}
 }
 
 /// The broker at one end.

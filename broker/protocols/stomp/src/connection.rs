@@ -29,7 +29,7 @@ const MAX_LOGIN_BODY_BYTES: u64 = 1024;
 
 /// How the current frame continues once its calls have ended.
 #[derive(Debug)]
-pub(crate) enum Then {
+pub(crate) enum Continuation {
     /// The frame's reply queue has a name now, so it can be published.
     Send(Frame),
     /// The publishes of a commit are durable, so its acknowledgements may follow.
@@ -51,7 +51,7 @@ pub struct Stomp {
     is_logged_in: bool,
     /// The channels for whose calls the current frame waits.
     pub(crate) awaited: Vec<u16>,
-    pub(crate) then: Option<Then>,
+    pub(crate) continuation: Option<Continuation>,
     /// The receipt that the current frame asks for.
     pub(crate) receipt: Option<ShortStr>,
     /// The unconfirmed `SEND` frames, each with the receipt that it asks for.
@@ -76,7 +76,7 @@ impl Default for Stomp {
             connected: None,
             is_logged_in: false,
             awaited: Vec::new(),
-            then: None,
+            continuation: None,
             receipt: None,
             publisher: Publisher::new(PUBLISH_CHANNEL),
             declared: BTreeMap::new(),
@@ -127,7 +127,7 @@ impl Stomp {
             "COMMIT" => self.commit(&frame, session),
             "ABORT" => self.end_transaction(&frame).map(drop),
             "DISCONNECT" => {
-                self.then = Some(Then::Close);
+                self.continuation = Some(Continuation::Close);
                 Ok(())
             }
             other => Err(invalid(format!("{other:?} is not a command for an open connection"))),
@@ -276,24 +276,25 @@ impl ProtocolAdapter for Stomp {
         if !self.awaited.is_empty() || needs_confirms || self.publisher.is_full() {
             return Ok(Step::Waits);
         }
-        match self.then.take() {
-            Some(Then::Send(frame)) => self.send(frame, session)?,
-            Some(Then::Settle(settlements)) => self.settle(&settlements, session)?,
-            Some(Then::DeleteQueue(queue)) => {
+        match self.continuation.take() {
+            Some(Continuation::Send(frame)) => self.send(frame, session)?,
+            Some(Continuation::Settle(settlements)) => self.settle(&settlements, session)?,
+            Some(Continuation::DeleteQueue(queue)) => {
                 session.send(
                     COMMIT_CHANNEL,
                     Method::QueueDelete { queue, if_unused: false, if_empty: false, no_wait: false },
                 );
                 self.awaited.push(COMMIT_CHANNEL);
             }
-            Some(Then::Close) => session.close(),
+            Some(Continuation::Close) => session.close(),
             None => {
                 // The current frame is done.
                 let receipt = self.receipt.take();
                 self.write_receipt(receipt.as_ref(), session);
                 let Some(input) = input else { return Ok(Step::Waits) };
-                let most = if self.is_logged_in { session.config().message_max_bytes } else { MAX_LOGIN_BODY_BYTES };
-                let Some(frame) = self.parser.next_frame(input, self.version, most)? else {
+                let max_bytes =
+                    if self.is_logged_in { session.config().message_max_bytes } else { MAX_LOGIN_BODY_BYTES };
+                let Some(frame) = self.parser.next_frame(input, self.version, max_bytes)? else {
                     return Ok(Step::NeedsInput);
                 };
                 self.frame(frame, session)?;
@@ -304,11 +305,11 @@ impl ProtocolAdapter for Stomp {
 
     /// A commit must still settle, and a postponed `SEND` be published, if the client hangs up without waiting.
     fn has_pending_writes(&self) -> bool {
-        self.then.is_some()
+        self.continuation.is_some()
     }
 
     fn assembling_bytes(&self) -> usize {
-        let waiting = if let Some(Then::Send(frame)) = &self.then { frame.body.len() } else { 0 };
+        let waiting = if let Some(Continuation::Send(frame)) = &self.continuation { frame.body.len() } else { 0 };
         self.parser.head_bytes + self.transaction_bytes + waiting
     }
 }

@@ -9,7 +9,7 @@ use holdfast_session::Refusal;
 use holdfast_session::adapter::amqp1_links::{Declaration, LinkCall};
 use holdfast_session::adapter::{Message, Routing, Session};
 
-use crate::connection::{COMMIT_CHANNEL, PUBLISH_CHANNEL, Stomp, Then};
+use crate::connection::{COMMIT_CHANNEL, Continuation, PUBLISH_CHANNEL, Stomp};
 use crate::destination::{Destination, TEMP_QUEUE};
 use crate::frame::{Frame, invalid};
 use crate::headers::{properties_of, queue_arguments};
@@ -60,7 +60,7 @@ impl Stomp {
         if let Some(id) = frame.get("reply-to").filter(|to| to.starts_with(TEMP_QUEUE)) {
             properties.reply_to = self.reply_queue(id, session)?;
             if properties.reply_to.is_none() {
-                self.then = Some(Then::Send(frame));
+                self.continuation = Some(Continuation::Send(frame));
                 return Ok(());
             }
         }
@@ -152,9 +152,9 @@ impl Stomp {
         let transaction = self.transactions.get_mut(id).ok_or_else(|| unknown(id))?;
         transaction.bytes += bytes;
         self.transaction_bytes += bytes;
-        let most = session.config().assembly_max_bytes / 2;
-        if self.transaction_bytes > most {
-            let text = format!("the open transactions of a connection may take {} MiB: commit more often", most >> 20);
+        let max = session.config().assembly_max_bytes / 2;
+        if self.transaction_bytes > max {
+            let text = format!("the open transactions of a connection may take {} MiB: commit more often", max >> 20);
             return Err(Refusal::new(ReplyCode::ResourceError, text));
         }
         Ok(transaction)
@@ -182,7 +182,7 @@ impl Stomp {
         }
         session.send(COMMIT_CHANNEL, Method::TxCommit {});
         self.awaited.push(COMMIT_CHANNEL);
-        self.then = Some(Then::Settle(settlements));
+        self.continuation = Some(Continuation::Settle(settlements));
         Ok(())
     }
 }

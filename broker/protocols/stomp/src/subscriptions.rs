@@ -6,7 +6,7 @@ use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 use holdfast_session::Refusal;
 use holdfast_session::adapter::{Message, Session};
 
-use crate::connection::{FIRST_SUBSCRIPTION_CHANNEL, Stomp, Then, session_name};
+use crate::connection::{Continuation, FIRST_SUBSCRIPTION_CHANNEL, Stomp, session_name};
 use crate::destination::{Destination, TEMP_QUEUE, destination_of, subscription_queue};
 use crate::frame::{Frame, Version, invalid};
 use crate::headers::{consumer_arguments, headers_of, queue_arguments, short};
@@ -186,7 +186,8 @@ impl Stomp {
         session.close_channel(channel);
         self.awaited.push(channel);
         // As in RabbitMQ, the client deletes a durable subscription by repeating `durable` in `UNSUBSCRIBE`.
-        self.then = (subscription.owns_queue && is_durable(frame)?).then_some(Then::DeleteQueue(subscription.queue));
+        self.continuation =
+            (subscription.owns_queue && is_durable(frame)?).then_some(Continuation::DeleteQueue(subscription.queue));
         Ok(())
     }
 

@@ -111,7 +111,7 @@ impl<'a> Draft<'a> {
             min_us: 0,
             upgrades_from: None,
             archive: None,
-            promises: Expectations::default(),
+            expectations: Expectations::default(),
         };
         let settings = ArchiveSettings {
             url: "simulated".into(),
@@ -123,16 +123,16 @@ impl<'a> Draft<'a> {
         Self { plan, archive: ArchivePlan { settings, standbys: 1, is_calm: false, has_small_disks: false }, rng }
     }
 
-    fn at(&mut self, at_us: u64, strike: impl Into<Fault>) {
-        self.plan.faults.push(TimedFault { at_us, fault: strike.into() });
+    fn at(&mut self, at_us: u64, fault: impl Into<Fault>) {
+        self.plan.faults.push(TimedFault { at_us, fault: fault.into() });
     }
 
     /// Adds faults that are about `every_us` apart.
     fn every<S: Into<Fault>>(&mut self, every_us: u64, draw: impl Fn(&mut Rng) -> S) {
         let mut at_us = self.rng.range(0, every_us);
         while at_us < self.plan.faults_us {
-            let strike = draw(self.rng);
-            self.at(at_us, strike);
+            let fault = draw(self.rng);
+            self.at(at_us, fault);
             at_us += self.rng.range(every_us / 2, every_us * 3 / 2);
         }
     }
@@ -157,16 +157,16 @@ impl<'a> Draft<'a> {
 
     /// The usual faults of members and links.
     fn among_members(&mut self, apart_us: u64, has_policies: bool) {
-        let strikes = mixed_faults(self.rng, self.plan.clients.len(), self.plan.faults_us, apart_us, has_policies);
-        self.plan.faults.extend(strikes);
+        let timed_faults = mixed_faults(self.rng, self.plan.clients.len(), self.plan.faults_us, apart_us, has_policies);
+        self.plan.faults.extend(timed_faults);
         if has_policies {
             self.moves_replicas();
         }
     }
 
     fn moves_replicas(&mut self) {
-        self.plan.promises =
-            Expectations { replicas_stay: false, serves_within_us: MOVES_WITHIN_US, ..self.plan.promises };
+        self.plan.expectations =
+            Expectations { replicas_stay: false, serves_within_us: MOVES_WITHIN_US, ..self.plan.expectations };
     }
 
     fn mixed(&mut self) {
@@ -181,7 +181,7 @@ impl<'a> Draft<'a> {
 
     fn storm(&mut self) {
         self.plan.faults = storm_faults(self.rng, self.plan.clients.len(), self.plan.faults_us);
-        self.plan.promises =
+        self.plan.expectations =
             Expectations { serves_within_us: MOVES_WITHIN_US, new_disk_after: Some(3), ..Expectations::default() };
         self.around_the_store();
     }
@@ -208,16 +208,19 @@ impl<'a> Draft<'a> {
 
     /// The store is away, in most runs for longer than the backlog or the disks last.
     fn outage(&mut self) {
-        let weather = [StoreFault::Unreachable, StoreFault::Refuses, StoreFault::Hangs][self.rng.index(3)];
+        let store_fault = [StoreFault::Unreachable, StoreFault::Refuses, StoreFault::Hangs][self.rng.index(3)];
         self.plan.faults_us = 20 * SECOND_US;
         self.plan.clients[..2].clone_from_slice(&[producer("orders", 40), consumer("orders", 50)]);
-        self.at(3 * SECOND_US, ArchiveFault::Store { weather, hits: Caller::Cluster, for_us: 17 * SECOND_US });
+        self.at(
+            3 * SECOND_US,
+            ArchiveFault::Store { weather: store_fault, hits: Caller::Cluster, for_us: 17 * SECOND_US },
+        );
         let (bytes, has_small_disks) =
             [(SMALL_BYTES, false), (SMALL_BYTES, false), (AMPLE_BYTES, true), (AMPLE_BYTES, false)][self.rng.index(4)];
         self.archive.settings.max_backlog = MaxBacklog::Bytes(bytes);
         (self.archive.is_calm, self.archive.has_small_disks, self.plan.has_small_limits) =
             (true, has_small_disks, true);
-        self.plan.promises.slowest_confirm_us = Some(CONFIRMED_WITHIN_US);
+        self.plan.expectations.slowest_confirm_us = Some(CONFIRMED_WITHIN_US);
     }
 
     /// A queue has a single replica, whose member is silent now and then.
@@ -268,7 +271,7 @@ impl<'a> Draft<'a> {
 
     fn before_takeover(&mut self) {
         (self.archive.standbys, self.plan.faults_us) = (STANDBYS, 12 * SECOND_US);
-        self.plan.promises.serves_within_us = MOVES_WITHIN_US;
+        self.plan.expectations.serves_within_us = MOVES_WITHIN_US;
         if self.rng.chance(60) {
             self.among_members(4 * SECOND_US, false);
         }
@@ -294,15 +297,15 @@ impl<'a> Draft<'a> {
     fn failover(&mut self) {
         self.before_takeover();
         if self.rng.chance(60) {
-            let (weather, hits) = (StoreFault::Unreachable, Caller::Cluster);
-            self.at(6 * SECOND_US, ArchiveFault::Store { weather, hits, for_us: 6 * SECOND_US });
+            let (store_fault, hits) = (StoreFault::Unreachable, Caller::Cluster);
+            self.at(6 * SECOND_US, ArchiveFault::Store { weather: store_fault, hits, for_us: 6 * SECOND_US });
         }
         self.promote([Promotion::Failover; STANDBYS]);
     }
 }
 
 impl From<ArchiveFault> for Fault {
-    fn from(strike: ArchiveFault) -> Self {
-        Self::Archive(strike)
+    fn from(fault: ArchiveFault) -> Self {
+        Self::Archive(fault)
     }
 }

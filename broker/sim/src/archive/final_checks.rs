@@ -7,13 +7,13 @@ use holdfast_machines::Machine;
 use holdfast_recovery::restore::ArchiveRestore;
 
 use super::ArchiveEnvironment;
-use super::point_checker::CheckedPoint;
+use super::restore_point_checker::CheckedPoint;
 use super::standby::open;
 use crate::Violation;
-use crate::backup_restore::{consume, new_cluster};
 use crate::client::{DEAD_LETTER_QUEUE, POISONED, PoisonHandling};
 use crate::disk::SimDisk;
 use crate::ledger::{Ledger, MessageId};
+use crate::restore_into_new_cluster::{consume, new_cluster};
 use crate::run::Summary;
 use crate::run_plan::{Plan, SECOND_US};
 use crate::world::World;
@@ -71,12 +71,12 @@ pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, Violation> 
         archived(world)?.desired.back_up();
     }
     until(world, ARCHIVED_WITHIN_US, "the backups are not as they were asked for", |_, archived| {
-        let is_kept = |name: &String| archived.audit.head.backup(name).is_some();
+        let is_kept = |name: &String| archived.checker.head.backup(name).is_some();
         archived.desired.backups.iter().all(is_kept) && !archived.desired.released.iter().any(is_kept)
     })?;
     until(world, ARCHIVED_WITHIN_US, "the standby has not caught up", |_, archived| {
         let mut points = archived.standbys.iter().map(|standby| standby.running.as_ref()?.restore.point());
-        points.all(|point| point == archived.audit.head.newest)
+        points.all(|point| point == archived.checker.head.newest)
     })?;
     until(world, 5 * SECOND_US, "a gap is not reported", has_reported_gaps)?;
     let archived = archived(world)?;
@@ -96,7 +96,7 @@ pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, Violation> 
     let time_ms = archived.rng.range(first.time_ms, last.time_ms);
     let (disk, restore) = archived.read(&head, &Target::Time(time_ms))?;
     archived.begin_cluster(disk, restore, None, plan)?;
-    Ok(archived.audit.points.len() as u64)
+    Ok(archived.checker.points.len() as u64)
 }
 
 /// For a cluster that has become idle: the disks of two new clusters. One is restored from an earlier point. The other
@@ -107,7 +107,7 @@ pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, Violation> 
 pub(crate) fn earlier_and_last(world: &mut World) -> Result<[SimDisk; 2], Violation> {
     until(world, ARCHIVED_WITHIN_US, "the standby does not have what the cluster has", |world, archived| {
         let point = archived.standbys[0].running.as_ref().and_then(|standby| standby.restore.point());
-        has_caught_up(world, archived) && point == archived.audit.head.newest
+        has_caught_up(world, archived) && point == archived.checker.head.newest
     })?;
     let archived = archived(world)?;
     let head = archived.verify()?;
@@ -128,14 +128,14 @@ pub(crate) fn earlier_and_last(world: &mut World) -> Result<[SimDisk; 2], Violat
 
 /// Lets retention delete all bases so far. The later ones must still have the parts that they share with these.
 fn outlive_bases(world: &mut World) -> Result<(), Violation> {
-    let page = archived(world)?.audit.head.page;
+    let page = archived(world)?.checker.head.page;
     // The first may get a base that has begun already, and retention keeps two.
     for _ in 0..3 {
-        let wishes = &mut archived(world)?.desired;
-        wishes.released.append(&mut wishes.backups);
-        wishes.back_up();
+        let desired = &mut archived(world)?.desired;
+        desired.released.append(&mut desired.backups);
+        desired.back_up();
         until(world, ARCHIVED_WITHIN_US, "a backup is not made", |_, archived| {
-            archived.desired.backups.iter().all(|name| archived.audit.head.backup(name).is_some())
+            archived.desired.backups.iter().all(|name| archived.checker.head.backup(name).is_some())
         })?;
     }
     until(world, ARCHIVED_WITHIN_US, "retention has not deleted the earlier bases", |_, archived| {
@@ -156,11 +156,11 @@ fn has_caught_up(world: &World, archived: &ArchiveEnvironment) -> bool {
         let led = host.groups().filter(|group| host.is_leading(*group));
         led.filter_map(|group| Some((group, host.machine(group)?.digest())))
     });
-    archived.audit.newest().is_some_and(|point| point.is_exact && point.digests == led.collect())
+    archived.checker.newest().is_some_and(|point| point.is_exact && point.digests == led.collect())
 }
 
 fn has_reported_gaps(world: &World, archived: &ArchiveEnvironment) -> bool {
-    let first_ms = archived.audit.head.catalogue().first.map_or(0, |first| first.time_ms);
+    let first_ms = archived.checker.head.catalogue().first.map_or(0, |first| first.time_ms);
     let mut gaps = archived.gaps();
     gaps.retain(|(_, to_ms)| *to_ms > first_ms && archived.plan.settings.continuous);
     let members = world.processes.iter().filter_map(|process| process.running.as_ref()).map(|running| &running.member);
@@ -178,11 +178,11 @@ fn has_reported_gaps(world: &World, archived: &ArchiveEnvironment) -> bool {
 pub(crate) fn take_over(world: &mut World, plan: &Plan) -> Result<Summary, Violation> {
     crate::fault_injection::heal(world);
     world.resume_all()?;
-    let ArchiveEnvironment { desired: wishes, standbys, .. } = archived(world)?;
-    if wishes.hand_over.is_none()
+    let ArchiveEnvironment { desired, standbys, .. } = archived(world)?;
+    if desired.hand_over.is_none()
         && standbys.iter().all(|standby| standby.requested_promotion != Some(Promotion::Failover))
     {
-        wishes.hand_over();
+        desired.hand_over();
     }
     until(world, ARCHIVED_WITHIN_US, "no standby has claimed the archive", |_, archived| {
         archived.standbys.iter().any(|standby| standby.won.is_some())
@@ -192,7 +192,7 @@ pub(crate) fn take_over(world: &mut World, plan: &Plan) -> Result<Summary, Viola
         members.all(|status| status.is_some_and(|status| status.superseded.is_some()))
     })?;
     until(world, ARCHIVED_WITHIN_US, "the tail is not archived", |_, archived| {
-        matches!(archived.audit.head.ownership, ArchiveOwnership::Claimed { tail_archived: true, .. })
+        matches!(archived.checker.head.ownership, ArchiveOwnership::Claimed { tail_archived: true, .. })
     })?;
     // Goes on for a while, to notice clients that are still served, and a second claim.
     let end = world.now_us + 2 * SECOND_US;
@@ -218,7 +218,7 @@ pub(crate) fn take_over(world: &mut World, plan: &Plan) -> Result<Summary, Viola
     let restore = open(&disk, &mut archived.rng).map_err(|error| error.to_string())?;
     let tail = head.newest.ok_or("the archive has no point")?.point;
     for number in [tail].into_iter().chain((claim.promotion == Promotion::Switchover).then_some(claim.point.point)) {
-        let point = archived.audit.points.get(&number).filter(|point| point.is_exact);
+        let point = archived.checker.points.get(&number).filter(|point| point.is_exact);
         let point = point.ok_or_else(|| format!("the last point {number} is not exact"))?;
         let checked = archived.history.check(&point.contents, |_| false, end..=end);
         checked.map_err(|why| format!("after the {:?}, point {number} is the last: {why}", claim.promotion))?;
@@ -228,14 +228,14 @@ pub(crate) fn take_over(world: &mut World, plan: &Plan) -> Result<Summary, Viola
         return Err(Violation(format!("the successor has {:?}, and has claimed {:?}", restore.point(), claim.point)));
     }
     archived.begin_cluster(disk, restore, Some(claim.promotion), plan)?;
-    summary.points = archived.audit.points.len() as u64;
+    summary.points = archived.checker.points.len() as u64;
     Ok(summary)
 }
 
 impl ArchiveEnvironment {
     /// The times of exact points that follow each other, and are too far apart.
     fn gaps(&self) -> Vec<(u64, u64)> {
-        let exact = self.audit.points.values().filter(|point| point.is_exact).map(|point| point.mark.time_ms);
+        let exact = self.checker.points.values().filter(|point| point.is_exact).map(|point| point.mark.time_ms);
         exact.clone().zip(exact.skip(1)).filter(|(from, to)| to - from > TOLERANCE_MS).collect()
     }
 
@@ -256,7 +256,7 @@ impl ArchiveEnvironment {
         let plan = archive.plan(head, target, true).map_err(|error| fail(&error))?;
         let mut restore = open(&disk, &mut self.rng).map_err(|error| fail(&error))?;
         restore.advance(&archive, &plan).map_err(|error| fail(&error))?;
-        self.audit.compare(plan.point.point, restore.machines()).map_err(|why| fail(&why))?;
+        self.checker.compare(plan.point.point, restore.machines()).map_err(|why| fail(&why))?;
         Ok((disk, restore))
     }
 
@@ -268,7 +268,7 @@ impl ArchiveEnvironment {
         promotion: Option<Promotion>,
         plan: &Plan,
     ) -> Result<(), Violation> {
-        let point = restore.point().and_then(|mark| self.audit.points.get(&mark.point)).ok_or("an unknown point")?;
+        let point = restore.point().and_then(|mark| self.checker.points.get(&mark.point)).ok_or("an unknown point")?;
         let fail = |why: String| Violation(format!("the cluster that begins at point {}: {why}", point.mark.point));
         restore.finish(&new_cluster(&mut self.rng), promotion).map_err(|error| fail(error.to_string()))?;
         if !point.is_exact {

@@ -5,20 +5,20 @@
 //! |---|---|
 //! | `fault_plan` | the kinds of runs, and their faults |
 //! | `object_store` | the store and its faults |
-//! | `point_checker` | rebuilds every point as soon as it is stored, and compares its groups with their sources |
+//! | `restore_point_checker` | rebuilds every point as soon as it is stored, and compares its groups with their sources |
 //! | `client_history` | when clients were told what, and what a point must therefore have |
 //! | `standby` | a standby: the production reader on a disk of its own |
 //! | `operator` | repeats requests for backups and hand-overs, and watches what members report and keep |
 //! | `final_checks` | after the faults: the last point, retention, a new cluster; or one successor that has lost nothing |
 //!
-//! `world/archive_jobs.rs` carries out the members' jobs.
+//! `world/archive_io.rs` carries out the members' jobs.
 
 mod client_history;
 mod fault_plan;
 mod final_checks;
 mod object_store;
 mod operator;
-mod point_checker;
+mod restore_point_checker;
 mod standby;
 
 pub use fault_plan::{ArchiveFault, ArchivePlan};
@@ -32,7 +32,7 @@ use crate::rng::Rng;
 use client_history::ClientHistory;
 use object_store::SimStore;
 use operator::DesiredState;
-use point_checker::PointChecker;
+use restore_point_checker::PointChecker;
 use standby::SimStandby;
 
 /// Two, so that their claims race.
@@ -42,7 +42,7 @@ const STANDBYS: usize = 2;
 pub struct ArchiveEnvironment {
     plan: ArchivePlan,
     pub(crate) store: SimStore,
-    pub(crate) audit: PointChecker,
+    pub(crate) checker: PointChecker,
     pub(crate) history: ClientHistory,
     standbys: Vec<SimStandby>,
     desired: DesiredState,
@@ -54,7 +54,7 @@ impl ArchiveEnvironment {
     pub fn new(plan: ArchivePlan, mutation: Option<Mutation>, mut rng: Rng) -> Self {
         Self {
             store: SimStore::new(mutation, rng.split(1)),
-            audit: PointChecker::default(),
+            checker: PointChecker::default(),
             history: ClientHistory::default(),
             standbys: (0..plan.standbys).map(SimStandby::new).collect(),
             desired: DesiredState::default(),

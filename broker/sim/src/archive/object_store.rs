@@ -64,8 +64,8 @@ impl SimStore {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn set_fault(&self, weather: StoreFault, hits: Caller, until_us: u64) {
-        self.lock().weather.push((weather, hits, until_us));
+    pub fn set_fault(&self, store_fault: StoreFault, hits: Caller, until_us: u64) {
+        self.lock().weather.push((store_fault, hits, until_us));
     }
 
     pub fn heal(&self) {
@@ -74,13 +74,17 @@ impl SimStore {
 
     pub fn active_fault(&self, caller: Caller, now_us: u64) -> Option<StoreFault> {
         let hits = |hit: Caller| hit == caller || (hit == Caller::Cluster && caller != Caller::Standby);
-        self.lock().weather.iter().rfind(|(_, hit, until)| hits(*hit) && now_us < *until).map(|(weather, ..)| *weather)
+        self.lock()
+            .weather
+            .iter()
+            .rfind(|(_, hit, until)| hits(*hit) && now_us < *until)
+            .map(|(store_fault, ..)| *store_fault)
     }
 
     pub fn open(&self, caller: Caller, now_us: u64) -> Archive {
         self.apply_late_writes(now_us);
-        let visit = StoreHandle { store: self.clone(), weather: self.active_fault(caller, now_us), now_us };
-        Archive::new(Arc::new(visit), Keys::default())
+        let handle = StoreHandle { store: self.clone(), weather: self.active_fault(caller, now_us), now_us };
+        Archive::new(Arc::new(handle), Keys::default())
     }
 
     /// Without faults.

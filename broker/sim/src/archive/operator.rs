@@ -54,21 +54,21 @@ impl DesiredState {
     }
 }
 
-pub(crate) fn inject(world: &mut World, strike: ArchiveFault) {
-    world.record(format!("{strike:?}"));
-    let Some(ArchiveEnvironment { store, desired: wishes, standbys, rng, .. }) = world.archive.as_deref_mut() else {
+pub(crate) fn inject(world: &mut World, fault: ArchiveFault) {
+    world.record(format!("{fault:?}"));
+    let Some(ArchiveEnvironment { store, desired, standbys, rng, .. }) = world.archive.as_deref_mut() else {
         return;
     };
-    match strike {
+    match fault {
         ArchiveFault::Store { weather, hits, for_us } => store.set_fault(weather, hits, world.now_us + for_us),
         ArchiveFault::SlowMember { delay_us, for_us } => {
             let member = (coordinator(&world.processes).unwrap_or(0) + 1 + rng.index(MEMBERS - 1)) % MEMBERS;
             world.conditions.lag = Some(Lag { member, peer: None, delay_us, until_us: world.now_us + for_us });
         }
-        ArchiveFault::BackUp => wishes.back_up(),
-        ArchiveFault::Release => wishes.released.extend(wishes.backups.pop_first()),
-        ArchiveFault::HandOver => wishes.hand_over(),
-        ArchiveFault::TakeBack => wishes.hand_over = None,
+        ArchiveFault::BackUp => desired.back_up(),
+        ArchiveFault::Release => desired.released.extend(desired.backups.pop_first()),
+        ArchiveFault::HandOver => desired.hand_over(),
+        ArchiveFault::TakeBack => desired.hand_over = None,
         ArchiveFault::Promote { standby, promotion } => standbys[standby].requested_promotion = Some(promotion),
         ArchiveFault::StandbyLosesPower { standby } => standbys[standby].lose_power_soon(rng),
     }
@@ -95,7 +95,10 @@ pub(crate) fn reconcile(world: &mut World) -> Result<(), Violation> {
         }
         let Some(restore) = standby.running.as_ref().map(|running| &running.restore) else { continue };
         if let Some(mark) = restore.point().filter(|mark| Some(*mark) != before) {
-            archived.audit.compare(mark.point, restore.machines()).map_err(|why| format!("{}: {why}", standby.name))?;
+            archived
+                .checker
+                .compare(mark.point, restore.machines())
+                .map_err(|why| format!("{}: {why}", standby.name))?;
         }
     }
     if archived.standbys.iter().filter(|standby| standby.won.is_some()).count() > 1 {
@@ -105,7 +108,7 @@ pub(crate) fn reconcile(world: &mut World) -> Result<(), Violation> {
         archived.check_calm(&world.processes, now)?;
     }
     if let Some(lag) = world.conditions.lag.filter(|lag| now < lag.until_us) {
-        let newest_ms = archived.audit.newest().map_or(EPOCH_MS, |newest| newest.mark.time_ms);
+        let newest_ms = archived.checker.newest().map_or(EPOCH_MS, |newest| newest.mark.time_ms);
         if EPOCH_MS + now / 1000 > newest_ms + POINT_WITHIN_MS {
             return Err(Violation(format!(
                 "m{} is slow, and the archive has had no point for {POINT_WITHIN_MS} ms",
@@ -128,22 +131,22 @@ fn coordinator(processes: &[Process]) -> Option<usize> {
 impl ArchiveEnvironment {
     /// The requests that are not done yet.
     fn requests(&mut self, coordinator: &Process, now_us: u64) -> Vec<AdminAction> {
-        let (wishes, head) = (&mut self.desired, &self.audit.head);
+        let (desired, head) = (&mut self.desired, &self.checker.head);
         let meta = coordinator.running.as_ref().and_then(|it| it.member.host()?.machine(RaftGroupId::META)?.meta());
         let Some(record) = meta.map(|meta| meta.archive()).filter(|it| it.superseded.is_none()) else {
             return Vec::new();
         };
-        if now_us < wishes.ask_at_us {
+        if now_us < desired.ask_at_us {
             return Vec::new();
         }
-        wishes.ask_at_us = now_us + ASK_EVERY_US;
-        let lacking = wishes.backups.iter().filter(|name| head.backup(name).is_none());
+        desired.ask_at_us = now_us + ASK_EVERY_US;
+        let lacking = desired.backups.iter().filter(|name| head.backup(name).is_none());
         let mut requests: Vec<AdminAction> =
             lacking.map(|name| AdminAction::ArchiveBackup { name: name.clone(), allow_partial: false }).collect();
-        let kept = wishes.released.iter().filter(|name| head.backup(name).is_some());
+        let kept = desired.released.iter().filter(|name| head.backup(name).is_some());
         requests.extend(kept.map(|name| AdminAction::ReleaseArchiveBackup { name: name.clone() }));
-        if record.handing_over().map(|hand_over| &hand_over.id) != wishes.hand_over.as_ref() {
-            requests.push(AdminAction::HandOver { id: wishes.hand_over.clone() });
+        if record.handing_over().map(|hand_over| &hand_over.id) != desired.hand_over.as_ref() {
+            requests.push(AdminAction::HandOver { id: desired.hand_over.clone() });
         }
         requests
     }
@@ -181,14 +184,14 @@ impl ArchiveEnvironment {
     /// It does.
     pub(crate) fn check_compaction(&self, batch: &Batch) -> Result<(), Violation> {
         let must_keep = self.has_ample_backlog() && self.plan.settings.continuous;
-        for op in batch.ops.iter().filter(|_| must_keep && self.audit.head.ownership.claim().is_none()) {
+        for op in batch.ops.iter().filter(|_| must_keep && self.checker.head.ownership.claim().is_none()) {
             // A compaction from 0 on belongs to a Raft snapshot.
             if let Op::Compact { key, above: 1.., up_to, .. } = op
-                && *up_to > self.audit.archived(*key)
+                && *up_to > self.checker.archived(*key)
             {
                 return Err(Violation(format!(
                     "{key} is compacted up to {up_to}, and archived up to {}",
-                    self.audit.archived(*key)
+                    self.checker.archived(*key)
                 )));
             }
         }

@@ -136,8 +136,8 @@ impl Client {
             0..2 => Awaits::Detach,
             _ if self.draining && state.limit > state.count => Awaits::Detach,
             2..60 if !self.draining => {
-                let mut board = self.board.borrow_mut();
-                let accepted = board.accepted.entry(self.queue.clone()).or_default();
+                let mut shared_model = self.shared_model.borrow_mut();
+                let accepted = shared_model.accepted.entry(self.queue.clone()).or_default();
                 accepted.retain(|id| !ledger.was_delivered(*id));
                 Awaits::Drain(accepted.clone())
             }
@@ -221,7 +221,7 @@ impl Client {
             Kind::Disposition if fields[4].kind() == Some(Kind::Accepted) => {
                 for id in number(1)?..=number(2)? {
                     let message = self.message(id.wrapping_sub(ID_BEFORE_FIRST).into());
-                    self.board.borrow_mut().accepted.entry(self.queue.clone()).or_default().insert(message);
+                    self.shared_model.borrow_mut().accepted.entry(self.queue.clone()).or_default().insert(message);
                     self.confirmed(now_us, message.number, false, ledger);
                 }
             }

@@ -27,7 +27,7 @@ impl Client {
     /// Settles some of the deliveries that the client holds, as their queue and chance decide. Now and then asks the
     /// broker for an answer that proves that these settlements are durable.
     pub(super) fn settle_some(&mut self, now_us: u64, ledger: &mut Ledger) {
-        if !self.draining && matches!(self.role, Role::Consumer { prefetch: u16::MAX } | Role::Scheduler) {
+        if !self.draining && matches!(self.role, Role::Consumer { prefetch: u16::MAX } | Role::HoldingConsumer) {
             return;
         }
         if !self.draining && self.queue != POISONED && !self.held.is_empty() && self.rng.chance(10) {

@@ -53,7 +53,7 @@ impl Client {
     }
 
     fn has_subscriber(&self) -> bool {
-        self.queue == STOMP_QUEUE || self.board.borrow().subscribed.contains(&self.queue)
+        self.queue == STOMP_QUEUE || self.shared_model.borrow().subscribed.contains(&self.queue)
     }
 
     fn send_frame(&mut self, frame: &Frame) {
@@ -227,7 +227,7 @@ impl Client {
                 }
             }
             Packet::SubscribeAck { status, .. } if status == [SubscribeReturnCode::Success(self.mqtt_qos())] => {
-                self.board.borrow_mut().subscribed.insert(self.queue.clone());
+                self.shared_model.borrow_mut().subscribed.insert(self.queue.clone());
                 self.ready();
             }
             Packet::PublishAck { packet_id } => self.confirmed(now_us, packet_id.get().into(), false, ledger),

@@ -34,11 +34,11 @@ pub fn wrong_clock(rng: &mut Rng) -> Fault {
 fn among_restarts(rng: &mut Rng, draft: &mut Draft) {
     draft.clients.extend([producer(TTL_QUEUE, rng.range(20, 50)), consumer(TTL_QUEUE, 1)]);
     for at in times(rng, draft, 5 * SECOND_US) {
-        let strike = match rng.chance(50) {
+        let fault = match rng.chance(50) {
             true => Fault::Kill { who: LEADER, power_loss: false, down_us: down(rng) },
             false => Fault::KillAll { power_loss: false, down_us: [down(rng), down(rng), down(rng)] },
         };
-        draft.at(at, strike);
+        draft.at(at, fault);
     }
 }
 

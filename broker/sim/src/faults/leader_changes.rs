@@ -15,42 +15,43 @@ const OUTLIVES_A_LEASE_US: u64 = 3_200_000;
 /// member is away again and again, while the others die in turn.
 #[must_use]
 pub fn client_faults(rng: &mut Rng, clients: usize, faults_us: u64, has_dead_letters: bool) -> Vec<TimedFault> {
-    let mut strikes = Vec::new();
+    let mut timed_faults = Vec::new();
     if has_dead_letters {
         let member = rng.index(MEMBERS);
-        strikes.push(TimedFault { at_us: 0, fault: Fault::Confine { queue: AWAY, member } });
+        timed_faults.push(TimedFault { at_us: 0, fault: Fault::Confine { queue: AWAY, member } });
         let mut at_us = rng.range(SECOND_US, 2 * SECOND_US);
         while at_us < faults_us {
-            strikes.extend(away_while_others_die(rng, member, at_us));
+            timed_faults.extend(away_while_others_die(rng, member, at_us));
             at_us += rng.range(2 * SECOND_US, 5 * SECOND_US);
         }
     } else {
         let mut at_us = rng.range(100_000, SECOND_US);
         while at_us < faults_us {
-            strikes.extend(any_fault(rng, clients).into_iter().map(|strike| TimedFault { at_us, fault: strike }));
+            timed_faults
+                .extend(any_fault(rng, clients).into_iter().map(|injected| TimedFault { at_us, fault: injected }));
             at_us += rng.range(200_000, 2 * SECOND_US);
         }
-        strikes.push(TimedFault { at_us: faults_us / 2, fault: Fault::Heal });
+        timed_faults.push(TimedFault { at_us: faults_us / 2, fault: Fault::Heal });
     }
-    strikes.sort_by_key(|timed| timed.at_us);
-    strikes
+    timed_faults.sort_by_key(|timed| timed.at_us);
+    timed_faults
 }
 
 fn away_while_others_die(rng: &mut Rng, away: usize, at_us: u64) -> Vec<TimedFault> {
     let kill = |member, at_us, down_us| {
-        let strike = Fault::Kill { who: FaultTarget::Member(member % MEMBERS), power_loss: false, down_us };
-        TimedFault { at_us, fault: strike }
+        let injected = Fault::Kill { who: FaultTarget::Member(member % MEMBERS), power_loss: false, down_us };
+        TimedFault { at_us, fault: injected }
     };
     let step = 1 + rng.index(MEMBERS - 1);
     let (first, other) = (away + step, away + MEMBERS - step);
-    let mut strikes = vec![
+    let mut timed_faults = vec![
         kill(away, at_us, rng.range(SECOND_US, 3 * SECOND_US)),
         kill(first, at_us + rng.range(50_000, 900_000), rng.range(20_000, 500_000)),
     ];
     if rng.chance(50) {
-        strikes.push(kill(other, at_us + rng.range(900_000, 2 * SECOND_US), rng.range(20_000, 500_000)));
+        timed_faults.push(kill(other, at_us + rng.range(900_000, 2 * SECOND_US), rng.range(20_000, 500_000)));
     }
-    strikes
+    timed_faults
 }
 
 fn any_fault(rng: &mut Rng, clients: usize) -> Vec<Fault> {
@@ -58,7 +59,7 @@ fn any_fault(rng: &mut Rng, clients: usize) -> Vec<Fault> {
     let who = if rng.chance(50) { FaultTarget::LeaderOr(fallback) } else { FaultTarget::Member(fallback) };
     let step = 1 + rng.index(MEMBERS - 1);
     let down_us = rng.range(20_000, 2 * SECOND_US);
-    let strike = match rng.range(0, 100) {
+    let injected = match rng.range(0, 100) {
         0..20 => Fault::Kill { who, power_loss: rng.chance(30), down_us },
         20..25 => {
             let mut each = || rng.range(20_000, 2 * SECOND_US);
@@ -78,5 +79,5 @@ fn any_fault(rng: &mut Rng, clients: usize) -> Vec<Fault> {
         84..92 => Fault::Stall { who, each_us: rng.range(20_000, 500_000), for_us: rng.range(200_000, 3 * SECOND_US) },
         _ => Fault::CutClient { client: rng.index(clients) },
     };
-    vec![strike]
+    vec![injected]
 }

@@ -16,22 +16,22 @@ pub fn mixed_faults(
     has_policies: bool,
 ) -> Vec<TimedFault> {
     const HEAL_EVERY_US: u64 = 6 * SECOND_US;
-    let mut strikes = Vec::new();
+    let mut timed_faults = Vec::new();
     let mut at_us = rng.range(apart_us / 3, apart_us);
     while at_us < faults_us {
-        for strike in any_fault(rng, clients, has_policies) {
-            strikes.push(TimedFault { at_us, fault: strike });
+        for injected in any_fault(rng, clients, has_policies) {
+            timed_faults.push(TimedFault { at_us, fault: injected });
         }
         at_us += rng.range(200_000, apart_us);
     }
-    strikes.extend(
+    timed_faults.extend(
         (1..)
             .map(|n| n * HEAL_EVERY_US)
             .take_while(|at| *at < faults_us)
             .map(|at_us| TimedFault { at_us, fault: Fault::Heal }),
     );
-    strikes.sort_by_key(|timed| timed.at_us);
-    strikes
+    timed_faults.sort_by_key(|timed| timed.at_us);
+    timed_faults
 }
 
 fn any_fault(rng: &mut Rng, clients: usize, has_policies: bool) -> Vec<Fault> {
@@ -39,7 +39,7 @@ fn any_fault(rng: &mut Rng, clients: usize, has_policies: bool) -> Vec<Fault> {
     let who = if rng.chance(60) { FaultTarget::LeaderOr(fallback) } else { FaultTarget::Member(fallback) };
     let step = 1 + rng.index(MEMBERS - 1);
     let down_us = rng.range(20_000, 4_000_000);
-    let strike = match rng.range(0, 100) {
+    let injected = match rng.range(0, 100) {
         0..22 => Fault::Kill { who, power_loss: false, down_us },
         22..34 => Fault::Kill { who, power_loss: true, down_us },
         34..38 => {
@@ -75,7 +75,7 @@ fn any_fault(rng: &mut Rng, clients: usize, has_policies: bool) -> Vec<Fault> {
         94..96 if has_policies => Fault::Policy { member: fallback, choice: rng.draw() },
         _ => Fault::CutClient { client: rng.index(clients) },
     };
-    vec![strike]
+    vec![injected]
 }
 
 /// Returns a fault that damages records on the disk of a running member. A scrub, a delivery or a start then finds the

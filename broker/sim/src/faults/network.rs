@@ -28,7 +28,7 @@ pub(super) fn one_way(rng: &mut Rng, draft: &mut Draft) {
             // After a link works again, the members that were cut off need a while to reconnect.
             at += for_us + rng.range(2 * SECOND_US, 4 * SECOND_US);
         }
-        draft.promises.slowest_confirm_us = Some(NOTICED_US);
+        draft.expectations.slowest_confirm_us = Some(NOTICED_US);
         return;
     }
     for at in times(rng, draft, 4 * SECOND_US) {
@@ -41,16 +41,16 @@ pub(super) fn non_transitive(rng: &mut Rng, draft: &mut Draft) {
     let (who, step) = (FaultTarget::Member(rng.index(MEMBERS)), 1 + rng.index(MEMBERS - 1));
     let at = rng.range(SECOND_US, 4 * SECOND_US);
     draft.at(at, Fault::CutPair { who, step, for_us: 15 * SECOND_US });
-    draft.promises.term_climb = Some(2);
-    draft.promises.slowest_confirm_us = Some(NOTICED_US);
+    draft.expectations.term_climb = Some(2);
+    draft.expectations.slowest_confirm_us = Some(NOTICED_US);
 }
 
 pub(super) fn flapping(rng: &mut Rng, draft: &mut Draft) {
     let (who, step) = (FaultTarget::Member(rng.index(MEMBERS)), 1 + rng.index(MEMBERS - 1));
     let at = rng.range(SECOND_US, 3 * SECOND_US);
     draft.at(at, Fault::Flap { who, step, period_us: SECOND_US, for_us: 16 * SECOND_US });
-    draft.promises.term_climb = Some(2);
-    draft.promises.slowest_confirm_us = Some(NOTICED_US);
+    draft.expectations.term_climb = Some(2);
+    draft.expectations.slowest_confirm_us = Some(NOTICED_US);
 }
 
 pub(super) fn cut_publisher(rng: &mut Rng, draft: &mut Draft) {
@@ -72,7 +72,7 @@ pub(super) fn slow_network(rng: &mut Rng, draft: &mut Draft) {
         0 => draft.at(SECOND_US, Fault::Slow { slowness: loss, for_us }),
         1 => {
             draft.at(SECOND_US, Fault::Slow { slowness: far, for_us });
-            draft.promises.slowest_confirm_us = Some(FAR_CONFIRM_US);
+            draft.expectations.slowest_confirm_us = Some(FAR_CONFIRM_US);
         }
         // Clients of this member wait for the thin line, so there is no time limit for their confirms.
         2 => draft.at(SECOND_US, thin),

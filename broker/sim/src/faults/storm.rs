@@ -13,20 +13,20 @@ use super::mixed::mixed_faults;
 /// damaged.
 #[must_use]
 pub fn storm_faults(rng: &mut Rng, clients: usize, faults_us: u64) -> Vec<TimedFault> {
-    let mut strikes = mixed_faults(rng, clients, faults_us, 3 * SECOND_US, false);
+    let mut timed_faults = mixed_faults(rng, clients, faults_us, 3 * SECOND_US, false);
     let damaged = FaultTarget::Member(rng.index(MEMBERS));
-    for timed in &mut strikes {
+    for timed in &mut timed_faults {
         if let Fault::Rot { who, .. } = &mut timed.fault {
             *who = damaged;
         }
     }
     let mut at_us = rng.range(SECOND_US, 4 * SECOND_US);
     while at_us < faults_us {
-        strikes.push(TimedFault { at_us, fault: rare_fault(rng, damaged, faults_us - at_us) });
+        timed_faults.push(TimedFault { at_us, fault: rare_fault(rng, damaged, faults_us - at_us) });
         at_us += rng.range(SECOND_US, 5 * SECOND_US);
     }
-    strikes.sort_by_key(|timed| timed.at_us);
-    strikes
+    timed_faults.sort_by_key(|timed| timed.at_us);
+    timed_faults
 }
 
 fn rare_fault(rng: &mut Rng, damaged: FaultTarget, left_us: u64) -> Fault {

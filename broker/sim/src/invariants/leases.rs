@@ -30,7 +30,7 @@ struct Proof {
     /// For each voter, when the leader sent the newest message that the voter has answered.
     answered: BTreeMap<MemberId, u64>,
     /// The voters at the last look. The answers of a round count for them, even if that round has changed the voters.
-    halves: Vec<Vec<MemberId>>,
+    voter_sets: Vec<Vec<MemberId>>,
     since_us: u64,
 }
 
@@ -42,7 +42,7 @@ impl Proof {
 
     /// The latest time since which a majority is known to have followed the leader; 0 if there is none.
     fn since_us(&mut self, host: &Hosts, group: RaftGroupId, now_us: u64) -> u64 {
-        let halves = host.voter_halves(group);
+        let voter_sets = host.voter_sets(group);
         let of_majority = |half: &Vec<MemberId>| {
             let of = |voter: &MemberId| match *voter == host.me() {
                 true => now_us,
@@ -51,9 +51,10 @@ impl Proof {
             let since = |at: &u64| half.iter().filter(|voter| of(voter) >= *at).count() > half.len() / 2;
             half.iter().map(of).filter(since).max().unwrap_or_default()
         };
-        let proven = [&self.halves, &halves].map(|halves| halves.iter().map(of_majority).min().unwrap_or_default());
+        let proven = [&self.voter_sets, &voter_sets]
+            .map(|voter_sets| voter_sets.iter().map(of_majority).min().unwrap_or_default());
         self.since_us = proven.into_iter().fold(self.since_us, u64::max);
-        self.halves = halves;
+        self.voter_sets = voter_sets;
         self.since_us
     }
 }

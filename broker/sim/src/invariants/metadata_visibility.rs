@@ -2,26 +2,26 @@
 //! Members without a fresh lease route no messages (docs/internals/decisions.md, "Leases instead of reads through Raft").
 
 use holdfast_machines::Publication;
-use holdfast_machines::arguments::Arguments;
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::MetaMachine;
 
 use crate::Violation;
 use crate::broker_process::Process;
-use crate::model_clients::shared_model::{RouteKey, RouteTarget, SharedModel};
+use crate::model_clients::shared_routing_model::{RouteKey, RouteTarget, SharedModel};
 
 /// Compares the routes that clients know with a member's metadata.
 ///
 /// # Errors
 /// A route that leads elsewhere, although the member's lease is fresh.
-pub fn changes_are_visible(member: usize, process: &Process, board: &SharedModel) -> Result<(), Violation> {
+pub fn changes_are_visible(member: usize, process: &Process, shared_model: &SharedModel) -> Result<(), Violation> {
     let Some(running) = &process.running else { return Ok(()) };
     let machine = running.member.host().and_then(|host| host.machine(RaftGroupId::META));
     let Some(meta) = machine.and_then(|machine| machine.meta()).filter(|meta| meta.cluster().is_some()) else {
         return Ok(());
     };
     let differs = |(way, leads): &(&RouteKey, &RouteTarget)| is_known_otherwise(meta, way, leads);
-    match board.known().find(differs).filter(|_| running.member.health().quorum) {
+    match shared_model.known().find(differs).filter(|_| running.member.health().quorum) {
         Some((way, leads)) => Err(Violation(format!(
             "m{member} has a fresh lease and does not know that exchange '{}' with key '{}' leads {leads:?}, of which a \
              client was told",

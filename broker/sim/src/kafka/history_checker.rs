@@ -36,7 +36,7 @@ pub struct RequiredState {
 
 #[derive(Debug, Default)]
 pub struct KafkaHistory {
-    pub owed: RequiredState,
+    pub required: RequiredState,
     pub transactions: Transactions,
     /// Also has the records of the cluster before.
     records: BTreeMap<(Partition, u64), Record>,
@@ -54,12 +54,12 @@ pub struct KafkaHistory {
 }
 
 impl KafkaHistory {
-    pub(crate) fn successor(mut self, owed: RequiredState) -> KafkaHistory {
+    pub(crate) fn successor(mut self, required: RequiredState) -> KafkaHistory {
         self.transactions.outlived = std::mem::take(&mut self.transactions.idle);
         let resumed = self.records.keys().map(|(partition, offset)| (*partition, offset + 1)).collect();
         // A forced recovery gives new offsets to the entries that its disk does not know to be committed.
-        let offsets = owed.records.iter().map(|((_, offset), record)| (*record, *offset)).collect();
-        KafkaHistory { owed, resumed, offsets, owners: BTreeMap::new(), ..self }
+        let offsets = required.records.iter().map(|((_, offset), record)| (*record, *offset)).collect();
+        KafkaHistory { required, resumed, offsets, owners: BTreeMap::new(), ..self }
     }
 
     /// A record is stored once, an offset names one record, and no new record is behind a reader.
@@ -76,7 +76,7 @@ impl KafkaHistory {
             }
             _ => {}
         }
-        self.owed.records.insert((partition, offset), record);
+        self.required.records.insert((partition, offset), record);
         match self.records.insert((partition, offset), record).filter(|other| *other != record) {
             Some(other) => Err(Violation(format!("offset {offset} of {partition:?} has {other:?} and {record:?}"))),
             None => Ok(()),
@@ -92,11 +92,11 @@ impl KafkaHistory {
             }
             _ => records,
         };
-        let owed = self.owed.records.range((partition, from)..(partition, u64::MAX)).map(|(_, it)| *it);
-        let (owed, read) = (needed(owed.collect()), needed(read.to_vec()));
-        match (0..owed.len().max(read.len())).map(|at| (owed.get(at), read.get(at))).find(|(a, b)| a != b) {
-            Some((owed, read)) => {
-                Err(Violation(format!("a reader of {partition:?} from {from} got {read:?} instead of {owed:?}")))
+        let required = self.required.records.range((partition, from)..(partition, u64::MAX)).map(|(_, it)| *it);
+        let (required, read) = (needed(required.collect()), needed(read.to_vec()));
+        match (0..required.len().max(read.len())).map(|at| (required.get(at), read.get(at))).find(|(a, b)| a != b) {
+            Some((required, read)) => {
+                Err(Violation(format!("a reader of {partition:?} from {from} got {read:?} instead of {required:?}")))
             }
             None => Ok(()),
         }
@@ -114,16 +114,16 @@ impl KafkaHistory {
         let open = self.open_commits.entry(index).or_default();
         let sent_us = open.remove(&offset).unwrap_or_default();
         open.retain(|_, earlier_us| sent_us < *earlier_us + COMMIT_TIMEOUT_US);
-        self.owed.commits.insert(index, offset);
+        self.required.commits.insert(index, offset);
     }
 
     /// A committed offset is never lost.
     pub(crate) fn check_commit(&self, index: i32, found: i64) -> Result<(), Violation> {
         let is_open = self.open_commits.get(&index).is_some_and(|open| open.contains_key(&found));
-        match self.owed.commits.get(&index).filter(|owed| found < **owed && !is_open) {
-            Some(owed) => {
-                Err(Violation(format!("offset {owed} was committed for partition {index}, and the group has {found}")))
-            }
+        match self.required.commits.get(&index).filter(|required| found < **required && !is_open) {
+            Some(required) => Err(Violation(format!(
+                "offset {required} was committed for partition {index}, and the group has {found}"
+            ))),
             None => Ok(()),
         }
     }
@@ -131,7 +131,7 @@ impl KafkaHistory {
     /// A partition has the records of each producer in the order in which it sent them.
     pub(crate) fn check_order(&self) -> Result<(), Violation> {
         let mut last = BTreeMap::new();
-        for ((partition, offset), record) in &self.owed.records {
+        for ((partition, offset), record) in &self.required.records {
             if last.insert((partition, record.producer), record.number) > Some(record.number) {
                 return Err(Violation(format!("{record:?} is out of order at offset {offset} of {partition:?}")));
             }

@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use holdfast_engine::admin::AdminAction;
 
 use crate::Violation;
-use crate::backup_restore::{bootstrap_disk, new_cluster};
 use crate::client::Role;
 use crate::disk::SimDisk;
 use crate::fault_injection::{self, Fault, FaultTarget, TimedFault};
@@ -21,6 +20,7 @@ use crate::model_clients::Program;
 use crate::model_clients::kafka::KafkaRole::{
     Abandoner, Auditor, Committer, Deleter, Member, Producer, Reader, Transactor,
 };
+use crate::restore_into_new_cluster::{bootstrap_disk, new_cluster};
 use crate::rng::Rng;
 use crate::run::{self, Summary};
 use crate::run_plan::{Expectations, Plan, PlannedClient, SECOND_US};
@@ -69,22 +69,22 @@ fn lose_coordinator(world: &mut World) -> Result<(), Violation> {
 /// Faults that last longer than requests wait, and end before members close their connections.
 fn delays(rng: &mut Rng) -> Vec<TimedFault> {
     let first = rng.index(MEMBERS);
-    let member = |turn: usize| FaultTarget::Member((first + turn) % MEMBERS);
-    let pause = |at_us, turn, for_us| TimedFault { at_us, fault: Fault::Pause { who: member(turn), for_us } };
+    let member = |offset: usize| FaultTarget::Member((first + offset) % MEMBERS);
+    let pause = |at_us, offset, for_us| TimedFault { at_us, fault: Fault::Pause { who: member(offset), for_us } };
     if rng.chance(50) {
         return (0..MEMBERS)
-            .map(|turn| pause(turn as u64 * 3_500_000, turn, rng.range(2_200_000, 3_000_000)))
+            .map(|offset| pause(offset as u64 * 3_500_000, offset, rng.range(2_200_000, 3_000_000)))
             .collect();
     }
     // Batches time out on slow disks, and an alarm rejects their retries. Later, two members stand still.
-    let stall = |turn| Fault::Stall { who: member(turn), each_us: 1_500_000, for_us: SECOND_US };
+    let stall = |offset| Fault::Stall { who: member(offset), each_us: 1_500_000, for_us: SECOND_US };
     let alarm = TimedFault { at_us: 400_000, fault: Fault::Memory { who: member(0), for_us: 2 * SECOND_US } };
-    let stalls = (0..MEMBERS).map(|turn| TimedFault { at_us: 0, fault: stall(turn) });
-    stalls.chain([alarm]).chain((0..2).map(|turn| pause(6 * SECOND_US, turn, 4 * SECOND_US))).collect()
+    let stalls = (0..MEMBERS).map(|offset| TimedFault { at_us: 0, fault: stall(offset) });
+    stalls.chain([alarm]).chain((0..2).map(|offset| pause(6 * SECOND_US, offset, 4 * SECOND_US))).collect()
 }
 
 pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, Violation> {
-    let owed = |world: &World| world.shared_model.borrow().kafka.owed.clone();
+    let owed = |world: &World| world.shared_model.borrow().kafka.required.clone();
     run::bootstrap(world)?;
     add_clients(world, plan, 0);
     serve(world, WARM_UP_US)?;
@@ -110,11 +110,11 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
     }
     if let Some((mut owed, disk)) = origin {
         // A backup also has records that were acknowledged after it was asked for, such as tombstones.
-        let mut later = world.shared_model.borrow().kafka.owed.records.clone();
+        let mut later = world.shared_model.borrow().kafka.required.records.clone();
         later.retain(|((topic, index), offset), _| Some(offset) < ends.get(&format!("{topic}#{index}")));
         owed.records.append(&mut later);
-        let promises = Expectations { replicas_stay: false, ..plan.promises };
-        let plan = Plan { archive: None, promises, ..plan.clone() };
+        let expectations = Expectations { replicas_stay: false, ..plan.expectations };
+        let plan = Plan { archive: None, expectations, ..plan.clone() };
         let mut next = World::at(SUCCESSORS_FROM_MS, rng, &plan, None, vec![disk])?;
         next.shared_model.borrow_mut().kafka =
             std::mem::take(&mut world.shared_model.borrow_mut().kafka).successor(owed);

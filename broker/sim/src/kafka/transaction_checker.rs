@@ -50,7 +50,7 @@ impl KafkaHistory {
         if !self.transactions.all[number].may_commit {
             return Err(Violation(format!("a record of transaction {number} was read, which is open or aborted")));
         }
-        self.owed.transactions.insert(number);
+        self.required.transactions.insert(number);
         Ok(())
     }
 
@@ -59,7 +59,7 @@ impl KafkaHistory {
         let Transactions { all, whole_from, .. } = &self.transactions;
         let mut table = BTreeSet::new();
         for (number, transaction) in all.iter().enumerate().skip(*whole_from) {
-            let is_committed = self.owed.transactions.contains(&number);
+            let is_committed = self.required.transactions.contains(&number);
             let owed = transaction.records.iter().filter(|_| is_committed);
             table.extend(owed.clone().filter(|it| it.partition.0 == TABLE).copied());
             let is_in_log = |it: &&Written| it.partition.0 == LOG && it.id.producer as usize == number;

@@ -96,7 +96,7 @@ impl MembershipRun<'_> {
     }
 
     fn crash_another(&mut self, spared: usize) -> Result<(), Violation> {
-        let Some(rng) = self.draws.next(FaultKind::Transient, self.rng) else { return Ok(()) };
+        let Some(rng) = self.rngs.next(FaultKind::Transient, self.rng) else { return Ok(()) };
         pass(self.world, self.rng.range(0, SECOND_US / 4))?;
         let others: Vec<usize> = self.members.iter().copied().filter(|member| *member != spared).collect();
         let (victim, power_loss) = (others[self.rng.index(others.len())], self.rng.chance(70));

@@ -5,7 +5,7 @@
 //! No disk is removed or damaged here: a policy may require a single replica, and nobody can restore its data.
 
 use holdfast_engine::admin::{AdminAction, QueueAction};
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 
 use crate::Violation;

@@ -15,7 +15,7 @@ const QUEUES: usize = 10;
 const SHARED_WITHIN_US: u64 = 180 * SECOND_US;
 
 /// The smallest and the largest number of queues on one member.
-fn fewest_and_most(meta: &MetaMachine) -> (usize, usize) {
+fn min_and_max(meta: &MetaMachine) -> (usize, usize) {
     let queues = || meta.groups().filter(|(group, _)| *group != RaftGroupId::META);
     let held = |member| queues().filter(|(_, info)| info.voters.iter().any(|voter| voter.member == member)).count();
     let counts: Vec<usize> = meta.members().map(|(member, _)| held(member)).collect();
@@ -40,14 +40,14 @@ impl MembershipRun<'_> {
             self.pursue_change()?;
             let next = self.world.now_us + SECOND_US / 4;
             while self.world.step(next)? {}
-            let (fewest, most) = self.metadata().map_or((0, usize::MAX), fewest_and_most);
-            if fewest > 0 && most <= fewest + 1 && self.is_whole() {
+            let (min, max) = self.metadata().map_or((0, usize::MAX), min_and_max);
+            if min > 0 && max <= min + 1 && self.is_whole() {
                 return Ok(());
             }
-            if fewest > 0
+            if min > 0
                 && self.pending_change.is_none()
                 && std::mem::take(&mut may_die)
-                && let Some(rng) = self.draws.next(FaultKind::Transient, self.rng)
+                && let Some(rng) = self.rngs.next(FaultKind::Transient, self.rng)
             {
                 let (victim, power_loss) = (self.members[self.rng.index(self.members.len())], self.rng.chance(50));
                 self.die(victim, power_loss);
@@ -55,7 +55,7 @@ impl MembershipRun<'_> {
             }
             if self.world.now_us >= end {
                 return Err(Violation(format!(
-                    "members hold between {fewest} and {most} queues {} s after another one came: {:?}",
+                    "members hold between {min} and {max} queues {} s after another one came: {:?}",
                     SHARED_WITHIN_US / SECOND_US,
                     self.metadata().map(|meta| meta.next_relocation(&Default::default()))
                 )));

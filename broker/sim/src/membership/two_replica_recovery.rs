@@ -6,7 +6,7 @@
 //! together. If one member is in both pairs, its loss breaks both.
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 

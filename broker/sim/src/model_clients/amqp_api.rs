@@ -61,70 +61,70 @@ pub struct PublishTarget<'a> {
 }
 
 impl Amqp {
-    pub(super) fn over(wire: Rc<RefCell<AmqpConnection>>) -> Self {
-        Self(wire)
+    pub(super) fn over(amqp_connection: Rc<RefCell<AmqpConnection>>) -> Self {
+        Self(amqp_connection)
     }
 
-    pub(super) fn wire(&self) -> RefMut<'_, AmqpConnection> {
+    pub(super) fn amqp_connection(&self) -> RefMut<'_, AmqpConnection> {
         self.0.borrow_mut()
     }
 
     /// The client's number.
     pub fn id(&self) -> u32 {
-        self.wire().id
+        self.amqp_connection().id
     }
 
     /// Virtual time.
     pub fn now_us(&self) -> u64 {
-        self.wire().now_us
+        self.amqp_connection().now_us
     }
 
     /// True if the client program must begin nothing new.
     pub fn is_draining(&self) -> bool {
-        self.wire().is_draining
+        self.amqp_connection().is_draining
     }
 
     /// The size of the body that was published last.
     pub fn last_body_bytes(&self) -> u64 {
-        self.wire().last_body_bytes
+        self.amqp_connection().last_body_bytes
     }
 
     /// A number in `low..high`.
     pub fn range(&self, low: u64, high: u64) -> u64 {
-        self.wire().rng.range(low, high)
+        self.amqp_connection().rng.range(low, high)
     }
 
     /// True `percent` times in a hundred.
     pub fn chance(&self, percent: u64) -> bool {
-        self.wire().rng.chance(percent)
+        self.amqp_connection().rng.chance(percent)
     }
 
     /// Returns a random element.
     pub fn pick<T: Copy>(&self, all: &[T]) -> T {
-        all[self.wire().rng.index(all.len())]
+        all[self.amqp_connection().rng.index(all.len())]
     }
 
     /// Adds a line to the trace.
     pub fn trace(&self, line: String) {
-        self.wire().notes.push(line);
+        self.amqp_connection().notes.push(line);
     }
 
     /// Describes what the client program still waits for. The report of the run has this text if the program waits for
     /// ever.
     pub fn set_waiting_for(&self, what: String) {
-        self.wire().lacks = what;
+        self.amqp_connection().lacks = what;
     }
 
     /// Waits until there is a connection.
     pub async fn connected(&self) {
-        let stands = |wire: &AmqpConnection| wire.is_open && !wire.gave_up;
-        poll_fn(|_| if stands(&self.wire()) { Poll::Ready(()) } else { Poll::Pending }).await;
+        let stands = |amqp_connection: &AmqpConnection| amqp_connection.is_open && !amqp_connection.gave_up;
+        poll_fn(|_| if stands(&self.amqp_connection()) { Poll::Ready(()) } else { Poll::Pending }).await;
     }
 
     /// Lets some time pass.
     pub async fn pause(&self, for_us: u64) -> Result<(), Stop> {
         let until = self.now_us() + for_us;
-        self.until(None, |wire| (wire.now_us >= until).then_some(())).await
+        self.until(None, |amqp_connection| (amqp_connection.now_us >= until).then_some(())).await
     }
 
     /// Waits until `look` returns something. If that must happen without a further request, `must_come` says what is
@@ -134,19 +134,19 @@ impl Amqp {
         must_come: Option<String>,
         mut look: impl FnMut(&mut AmqpConnection) -> Option<T>,
     ) -> Result<T, Stop> {
-        let connection = self.wire().connection;
+        let connection = self.amqp_connection().connection;
         let mut must_come = must_come;
         poll_fn(|_| {
-            let mut wire = self.wire();
-            if wire.connection != connection || !wire.is_open || wire.gave_up {
+            let mut amqp_connection = self.amqp_connection();
+            if amqp_connection.connection != connection || !amqp_connection.is_open || amqp_connection.gave_up {
                 return Poll::Ready(Err(Stop::Lost));
             }
-            if let Some(found) = look(&mut wire) {
-                wire.waits = None;
+            if let Some(found) = look(&mut amqp_connection) {
+                amqp_connection.waits = None;
                 return Poll::Ready(Ok(found));
             }
             if let Some(what) = must_come.take() {
-                wire.waits = Some((wire.now_us, what));
+                amqp_connection.waits = Some((amqp_connection.now_us, what));
             }
             Poll::Pending
         })
@@ -156,9 +156,9 @@ impl Amqp {
     /// Opens a channel. The number of an earlier channel may be used again.
     pub async fn open(&self, number: u16) -> Result<Channel, Stop> {
         {
-            let mut wire = self.wire();
-            wire.channels.insert(number, Opened::default());
-            wire.send(number, &Method::ChannelOpen {});
+            let mut amqp_connection = self.amqp_connection();
+            amqp_connection.channels.insert(number, Opened::default());
+            amqp_connection.send(number, &Method::ChannelOpen {});
         }
         let channel = Channel { amqp: self.clone(), number };
         channel.reply("channel.open").await?;
@@ -168,7 +168,7 @@ impl Amqp {
     /// As [`Self::open`], but with publisher confirms.
     pub async fn open_with_confirms(&self, number: u16) -> Result<Channel, Stop> {
         let channel = self.open(number).await?;
-        if let Some(opened) = self.wire().channels.get_mut(&number) {
+        if let Some(opened) = self.amqp_connection().channels.get_mut(&number) {
             opened.has_confirms = true;
         }
         channel.call(&Method::ConfirmSelect { no_wait: false }).await?;
@@ -191,14 +191,14 @@ impl Amqp {
 impl Channel {
     /// Sends a method that has no answer.
     pub fn send(&self, method: &Method) {
-        self.amqp.wire().send(self.number, method);
+        self.amqp.amqp_connection().send(self.number, method);
     }
 
     /// Waits until `look` returns something on this channel.
     async fn until<T>(&self, what: String, mut look: impl FnMut(&mut Opened) -> Option<T>) -> Result<T, Stop> {
         let number = self.number;
-        let found = self.amqp.until(Some(format!("channel {number}: {what}")), |wire| {
-            let channel = wire.channels.get_mut(&number)?;
+        let found = self.amqp.until(Some(format!("channel {number}: {what}")), |amqp_connection| {
+            let channel = amqp_connection.channels.get_mut(&number)?;
             match look(channel) {
                 Some(found) => Some(Ok(found)),
                 None => channel.failure.clone().map(Err),
@@ -232,14 +232,15 @@ impl Channel {
 
     /// Returns the error that has ended this channel, if any.
     pub fn failure(&self) -> Option<(u16, String)> {
-        self.amqp.wire().channels.get(&self.number)?.failure.clone()
+        self.amqp.amqp_connection().channels.get(&self.number)?.failure.clone()
     }
 
     /// Awaits the error that ends this channel.
     pub async fn fails_with(&self, expected: u16) -> Result<(), Stop> {
         let number = self.number;
         let what = Some(format!("channel {number}: its end by {expected}"));
-        let found = self.amqp.until(what, |wire| wire.channels.get(&number)?.failure.clone()).await;
+        let found =
+            self.amqp.until(what, |amqp_connection| amqp_connection.channels.get(&number)?.failure.clone()).await;
         let (code, text) = found?;
         match code == expected {
             true => Ok(()),
@@ -249,7 +250,7 @@ impl Channel {
 
     /// Closes the channel, and awaits the answer.
     pub async fn close(&self) -> Result<(), Stop> {
-        if let Some(channel) = self.amqp.wire().channels.get_mut(&self.number) {
+        if let Some(channel) = self.amqp.amqp_connection().channels.get_mut(&self.number) {
             channel.is_closing = true;
         }
         let reply_text = ShortStr::from_static("done");
@@ -267,25 +268,26 @@ impl Channel {
 
     /// As [`Self::publish`], but with properties. The message is always persistent.
     pub fn publish_with(&self, to: PublishTarget<'_>, properties: BasicProperties) -> MessageId {
-        let mut wire = self.amqp.wire();
-        let id = MessageId { producer: wire.id, number: wire.next_number };
-        wire.next_number += 1;
-        let largest = if wire.rng.chance(LARGE_BODIES_PERCENT) { LARGE_BODY_BYTES } else { SMALL_BODY_BYTES };
-        let body = encode_body(id, wire.rng.range(16, largest) as usize);
-        wire.last_body_bytes = body.len() as u64;
+        let mut amqp_connection = self.amqp.amqp_connection();
+        let id = MessageId { producer: amqp_connection.id, number: amqp_connection.next_number };
+        amqp_connection.next_number += 1;
+        let largest =
+            if amqp_connection.rng.chance(LARGE_BODIES_PERCENT) { LARGE_BODY_BYTES } else { SMALL_BODY_BYTES };
+        let body = encode_body(id, amqp_connection.rng.range(16, largest) as usize);
+        amqp_connection.last_body_bytes = body.len() as u64;
         let publish = Method::BasicPublish {
             exchange: ShortStr::truncated(to.exchange),
             routing_key: ShortStr::truncated(to.key),
             mandatory: to.mandatory,
             immediate: false,
         };
-        wire.send(self.number, &publish);
+        amqp_connection.send(self.number, &publish);
         let properties = BasicProperties { delivery_mode: Some(2), ..properties }.encode();
-        ContentHeader::encode(self.number, body.len() as u64, properties.as_bytes(), &mut wire.outgoing);
-        write_body_frame(self.number, body.len(), &mut wire.outgoing);
-        wire.outgoing.extend_from_slice(&body);
-        write_frame_end(&mut wire.outgoing);
-        if let Some(channel) = wire.channels.get_mut(&self.number) {
+        ContentHeader::encode(self.number, body.len() as u64, properties.as_bytes(), &mut amqp_connection.outgoing);
+        write_body_frame(self.number, body.len(), &mut amqp_connection.outgoing);
+        amqp_connection.outgoing.extend_from_slice(&body);
+        write_frame_end(&mut amqp_connection.outgoing);
+        if let Some(channel) = amqp_connection.channels.get_mut(&self.number) {
             channel.published += 1;
             channel.pending.insert(channel.published, Pending { id, stays: to.stays });
         }
@@ -302,32 +304,39 @@ impl Channel {
 
     /// Returns the outcomes of publishes that have arrived so far.
     pub fn outcomes_so_far(&self) -> Vec<(MessageId, Outcome)> {
-        let mut wire = self.amqp.wire();
-        wire.channels.get_mut(&self.number).map(|channel| std::mem::take(&mut channel.outcomes)).unwrap_or_default()
+        let mut amqp_connection = self.amqp.amqp_connection();
+        amqp_connection
+            .channels
+            .get_mut(&self.number)
+            .map(|channel| std::mem::take(&mut channel.outcomes))
+            .unwrap_or_default()
     }
 
     /// Returns the numbers of the messages that have come back so far, on a channel without confirms.
     pub fn returned_so_far(&self) -> BTreeSet<u64> {
-        let mut wire = self.amqp.wire();
-        let returned = wire.channels.get_mut(&self.number).map(|channel| std::mem::take(&mut channel.returned));
+        let mut amqp_connection = self.amqp.amqp_connection();
+        let returned =
+            amqp_connection.channels.get_mut(&self.number).map(|channel| std::mem::take(&mut channel.returned));
         returned.into_iter().flatten().map(|id| id.number).collect()
     }
 
     /// Commits the transaction of this channel. With the answer, everything that was published in it is confirmed.
     pub async fn commit(&self) -> Result<(), Stop> {
         self.call(&Method::TxCommit {}).await?;
-        let mut wire = self.amqp.wire();
-        let Some(channel) = wire.channels.get_mut(&self.number) else { return Ok(()) };
+        let mut amqp_connection = self.amqp.amqp_connection();
+        let Some(channel) = amqp_connection.channels.get_mut(&self.number) else { return Ok(()) };
         let committed = std::mem::take(&mut channel.pending);
-        wire.confirmed += committed.len() as u64;
-        wire.confirms.extend(committed.into_values().filter(|publish| publish.stays).map(|publish| publish.id));
+        amqp_connection.confirmed += committed.len() as u64;
+        amqp_connection
+            .confirms
+            .extend(committed.into_values().filter(|publish| publish.stays).map(|publish| publish.id));
         Ok(())
     }
 
     /// Rolls the transaction of this channel back.
     pub async fn roll_back(&self) -> Result<(), Stop> {
         self.call(&Method::TxRollback {}).await?;
-        if let Some(channel) = self.amqp.wire().channels.get_mut(&self.number) {
+        if let Some(channel) = self.amqp.amqp_connection().channels.get_mut(&self.number) {
             channel.pending.clear();
         }
         Ok(())
@@ -341,9 +350,9 @@ impl Channel {
     /// Awaits the next message of a consumer, for some time.
     pub async fn next_within(&self, for_us: u64) -> Result<Option<ReceivedMessage>, Stop> {
         let (number, until) = (self.number, self.amqp.now_us() + for_us);
-        let found = self.amqp.until(None, |wire| {
-            let got = wire.channels.get_mut(&number)?.got.pop_front();
-            (got.is_some() || wire.now_us >= until).then_some(got)
+        let found = self.amqp.until(None, |amqp_connection| {
+            let got = amqp_connection.channels.get_mut(&number)?.got.pop_front();
+            (got.is_some() || amqp_connection.now_us >= until).then_some(got)
         });
         match (found.await?, self.failure()) {
             (None, Some((code, text))) => Err(Stop::Broken(format!("channel {number} was closed with {code}: {text}"))),
@@ -353,7 +362,7 @@ impl Channel {
 
     /// Returns the next message, if one has arrived.
     pub fn next_so_far(&self) -> Option<ReceivedMessage> {
-        self.amqp.wire().channels.get_mut(&self.number)?.got.pop_front()
+        self.amqp.amqp_connection().channels.get_mut(&self.number)?.got.pop_front()
     }
 
     /// Asks for one message.
@@ -369,8 +378,8 @@ impl Channel {
 
     /// Returns the answer to [`Channel::send_get`], if it has arrived.
     pub fn try_get_response(&self) -> Result<Option<Option<ReceivedMessage>>, Stop> {
-        let mut wire = self.amqp.wire();
-        let Some(channel) = wire.channels.get_mut(&self.number) else { return Ok(None) };
+        let mut amqp_connection = self.amqp.amqp_connection();
+        let Some(channel) = amqp_connection.channels.get_mut(&self.number) else { return Ok(None) };
         match &channel.failure {
             None => Ok(channel.answer.take()),
             Some((code, text)) => Err(Stop::Broken(format!("channel {} was closed with {code}: {text}", self.number))),

@@ -29,13 +29,13 @@ pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut round = 0;
     while !amqp.is_draining() {
         round += 1;
-        let book = |place: u64| {
-            let mut book = QueueModel::new(format!("committed-{}-{round}-{place}", amqp.id()), amqp.id());
-            book.is_committed = true;
-            book.limit = amqp.chance(30).then(|| Limit { messages: amqp.range(1, 20) as u32, refuses: true });
-            book
+        let model = |place: u64| {
+            let mut model = QueueModel::new(format!("committed-{}-{round}-{place}", amqp.id()), amqp.id());
+            model.is_committed = true;
+            model.limit = amqp.chance(30).then(|| Limit { messages: amqp.range(1, 20) as u32, refuses: true });
+            model
         };
-        let mut books: Vec<QueueModel> = (0..amqp.range(2, 5)).map(book).collect();
+        let mut books: Vec<QueueModel> = (0..amqp.range(2, 5)).map(model).collect();
         if !lasted(play(&amqp, &mut books).await)? {
             books.iter_mut().for_each(QueueModel::connection_lost);
         }
@@ -47,8 +47,8 @@ pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
 async fn play(amqp: &Amqp, books: &mut [QueueModel]) -> Result<(), Stop> {
     amqp.connected().await;
     let counts = amqp.open(COUNTS_ON).await?;
-    for book in books.iter() {
-        counts.call(&book.declaration()).await?;
+    for model in books.iter() {
+        counts.call(&model.declaration()).await?;
     }
     let mut channel = amqp.open_with_transactions(COMMITS_ON).await?;
     for _ in 0..amqp.range(5, 30) {
@@ -68,16 +68,16 @@ async fn play(amqp: &Amqp, books: &mut [QueueModel]) -> Result<(), Stop> {
             }
         };
         if is_over {
-            books.iter_mut().for_each(|book| book.channel_ended(COMMITS_ON));
+            books.iter_mut().for_each(|model| model.channel_ended(COMMITS_ON));
             channel = amqp.open_with_transactions(COMMITS_ON).await?;
         }
-        for book in books.iter() {
-            let (messages, _) = counts.declare(&book.queue, true, FieldTable::default()).await?;
-            book.counts("a declare", messages)?;
+        for model in books.iter() {
+            let (messages, _) = counts.declare(&model.queue, true, FieldTable::default()).await?;
+            model.counts("a declare", messages)?;
         }
     }
     channel.close().await?;
-    books.iter_mut().for_each(|book| book.channel_ended(COMMITS_ON));
+    books.iter_mut().for_each(|model| model.channel_ended(COMMITS_ON));
     counts.close().await
 }
 
@@ -86,23 +86,23 @@ async fn fill(amqp: &Amqp, channel: &Channel, books: &mut [QueueModel]) -> Resul
     let mut open = OpenTransaction::default();
     for _ in 0..amqp.range(1, 8) {
         let place = amqp.range(0, books.len() as u64) as usize;
-        let book = &mut books[place];
+        let model = &mut books[place];
         if amqp.chance(50) {
-            match channel.get(&book.queue, false).await? {
-                Some(got) => book.on_delivery(&got, COMMITS_ON, false, true)?,
-                None => book.is_empty()?,
+            match channel.get(&model.queue, false).await? {
+                Some(got) => model.on_delivery(&got, COMMITS_ON, false, true)?,
+                None => model.is_empty()?,
             }
             continue;
         }
         for _ in 0..amqp.range(1, 6) {
-            let to = PublishTarget { exchange: "", key: &book.queue, mandatory: true, stays: true };
+            let to = PublishTarget { exchange: "", key: &model.queue, mandatory: true, stays: true };
             open.published.push((place, channel.publish(to)));
         }
     }
-    for (place, book) in books.iter().enumerate() {
+    for (place, model) in books.iter().enumerate() {
         // The last message stays unsettled. When it comes back after the loss of the connection, all others that were
         // not acknowledged are back, too (see `drain`).
-        let held = book.held_on(COMMITS_ON);
+        let held = model.held_on(COMMITS_ON);
         for delivery_tag in held.iter().rev().skip(1).copied().filter(|_| amqp.chance(60)) {
             let requeue = amqp.chance(30);
             channel.send(&match requeue {
@@ -119,10 +119,10 @@ async fn fill(amqp: &Amqp, channel: &Channel, books: &mut [QueueModel]) -> Resul
 /// theirs, nothing is settled, and the channel is over.
 async fn commit(channel: &Channel, books: &mut [QueueModel], open: OpenTransaction) -> Result<bool, Stop> {
     let mut is_accepted = true;
-    for (place, book) in books.iter_mut().enumerate() {
+    for (place, model) in books.iter_mut().enumerate() {
         let ids = || open.published.iter().filter(|(to, _)| *to == place).map(|(_, id)| *id);
-        match book.has_capacity_for(ids().count()) {
-            true => ids().for_each(|id| book.sent(id)),
+        match model.has_capacity_for(ids().count()) {
+            true => ids().for_each(|id| model.sent(id)),
             false => is_accepted = false,
         }
     }
@@ -138,9 +138,9 @@ async fn commit(channel: &Channel, books: &mut [QueueModel], open: OpenTransacti
         channel.send(&Method::TxCommit {});
         channel.fails_with(PRECONDITION_FAILED).await?;
     }
-    for book in books {
-        book.committed();
-        book.synced(COMMITS_ON);
+    for model in books {
+        model.committed();
+        model.synced(COMMITS_ON);
     }
     Ok(is_accepted)
 }
@@ -159,8 +159,8 @@ async fn drain(amqp: &Amqp, books: &mut [QueueModel]) -> Result<(), Violation> {
         first.has_all_committed()?;
         others.iter_mut().for_each(QueueModel::committed);
     }
-    for book in others {
-        while !lasted(book.drain(amqp).await)? {}
+    for model in others {
+        while !lasted(model.drain(amqp).await)? {}
     }
     Ok(())
 }

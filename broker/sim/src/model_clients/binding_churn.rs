@@ -9,7 +9,7 @@ use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 
 use super::amqp_api::{Amqp, Channel, Stop};
 use super::lasted;
-use super::shared_model::{RouteTarget, SharedModel};
+use super::shared_routing_model::{RouteTarget, SharedModel};
 use crate::Violation;
 use crate::ledger::MessageId;
 
@@ -26,31 +26,31 @@ struct Bound {
     due: BTreeSet<MessageId>,
 }
 
-pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<SharedModel>>) -> Result<(), Violation> {
+pub(super) async fn live(amqp: Amqp, shared_model: Rc<RefCell<SharedModel>>) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         names += 1;
         let name = format!("bound-{}-{names}", amqp.id());
         let mut bound = Bound { name, given: BTreeSet::new(), due: BTreeSet::new() };
-        let is_whole = lasted(play(&amqp, &board, &mut bound).await)?;
+        let is_whole = lasted(play(&amqp, &shared_model, &mut bound).await)?;
         {
             // The broker may still apply a change that was under way, so nobody uses the name any more.
-            let mut board = board.borrow_mut();
-            board.forget("", &bound.name);
-            board.forget(EXCHANGE, &bound.name);
-            bound.due.extend(board.take_due(&bound.name));
+            let mut shared_model = shared_model.borrow_mut();
+            shared_model.forget("", &bound.name);
+            shared_model.forget(EXCHANGE, &bound.name);
+            bound.due.extend(shared_model.take_due(&bound.name));
         }
         while !is_whole && !lasted(empty_after_loss(&amqp, &mut bound).await)? {}
     }
     Ok(())
 }
 
-async fn play(amqp: &Amqp, board: &RefCell<SharedModel>, bound: &mut Bound) -> Result<(), Stop> {
+async fn play(amqp: &Amqp, shared_model: &RefCell<SharedModel>, bound: &mut Bound) -> Result<(), Stop> {
     amqp.connected().await;
     let channel = amqp.open(1).await?;
     declare_exchange(&channel).await?;
     while !amqp.is_draining() {
-        let set = |exchange: &str, leads: RouteTarget| board.borrow_mut().set(exchange, &bound.name, leads);
+        let set = |exchange: &str, leads: RouteTarget| shared_model.borrow_mut().set(exchange, &bound.name, leads);
         let here = || RouteTarget::To(bound.name.clone());
         set("", RouteTarget::Changing);
         let counts = channel.declare(&bound.name, false, FieldTable::default()).await?;
@@ -73,10 +73,10 @@ async fn play(amqp: &Amqp, board: &RefCell<SharedModel>, bound: &mut Bound) -> R
         }
         set("", RouteTarget::Changing);
         set(EXCHANGE, RouteTarget::Changing);
-        bound.due = board.borrow_mut().take_due(&bound.name);
+        bound.due = shared_model.borrow_mut().take_due(&bound.name);
         empty(amqp, &channel, bound).await?;
         channel.delete(&bound.name).await?;
-        let set = |exchange: &str, leads: RouteTarget| board.borrow_mut().set(exchange, &bound.name, leads);
+        let set = |exchange: &str, leads: RouteTarget| shared_model.borrow_mut().set(exchange, &bound.name, leads);
         set("", RouteTarget::Nowhere);
         set(EXCHANGE, RouteTarget::Nowhere);
         amqp.pause(amqp.range(0, 200_000)).await?;

@@ -22,43 +22,43 @@ struct ConsumerOptions {
 }
 
 impl ConsumerOptions {
-    fn has_credit(self, book: &QueueModel) -> bool {
-        self.no_ack || self.prefetch == 0 || book.held_on(CONSUMES_ON).len() < usize::from(self.prefetch)
+    fn has_credit(self, model: &QueueModel) -> bool {
+        self.no_ack || self.prefetch == 0 || model.held_on(CONSUMES_ON).len() < usize::from(self.prefetch)
     }
 }
 
 /// Consumes for a while, and then ends the consumer in one of the possible ways. `main` is the channel for everything
 /// else.
-pub(super) async fn play(amqp: &Amqp, main: &Channel, book: &mut QueueModel) -> Result<(), Stop> {
+pub(super) async fn play(amqp: &Amqp, main: &Channel, model: &mut QueueModel) -> Result<(), Stop> {
     let prefetch = amqp.pick(&PREFETCHES);
     let mut style = ConsumerOptions { prefetch, is_shared: prefetch > 0 && amqp.chance(25), no_ack: amqp.chance(25) };
     if amqp.chance(40) {
-        publish(amqp, main, book, amqp.range(20, 200), true).await?;
+        publish(amqp, main, model, amqp.range(20, 200), true).await?;
     }
     let channel = amqp.open(CONSUMES_ON).await?;
     channel.sync(prefetch, style.is_shared).await?;
-    book.is_poured_out = style.no_ack;
-    let consumer = channel.consume(&book.queue, style.no_ack).await?;
+    model.is_poured_out = style.no_ack;
+    let consumer = channel.consume(&model.queue, style.no_ack).await?;
     for round in 0..amqp.range(1, 10) {
         // With a shared prefetch, the order cannot be checked: the gateway keeps messages that the consumer may not
         // take yet, and delivers them before those that were returned to the queue. With priorities, only the first
         // round can be checked: later, the consumer may receive a message before one with a higher priority is
         // published.
-        let in_order = !style.is_shared && (book.max_priority == 0 || round == 0);
-        take(&channel, style, book, in_order).await?;
+        let in_order = !style.is_shared && (model.max_priority == 0 || round == 0);
+        take(&channel, style, model, in_order).await?;
         if !style.is_shared {
             // This cannot be checked if the whole channel shares the prefetch: then the queue sends more messages than
             // the consumer may take. They wait in the gateway, and the queue does not count them.
-            count(main, book, 1).await?;
+            count(main, model, 1).await?;
         }
         if let Some(got) = channel.next_so_far() {
             let prefetch = style.prefetch;
-            return Err(Stop::Broken(format!("queue {}: {got:?} came beyond the prefetch {prefetch}", book.queue)));
+            return Err(Stop::Broken(format!("queue {}: {got:?} came beyond the prefetch {prefetch}", model.queue)));
         }
         match amqp.range(0, 100) {
-            0..30 => publish(amqp, main, book, amqp.range(1, 10), false).await?,
-            30..85 => settle(amqp, &channel, CONSUMES_ON, book),
-            85..90 if !style.is_shared => purge(main, book).await?,
+            0..30 => publish(amqp, main, model, amqp.range(1, 10), false).await?,
+            30..85 => settle(amqp, &channel, CONSUMES_ON, model),
+            85..90 if !style.is_shared => purge(main, model).await?,
             85..95 if style.is_shared => {
                 style.prefetch = amqp.range(1, 100) as u16;
                 channel.sync(style.prefetch, true).await?;
@@ -66,32 +66,32 @@ pub(super) async fn play(amqp: &Amqp, main: &Channel, book: &mut QueueModel) -> 
             _ => amqp.pause(amqp.range(0, 1_500_000)).await?,
         }
     }
-    take(&channel, style, book, !style.is_shared && book.max_priority == 0).await?;
-    end(amqp, &channel, consumer, book).await?;
-    book.is_poured_out = false;
+    take(&channel, style, model, !style.is_shared && model.max_priority == 0).await?;
+    end(amqp, &channel, consumer, model).await?;
+    model.is_poured_out = false;
     Ok(())
 }
 
 /// Takes the messages that the consumer must receive now.
-async fn take(channel: &Channel, style: ConsumerOptions, book: &mut QueueModel, in_order: bool) -> Result<(), Stop> {
-    while style.has_credit(book) && book.ready() > 0 {
+async fn take(channel: &Channel, style: ConsumerOptions, model: &mut QueueModel, in_order: bool) -> Result<(), Stop> {
+    while style.has_credit(model) && model.ready() > 0 {
         let got = channel.next().await?;
-        book.on_delivery(&got, CONSUMES_ON, style.no_ack, in_order)?;
+        model.on_delivery(&got, CONSUMES_ON, style.no_ack, in_order)?;
     }
     Ok(())
 }
 
-async fn end(amqp: &Amqp, channel: &Channel, consumer: ShortStr, book: &mut QueueModel) -> Result<(), Stop> {
+async fn end(amqp: &Amqp, channel: &Channel, consumer: ShortStr, model: &mut QueueModel) -> Result<(), Stop> {
     match amqp.range(0, 3) {
         0 => {
             channel.cancel(consumer).await?;
-            book.is_poured_out = false;
-            book.synced(CONSUMES_ON);
+            model.is_poured_out = false;
+            model.synced(CONSUMES_ON);
             // After the cancel, the channel still holds the unacknowledged messages, and can acknowledge them.
-            let held = book.held_on(CONSUMES_ON);
+            let held = model.held_on(CONSUMES_ON);
             if let Some(tag) = held.last() {
                 channel.send(&Method::BasicAck { delivery_tag: *tag, multiple: true });
-                book.settled(CONSUMES_ON, &held);
+                model.settled(CONSUMES_ON, &held);
             }
             channel.close().await?;
         }
@@ -101,7 +101,7 @@ async fn end(amqp: &Amqp, channel: &Channel, consumer: ShortStr, book: &mut Queu
             channel.fails_with(404).await?;
         }
     }
-    book.synced(CONSUMES_ON);
-    book.channel_ended(CONSUMES_ON);
+    model.synced(CONSUMES_ON);
+    model.channel_ended(CONSUMES_ON);
     Ok(())
 }

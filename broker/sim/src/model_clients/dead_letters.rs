@@ -43,7 +43,9 @@ impl DeadLetterModel {
     }
 
     fn missing(&self) -> Option<(&'static str, MessageId)> {
-        let pairs = DEAD_LETTER_QUEUES.iter().flat_map(|heir| self.confirmed.iter().map(|id| (*heir, *id)));
+        let pairs = DEAD_LETTER_QUEUES
+            .iter()
+            .flat_map(|dead_letter_queue| self.confirmed.iter().map(|id| (*dead_letter_queue, *id)));
         pairs.into_iter().find(|pair| !self.given.contains_key(pair))
     }
 }
@@ -58,37 +60,39 @@ struct DeadLetterQueue {
 }
 
 pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
-    let mut estate = DeadLetterModel::default();
-    while !lasted(play(&amqp, &mut estate).await)? {}
+    let mut model = DeadLetterModel::default();
+    while !lasted(play(&amqp, &mut model).await)? {}
     Ok(())
 }
 
-async fn play(amqp: &Amqp, estate: &mut DeadLetterModel) -> Result<(), Stop> {
+async fn play(amqp: &Amqp, model: &mut DeadLetterModel) -> Result<(), Stop> {
     amqp.connected().await;
     let channel = amqp.open_with_confirms(1).await?;
     declare(&channel).await?;
-    let mut heirs = Vec::new();
+    let mut dead_letter_queues = Vec::new();
     for (number, queue) in (2..).zip(DEAD_LETTER_QUEUES) {
         let channel = amqp.open(number).await?;
         channel.send_get(queue, false);
-        heirs.push(DeadLetterQueue { queue, channel, acked: Vec::new() });
+        dead_letter_queues.push(DeadLetterQueue { queue, channel, acked: Vec::new() });
     }
     loop {
-        if !amqp.is_draining() && estate.owed() < MAX_OWED {
-            publish(amqp, &channel, estate).await?;
+        if !amqp.is_draining() && model.owed() < MAX_OWED {
+            publish(amqp, &channel, model).await?;
         }
         while let Some(got) = channel.get(SOURCE, false).await? {
             // A message that is returned to the queue is rejected at a later delivery.
             let requeue = amqp.chance(20);
             channel.send(&Method::BasicNack { delivery_tag: got.tag, multiple: false, requeue });
         }
-        for heir in &mut heirs {
-            read_dead_letters(heir, estate)?;
+        for dead_letter_queue in &mut dead_letter_queues {
+            read_dead_letters(dead_letter_queue, model)?;
         }
-        match estate.missing() {
+        match model.missing() {
             None if amqp.is_draining() => return Ok(()),
             None => {}
-            Some((heir, id)) => amqp.set_waiting_for(format!("dead letter {id:?} in queue {heir}")),
+            Some((dead_letter_queue, id)) => {
+                amqp.set_waiting_for(format!("dead letter {id:?} in queue {dead_letter_queue}"))
+            }
         }
         amqp.pause(amqp.range(1_000, LOOKS_EVERY_US)).await?;
     }
@@ -107,12 +111,13 @@ async fn declare(channel: &Channel) -> Result<(), Stop> {
         arguments: FieldTable::default(),
     };
     channel.call(&declare).await?;
-    for heir in DEAD_LETTER_QUEUES {
+    for dead_letter_queue in DEAD_LETTER_QUEUES {
         let limit = [("x-max-length", FieldValue::I32(2)), ("x-overflow", FieldValue::text("reject-publish"))];
-        let limit = FieldTable::from_entries(limit.into_iter().filter(|_| heir == SMALL)).unwrap_or_default();
-        channel.declare(heir, false, limit).await?;
+        let limit =
+            FieldTable::from_entries(limit.into_iter().filter(|_| dead_letter_queue == SMALL)).unwrap_or_default();
+        channel.declare(dead_letter_queue, false, limit).await?;
         let bind = Method::QueueBind {
-            queue: ShortStr::from_static(heir),
+            queue: ShortStr::from_static(dead_letter_queue),
             exchange: exchange.clone(),
             routing_key: ShortStr::default(),
             no_wait: false,
@@ -128,7 +133,7 @@ async fn declare(channel: &Channel) -> Result<(), Stop> {
     channel.declare(SOURCE, false, arguments).await.map(drop)
 }
 
-async fn publish(amqp: &Amqp, channel: &Channel, estate: &mut DeadLetterModel) -> Result<(), Stop> {
+async fn publish(amqp: &Amqp, channel: &Channel, model: &mut DeadLetterModel) -> Result<(), Stop> {
     for _ in 0..amqp.range(0, 6) {
         channel.publish(PublishTarget { exchange: "", key: SOURCE, mandatory: false, stays: true });
     }
@@ -136,19 +141,19 @@ async fn publish(amqp: &Amqp, channel: &Channel, estate: &mut DeadLetterModel) -
         if outcome != Outcome::Confirmed {
             return Err(Stop::Broken(format!("{id:?} to queue {SOURCE}: {outcome:?}")));
         }
-        estate.confirmed.insert(id);
+        model.confirmed.insert(id);
     }
     Ok(())
 }
 
 /// Takes the message that has arrived from a dead-letter queue, and requests the next one.
-fn read_dead_letters(heir: &mut DeadLetterQueue, estate: &mut DeadLetterModel) -> Result<(), Stop> {
-    let Some(answer) = heir.channel.try_get_response()? else { return Ok(()) };
-    for id in heir.acked.drain(..) {
-        estate.given.insert((heir.queue, id), true);
+fn read_dead_letters(dead_letter_queue: &mut DeadLetterQueue, model: &mut DeadLetterModel) -> Result<(), Stop> {
+    let Some(answer) = dead_letter_queue.channel.try_get_response()? else { return Ok(()) };
+    for id in dead_letter_queue.acked.drain(..) {
+        model.given.insert((dead_letter_queue.queue, id), true);
     }
     if let Some(got) = answer {
-        match estate.given.insert((heir.queue, got.id), false) {
+        match model.given.insert((dead_letter_queue.queue, got.id), false) {
             None => {}
             Some(false) if got.redelivered => {}
             Some(was_durable) => {
@@ -156,13 +161,13 @@ fn read_dead_letters(heir: &mut DeadLetterQueue, estate: &mut DeadLetterModel) -
                 let ack = if was_durable { "durable" } else { "on its way" };
                 return Err(Stop::Broken(format!(
                     "queue {} gave dead letter {:?} again as {flag}; its ack was {ack}",
-                    heir.queue, got.id
+                    dead_letter_queue.queue, got.id
                 )));
             }
         }
-        heir.channel.ack(got.tag);
-        heir.acked.push(got.id);
+        dead_letter_queue.channel.ack(got.tag);
+        dead_letter_queue.acked.push(got.id);
     }
-    heir.channel.send_get(heir.queue, false);
+    dead_letter_queue.channel.send_get(dead_letter_queue.queue, false);
     Ok(())
 }

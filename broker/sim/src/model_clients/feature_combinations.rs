@@ -1,6 +1,6 @@
 //! A client that checks random combinations of queue features: deduplication, TTL, a length limit, priorities, a
 //! delivery limit, dead-lettering, and transient queues. It publishes along every kind of route, with confirms,
-//! without, and in transactions. `possible_states` checks the responses.
+//! without, and in transactions. `possible_queue_states` checks the responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, M
 use super::amqp_api::{Amqp, Channel, PublishTarget, Stop};
 use super::amqp_connection::Outcome;
 use super::lasted;
-use super::possible_states::{Features, PossibleStates, Sent, Settlement, TimeRange};
+use super::possible_queue_states::{Features, PossibleStates, Sent, Settlement, TimeRange};
 use super::queue_model::Limit;
 use crate::Violation;
 
@@ -73,8 +73,8 @@ struct User<'a> {
     amqp: &'a Amqp,
     setup: &'a Setup,
     channel: Channel,
-    manner: PublishMode,
-    outlook: PossibleStates,
+    mode: PublishMode,
+    possible_states: PossibleStates,
     /// The numbers of the messages that the channel holds, by delivery tag.
     held: BTreeMap<u64, u64>,
 }
@@ -94,11 +94,17 @@ async fn play(amqp: &Amqp, setup: &Setup) -> Result<(), Stop> {
     amqp.connected().await;
     let mourning = amqp.open(DEAD_LETTER_CHANNEL).await?;
     setup.declare(&mourning).await?;
-    let (channel, manner) = open(amqp).await?;
-    let mut user =
-        User { amqp, setup, channel, manner, outlook: PossibleStates::new(setup.features), held: BTreeMap::new() };
+    let (channel, mode) = open(amqp).await?;
+    let mut user = User {
+        amqp,
+        setup,
+        channel,
+        mode,
+        possible_states: PossibleStates::new(setup.features),
+        held: BTreeMap::new(),
+    };
     for _ in 0..amqp.range(20, 80) {
-        if amqp.is_draining() || user.outlook.state_count() > MAX_STATES {
+        if amqp.is_draining() || user.possible_states.state_count() > MAX_STATES {
             break;
         }
         match amqp.range(0, 100) {
@@ -118,13 +124,13 @@ async fn play(amqp: &Amqp, setup: &Setup) -> Result<(), Stop> {
 }
 
 async fn open(amqp: &Amqp) -> Result<(Channel, PublishMode), Stop> {
-    let manner = amqp.pick(&[PublishMode::Confirms, PublishMode::NoConfirms, PublishMode::Transactions]);
-    let channel = match manner {
+    let mode = amqp.pick(&[PublishMode::Confirms, PublishMode::NoConfirms, PublishMode::Transactions]);
+    let channel = match mode {
         PublishMode::Confirms => amqp.open_with_confirms(MAIN).await?,
         PublishMode::NoConfirms => amqp.open(MAIN).await?,
         PublishMode::Transactions => amqp.open_with_transactions(MAIN).await?,
     };
-    Ok((channel, manner))
+    Ok((channel, mode))
 }
 
 fn table(entries: Vec<(&str, FieldValue)>) -> FieldTable {
@@ -224,7 +230,7 @@ impl User<'_> {
     fn send(&self) -> (Vec<Sent>, BTreeSet<u64>) {
         let (amqp, Setup { queue, features, .. }) = (self.amqp, self.setup);
         let (mut to_queue, mut to_come_back) = (Vec::new(), BTreeSet::new());
-        let mut mortals = self.outlook.expiring_count();
+        let mut mortals = self.possible_states.expiring_count();
         for _ in 0..amqp.range(1, 5) {
             let ttl_ms = (mortals < MAX_EXPIRING && amqp.chance(30)).then(|| amqp.range(0, LONGEST_MS));
             mortals += usize::from(ttl_ms.or(features.ttl_ms).is_some());
@@ -266,7 +272,7 @@ impl User<'_> {
     async fn publish(&mut self) -> Result<(), Stop> {
         let from_us = self.amqp.now_us();
         let (to_queue, to_come_back) = self.send();
-        let came_back = match self.manner {
+        let came_back = match self.mode {
             PublishMode::Confirms => {
                 let outcomes = self.channel.outcomes().await?;
                 let with = |wanted: Outcome| {
@@ -275,7 +281,7 @@ impl User<'_> {
                 };
                 let (at, mut refused) = (self.since(from_us), with(Outcome::Refused));
                 for sent in to_queue {
-                    self.outlook.published(at, &[sent], Some(!refused.remove(&sent.number)))?;
+                    self.possible_states.published(at, &[sent], Some(!refused.remove(&sent.number)))?;
                 }
                 if !refused.is_empty() {
                     return Err(Stop::Broken(format!("the unroutable messages {refused:?} are refused")));
@@ -286,15 +292,15 @@ impl User<'_> {
                 let count = self.count().await?;
                 let at = self.since(from_us);
                 for sent in to_queue {
-                    self.outlook.published(at, &[sent], None)?;
+                    self.possible_states.published(at, &[sent], None)?;
                 }
-                self.outlook.counted(at, count)?;
+                self.possible_states.counted(at, count)?;
                 self.channel.returned_so_far()
             }
             PublishMode::Transactions => {
                 let is_taken = self.channel.call_unless(PRECONDITION_FAILED, &Method::TxCommit {}).await?.is_some();
                 let at = self.since(from_us);
-                self.outlook.published(at, &to_queue, Some(is_taken))?;
+                self.possible_states.published(at, &to_queue, Some(is_taken))?;
                 if !is_taken {
                     return self.begin_again(from_us).await;
                 }
@@ -303,9 +309,7 @@ impl User<'_> {
         };
         match came_back == to_come_back {
             true => Ok(()),
-            false => {
-                Err(Stop::Broken(format!("{came_back:?} came back, not {to_come_back:?}, with {:?}", self.manner)))
-            }
+            false => Err(Stop::Broken(format!("{came_back:?} came back, not {to_come_back:?}, with {:?}", self.mode))),
         }
     }
 
@@ -313,9 +317,9 @@ impl User<'_> {
         let (from_us, no_ack) = (self.amqp.now_us(), self.amqp.chance(20));
         let got = self.channel.get(&self.setup.queue, no_ack).await?;
         let at = self.since(from_us);
-        self.outlook.on_get(at, got.as_ref().map(|got| (got.id.number, got.left)))?;
+        self.possible_states.on_get(at, got.as_ref().map(|got| (got.id.number, got.left)))?;
         match got {
-            Some(got) if no_ack => self.outlook.settled(at, got.id.number, Settlement::Ack)?,
+            Some(got) if no_ack => self.possible_states.settled(at, got.id.number, Settlement::Ack)?,
             Some(got) => self.held.extend([(got.tag, got.id.number)]),
             None => {}
         }
@@ -335,7 +339,7 @@ impl User<'_> {
             });
             settled.push((number, how));
         }
-        if self.manner == PublishMode::Transactions {
+        if self.mode == PublishMode::Transactions {
             self.channel.call(&Method::TxCommit {}).await?;
         }
         self.count_after(from_us, settled).await
@@ -346,9 +350,9 @@ impl User<'_> {
         let count = self.count().await?;
         let at = self.since(from_us);
         for (number, how) in settled {
-            self.outlook.settled(at, number, how)?;
+            self.possible_states.settled(at, number, how)?;
         }
-        self.outlook.counted(at, count)
+        self.possible_states.counted(at, count)
     }
 
     async fn purge(&mut self) -> Result<(), Stop> {
@@ -358,7 +362,7 @@ impl User<'_> {
             return Err(Stop::Broken(format!("{} answers a purge", answer.name())));
         };
         let at = self.since(from_us);
-        self.outlook.purged(at, message_count)
+        self.possible_states.purged(at, message_count)
     }
 
     async fn reopen(&mut self) -> Result<(), Stop> {
@@ -370,7 +374,7 @@ impl User<'_> {
     /// Goes on with a new channel, which may publish in another manner. The old one has ended after `from_us`, and has
     /// returned the messages that it held.
     async fn begin_again(&mut self, from_us: u64) -> Result<(), Stop> {
-        (self.channel, self.manner) = open(self.amqp).await?;
+        (self.channel, self.mode) = open(self.amqp).await?;
         let returned = std::mem::take(&mut self.held).into_values().map(|number| (number, Settlement::Requeue));
         self.count_after(from_us, returned.collect()).await
     }
@@ -383,10 +387,10 @@ impl User<'_> {
         }
         loop {
             while let Some(got) = channel.get(&self.setup.second, false).await? {
-                self.outlook.on_dead_letter(self.amqp.now_us(), got.id.number)?;
+                self.possible_states.on_dead_letter(self.amqp.now_us(), got.id.number)?;
                 channel.ack(got.tag);
             }
-            if !self.outlook.owes_dead_letter() {
+            if !self.possible_states.owes_dead_letter() {
                 return Ok(());
             }
             self.amqp.set_waiting_for(format!("a dead letter of queue {}", self.setup.queue));

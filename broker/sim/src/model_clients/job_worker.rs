@@ -34,12 +34,12 @@ fn to(queue: &str) -> PublishTarget<'_> {
 }
 
 pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
-    amqp.wire().expects_quotas = true;
+    amqp.amqp_connection().expects_quotas = true;
     let [jobs, results] = ["jobs", "results"].map(|name| format!("{name}-{}", amqp.id()));
     let mut worker = Worker { amqp, jobs, results, attempts: Vec::new() };
     while !lasted(worker.prepare().await)? {}
     loop {
-        worker.amqp.wire().gave_up = true;
+        worker.amqp.amqp_connection().gave_up = true;
         worker.amqp.connected().await;
         if worker.amqp.is_draining() {
             if lasted(worker.audit().await)? {
@@ -89,7 +89,7 @@ impl Worker {
             1 => publishing.close().await,
             2 => {
                 let reply_text = ShortStr::EMPTY;
-                amqp.wire()
+                amqp.amqp_connection()
                     .send(0, &Method::ConnectionClose { reply_code: 200, reply_text, class_id: 0, method_id: 0 });
                 amqp.pause(SECOND_US).await
             }

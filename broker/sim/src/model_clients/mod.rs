@@ -20,14 +20,14 @@
 //! | `queue_expiry` | a client program: the only user of a queue that is deleted when nobody uses it |
 //! | `amqp_transactions` | a client program: the only user of several queues, in transactions |
 //! | `job_worker` | a client program: a worker without confirms, under quotas |
-//! | `feature_combinations`, `possible_states` | a client program: the only user of queues with several features at once; what it knows of them |
+//! | `feature_combinations`, `possible_queue_states` | a client program: the only user of queues with several features at once; what it knows of them |
 //! | `binding_churn`, `publish_routing` | one creates and removes routes, others publish along these routes through any member |
 //! | `shared_prefetch` | several consumers that share queues and prefetches |
 //! | `rpc_client`, `rpc_server` | some ask, and get the answers without a queue; others answer |
 //! | `dead_letters` | dead letters with several targets |
 //! | `stream_writer`, `stream_reader`, `named_stream_consumer` | clients of streams, which share a book ([`crate::streams`]) |
 //! | `kafka` | Kafka clients, which share a book ([`crate::kafka`]) |
-//! | `shared_model` | what is known of routes and answers by all clients together |
+//! | `shared_routing_model` | what is known of routes and answers by all clients together |
 
 pub mod amqp_api;
 mod amqp_connection;
@@ -43,15 +43,15 @@ pub mod kafka;
 mod message_groups;
 mod message_ttl;
 mod named_stream_consumer;
-mod possible_states;
+mod possible_queue_states;
 mod publish_routing;
 mod queue_expiry;
 mod queue_model;
 mod queue_operations;
 mod rpc_client;
 mod rpc_server;
-pub mod shared_model;
 mod shared_prefetch;
+pub mod shared_routing_model;
 mod single_active_consumer;
 mod stream_reader;
 mod stream_writer;
@@ -68,7 +68,7 @@ use crate::ledger::MessageId;
 use crate::rng::Rng;
 use amqp_api::{Amqp, Stop};
 use amqp_connection::AmqpConnection;
-use shared_model::SharedModel;
+use shared_routing_model::SharedModel;
 use stream_writer::StreamClient;
 
 pub use dead_letters::{AWAY, SOURCE};
@@ -137,35 +137,35 @@ pub struct ModelClient {
 impl ModelClient {
     /// A client that has not connected yet.
     #[must_use]
-    pub fn new(id: u32, program: Program, rng: Rng, board: Rc<RefCell<SharedModel>>) -> Self {
+    pub fn new(id: u32, program: Program, rng: Rng, shared_model: Rc<RefCell<SharedModel>>) -> Self {
         let wire = Rc::new(RefCell::new(AmqpConnection::new(id, rng)));
         let amqp = Amqp::over(wire.clone());
         let life: ProgramFuture = match program {
             Program::Owner => Box::pin(queue_operations::live(amqp)),
-            Program::Binder => Box::pin(binding_churn::live(amqp, board)),
-            Program::Router => Box::pin(publish_routing::live(amqp, board)),
+            Program::Binder => Box::pin(binding_churn::live(amqp, shared_model)),
+            Program::Router => Box::pin(publish_routing::live(amqp, shared_model)),
             Program::Sharers => Box::pin(shared_prefetch::live(amqp)),
             Program::Expiring => Box::pin(message_ttl::live(amqp)),
             Program::Single => Box::pin(single_active_consumer::live(amqp)),
             Program::Grouped => Box::pin(message_groups::live(amqp)),
             Program::Waiting => Box::pin(delay_and_dedup::live(amqp)),
-            Program::Timed => Box::pin(consumer_timeout::live(amqp, board)),
-            Program::Leased => Box::pin(queue_expiry::live(amqp, board)),
+            Program::Timed => Box::pin(consumer_timeout::live(amqp, shared_model)),
+            Program::Leased => Box::pin(queue_expiry::live(amqp, shared_model)),
             Program::Committing => Box::pin(amqp_transactions::live(amqp)),
             Program::Working => Box::pin(job_worker::live(amqp)),
             Program::Combining => Box::pin(feature_combinations::live(amqp)),
             Program::Mourner => Box::pin(dead_letters::live(amqp)),
-            Program::Asker => Box::pin(rpc_client::live(amqp, board)),
-            Program::Answerer => Box::pin(rpc_server::live(amqp, board)),
-            Program::StreamWriter => Box::pin(StreamClient { amqp, shared_model: board }.live(stream_writer::write)),
-            Program::StreamReader => Box::pin(StreamClient { amqp, shared_model: board }.live(stream_reader::read)),
-            Program::StreamRelay => Box::pin(StreamClient { amqp, shared_model: board }.live(stream_reader::relay)),
+            Program::Asker => Box::pin(rpc_client::live(amqp, shared_model)),
+            Program::Answerer => Box::pin(rpc_server::live(amqp, shared_model)),
+            Program::StreamWriter => Box::pin(StreamClient { amqp, shared_model }.live(stream_writer::write)),
+            Program::StreamReader => Box::pin(StreamClient { amqp, shared_model }.live(stream_reader::read)),
+            Program::StreamRelay => Box::pin(StreamClient { amqp, shared_model }.live(stream_reader::relay)),
             Program::StreamWorker => {
-                Box::pin(StreamClient { amqp, shared_model: board }.live(named_stream_consumer::work_a_while))
+                Box::pin(StreamClient { amqp, shared_model }.live(named_stream_consumer::work_a_while))
             }
-            Program::TransactionWatcher => Box::pin(kafka::read_committed::watch(amqp, board)),
-            Program::Kafka(part) => Box::pin(kafka::Client::new(amqp, board).live(part)),
-            Program::StreamAuditor => Box::pin(stream_reader::audit(StreamClient { amqp, shared_model: board })),
+            Program::TransactionWatcher => Box::pin(kafka::read_committed::watch(amqp, shared_model)),
+            Program::Kafka(part) => Box::pin(kafka::Client::new(amqp, shared_model).live(part)),
+            Program::StreamAuditor => Box::pin(stream_reader::audit(StreamClient { amqp, shared_model })),
         };
         Self { wire, life: Some(life) }
     }

@@ -47,7 +47,7 @@ pub(super) async fn work(client: &StreamClient, last: Option<MessageId>) -> Resu
     channel.sync(prefetch, false).await?;
     let (mut number, stored, is_partition) = {
         let mut book = client.history();
-        (book.next_channel(), book.owed.stored, book.is_partition)
+        (book.next_channel(), book.required.stored, book.is_partition)
     };
     // Where it begins is checked by `StreamHistory::record_epoch_delivery`.
     let mut cursor = Cursor { stream: Stream::Kept, filter: None, next: stored, since_us: u64::MAX };
@@ -69,7 +69,7 @@ pub(super) async fn work(client: &StreamClient, last: Option<MessageId>) -> Resu
     // A synchronous reply proves that the lowest unsettled offset is stored.
     let note_stored = |held: &BTreeMap<u64, u64>, returned: &BTreeSet<u64>, next: u64| {
         let lowest = held.keys().chain(returned).copied().fold(next, u64::min);
-        let owed = &mut client.history().owed;
+        let owed = &mut client.history().required;
         owed.stored = owed.stored.max(lowest);
     };
     let until_us = amqp.now_us() + amqp.range(0, 3 * SECOND_US);

@@ -3,7 +3,7 @@
 //! queue.
 //!
 //! The time of `x-expires` does not run while the queue has no leader, and begins again with its next leader. The
-//! module [`super::shared_model`] knows when no queue could have a leader.
+//! module [`super::shared_routing_model`] knows when no queue could have a leader.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, Method, Short
 use super::amqp_api::{Amqp, Channel, PublishTarget, Stop, consume, declare};
 use super::amqp_connection::Outcome;
 use super::lasted;
-use super::shared_model::SharedModel;
+use super::shared_routing_model::SharedModel;
 use crate::Violation;
 use crate::ledger::MessageId;
 
@@ -49,7 +49,7 @@ struct ExpiringQueue {
     was_lost: bool,
 }
 
-pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<SharedModel>>) -> Result<(), Violation> {
+pub(super) async fn live(amqp: Amqp, shared_model: Rc<RefCell<SharedModel>>) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         names += 1;
@@ -58,7 +58,7 @@ pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<SharedModel>>) -> Result<
             dead_letter_queue: format!("{queue}-heir"),
             queue,
             expires_us: amqp.range(200, 3_000) * MS_US,
-            shared_model: board.clone(),
+            shared_model: shared_model.clone(),
             is_declared: false,
             uses: amqp.range(3, 15),
             used_us: 0,

@@ -122,7 +122,7 @@ impl QueueModel {
             self.places.insert(number, MessageState::Ready);
             let Some(limit) = self.limit else { continue };
             while self.ready() > limit.messages {
-                let gone = if limit.refuses { Some(number) } else { self.least() };
+                let gone = if limit.refuses { Some(number) } else { self.first_to_drop() };
                 let Some(gone) = gone else { break };
                 self.places.remove(&gone);
                 if limit.refuses {
@@ -163,7 +163,7 @@ impl QueueModel {
     }
 
     /// Returns the message that a full queue drops first.
-    fn least(&self) -> Option<u64> {
+    fn first_to_drop(&self) -> Option<u64> {
         self.waiting().min_by_key(|number| (self.priority(*number), *number))
     }
 

@@ -23,15 +23,15 @@ const PRECONDITION_FAILED: u16 = 406;
 pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
-        let mut book = QueueModel::new(format!("own-{}-{names}", amqp.id()), amqp.id());
-        book.is_exclusive = amqp.chance(20);
-        book.max_priority = if amqp.chance(30) { amqp.range(1, 8) as u8 } else { 0 };
-        book.limit = amqp.chance(30).then(|| Limit { messages: amqp.range(1, 12) as u32, refuses: amqp.chance(50) });
-        let mut is_whole = lasted(play(&amqp, &mut book).await)?;
+        let mut model = QueueModel::new(format!("own-{}-{names}", amqp.id()), amqp.id());
+        model.is_exclusive = amqp.chance(20);
+        model.max_priority = if amqp.chance(30) { amqp.range(1, 8) as u8 } else { 0 };
+        model.limit = amqp.chance(30).then(|| Limit { messages: amqp.range(1, 12) as u32, refuses: amqp.chance(50) });
+        let mut is_whole = lasted(play(&amqp, &mut model).await)?;
         if !is_whole {
-            book.connection_lost();
+            model.connection_lost();
         }
-        while (is_whole || !book.is_exclusive) && !lasted(book.drain(&amqp).await)? {
+        while (is_whole || !model.is_exclusive) && !lasted(model.drain(&amqp).await)? {
             is_whole = false;
         }
         names += u32::from(!is_whole);
@@ -39,49 +39,49 @@ pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     Ok(())
 }
 
-async fn play(amqp: &Amqp, book: &mut QueueModel) -> Result<(), Stop> {
+async fn play(amqp: &Amqp, model: &mut QueueModel) -> Result<(), Stop> {
     amqp.connected().await;
     let mut channel = amqp.open_with_confirms(MAIN).await?;
-    let declared = channel.call(&book.declaration()).await?;
+    let declared = channel.call(&model.declaration()).await?;
     if !matches!(declared, Method::QueueDeclareOk { message_count: 0, consumer_count: 0, .. }) {
-        return Err(Stop::Broken(format!("queue {} is new: {declared:?}", book.queue)));
+        return Err(Stop::Broken(format!("queue {} is new: {declared:?}", model.queue)));
     }
     for _ in 0..amqp.range(5, 40) {
         if amqp.is_draining() {
             break;
         }
         match amqp.range(0, 100) {
-            0..22 => publish(amqp, &channel, book, amqp.range(1, 6), true).await?,
-            22..44 => get(amqp, &channel, book).await?,
-            44..56 => settle(amqp, &channel, MAIN, book),
-            56..64 => count(&channel, book, 0).await?,
-            64..68 => purge(&channel, book).await?,
-            68..72 => recover(&channel, book).await?,
-            72..76 => be_refused(amqp, book).await?,
-            76..84 => channel = fail(amqp, &channel, book).await?,
-            84..87 => channel = reopen(amqp, &channel, book).await?,
+            0..22 => publish(amqp, &channel, model, amqp.range(1, 6), true).await?,
+            22..44 => get(amqp, &channel, model).await?,
+            44..56 => settle(amqp, &channel, MAIN, model),
+            56..64 => count(&channel, model, 0).await?,
+            64..68 => purge(&channel, model).await?,
+            68..72 => recover(&channel, model).await?,
+            72..76 => be_refused(amqp, model).await?,
+            76..84 => channel = fail(amqp, &channel, model).await?,
+            84..87 => channel = reopen(amqp, &channel, model).await?,
             // A queue with a length limit gets no consumer here. Messages that a consumer takes as soon as they arrive
             // do not count towards the limit, and how many they are depends on timing.
-            _ if book.limit.is_some() => publish(amqp, &channel, book, amqp.range(1, 20), true).await?,
-            _ => consumer_prefetch::play(amqp, &channel, book).await?,
+            _ if model.limit.is_some() => publish(amqp, &channel, model, amqp.range(1, 20), true).await?,
+            _ => consumer_prefetch::play(amqp, &channel, model).await?,
         }
         if amqp.chance(20) {
             amqp.pause(amqp.range(0, 60_000)).await?;
         }
     }
-    close(amqp, &channel, book).await
+    close(amqp, &channel, model).await
 }
 
 /// Publishes messages to the queue, and some unroutable ones in between.
-fn send(amqp: &Amqp, channel: &Channel, book: &mut QueueModel, count: u64, stays: bool) -> Vec<u64> {
+fn send(amqp: &Amqp, channel: &Channel, model: &mut QueueModel, count: u64, stays: bool) -> Vec<u64> {
     let mut to_come_back = Vec::new();
     for _ in 0..count {
-        let stays = stays && !book.is_exclusive;
-        let to = PublishTarget { exchange: "", key: &book.queue, mandatory: amqp.chance(50), stays };
+        let stays = stays && !model.is_exclusive;
+        let to = PublishTarget { exchange: "", key: &model.queue, mandatory: amqp.chance(50), stays };
         // A priority above the highest one of the queue counts as the highest one.
-        let priority = if book.max_priority > 0 { amqp.range(0, 10) as u8 } else { 0 };
+        let priority = if model.max_priority > 0 { amqp.range(0, 10) as u8 } else { 0 };
         let properties = BasicProperties { priority: (priority > 0).then_some(priority), ..BasicProperties::default() };
-        book.sent_with(channel.publish_with(to, properties), priority);
+        model.sent_with(channel.publish_with(to, properties), priority);
         if amqp.chance(10) {
             let mandatory = amqp.chance(70);
             let id = channel.publish(PublishTarget { exchange: "", key: ABSENT, mandatory, stays: false });
@@ -95,13 +95,13 @@ fn send(amqp: &Amqp, channel: &Channel, book: &mut QueueModel, count: u64, stays
 pub(super) async fn publish(
     amqp: &Amqp,
     channel: &Channel,
-    book: &mut QueueModel,
+    model: &mut QueueModel,
     count: u64,
     stays: bool,
 ) -> Result<(), Stop> {
-    let to_come_back = send(amqp, channel, book, count, stays);
+    let to_come_back = send(amqp, channel, model, count, stays);
     let outcomes = channel.outcomes().await?;
-    let refused = book.all_stored();
+    let refused = model.all_stored();
     for (id, outcome) in outcomes {
         let expected = match id.number {
             number if to_come_back.contains(&number) => Outcome::Returned,
@@ -109,26 +109,26 @@ pub(super) async fn publish(
             _ => Outcome::Confirmed,
         };
         if outcome != expected {
-            return Err(Stop::Broken(format!("{id:?} to queue {}: {outcome:?}, not {expected:?}", book.queue)));
+            return Err(Stop::Broken(format!("{id:?} to queue {}: {outcome:?}, not {expected:?}", model.queue)));
         }
     }
     Ok(())
 }
 
-async fn get(amqp: &Amqp, channel: &Channel, book: &mut QueueModel) -> Result<(), Stop> {
+async fn get(amqp: &Amqp, channel: &Channel, model: &mut QueueModel) -> Result<(), Stop> {
     let no_ack = amqp.chance(25);
-    book.is_poured_out = no_ack;
-    let got = channel.get(&book.queue, no_ack).await?;
-    book.is_poured_out = false;
-    book.synced(MAIN);
-    let Some(got) = got else { return book.is_empty() };
-    book.on_delivery(&got, MAIN, no_ack, true)?;
-    book.counts("get-ok", got.left)
+    model.is_poured_out = no_ack;
+    let got = channel.get(&model.queue, no_ack).await?;
+    model.is_poured_out = false;
+    model.synced(MAIN);
+    let Some(got) = got else { return model.is_empty() };
+    model.on_delivery(&got, MAIN, no_ack, true)?;
+    model.counts("get-ok", got.left)
 }
 
 /// Acknowledges, rejects or returns some of the messages that the client holds on a channel.
-pub(super) fn settle(amqp: &Amqp, channel: &Channel, number: u16, book: &mut QueueModel) {
-    let held = book.held_on(number);
+pub(super) fn settle(amqp: &Amqp, channel: &Channel, number: u16, model: &mut QueueModel) {
+    let held = model.held_on(number);
     if held.is_empty() {
         return;
     }
@@ -138,57 +138,57 @@ pub(super) fn settle(amqp: &Amqp, channel: &Channel, number: u16, book: &mut Que
     match amqp.range(0, 100) {
         0..40 => {
             channel.send(&Method::BasicAck { delivery_tag, multiple });
-            book.settled(number, tags);
+            model.settled(number, tags);
         }
         40..55 => {
             channel.send(&Method::BasicNack { delivery_tag, multiple, requeue: false });
-            book.settled(number, tags);
+            model.settled(number, tags);
         }
         _ => {
             channel.send(&Method::BasicNack { delivery_tag, multiple, requeue: true });
-            book.requeued(number, tags);
+            model.requeued(number, tags);
         }
     }
 }
 
 /// Asks how many messages wait, and how many consumers there are.
-pub(super) async fn count(channel: &Channel, book: &mut QueueModel, consumers: u32) -> Result<(), Stop> {
-    let counts = channel.declare(&book.queue, true, FieldTable::default()).await?;
-    book.synced(MAIN);
+pub(super) async fn count(channel: &Channel, model: &mut QueueModel, consumers: u32) -> Result<(), Stop> {
+    let counts = channel.declare(&model.queue, true, FieldTable::default()).await?;
+    model.synced(MAIN);
     if counts.1 != consumers {
-        return Err(Stop::Broken(format!("queue {} counts {} consumers, not {consumers}", book.queue, counts.1)));
+        return Err(Stop::Broken(format!("queue {} counts {} consumers, not {consumers}", model.queue, counts.1)));
     }
-    book.counts("a declare", counts.0)
+    model.counts("a declare", counts.0)
 }
 
 /// Purges the queue. Messages that the client holds stay with the client.
-pub(super) async fn purge(channel: &Channel, book: &mut QueueModel) -> Result<(), Stop> {
-    let waiting = book.ready();
-    book.purging(MAIN);
-    let reply = channel.call(&Method::QueuePurge { queue: ShortStr::truncated(&book.queue), no_wait: false }).await?;
-    book.synced(MAIN);
+pub(super) async fn purge(channel: &Channel, model: &mut QueueModel) -> Result<(), Stop> {
+    let waiting = model.ready();
+    model.purging(MAIN);
+    let reply = channel.call(&Method::QueuePurge { queue: ShortStr::truncated(&model.queue), no_wait: false }).await?;
+    model.synced(MAIN);
     match reply {
         Method::QueuePurgeOk { message_count } if message_count == waiting => Ok(()),
-        other => Err(Stop::Broken(format!("queue {}: {other:?} answers a purge of {waiting}", book.queue))),
+        other => Err(Stop::Broken(format!("queue {}: {other:?} answers a purge of {waiting}", model.queue))),
     }
 }
 
-async fn recover(channel: &Channel, book: &mut QueueModel) -> Result<(), Stop> {
+async fn recover(channel: &Channel, model: &mut QueueModel) -> Result<(), Stop> {
     channel.call(&Method::BasicRecover { requeue: true }).await?;
-    book.synced(MAIN);
-    book.channel_ended(MAIN);
+    model.synced(MAIN);
+    model.channel_ended(MAIN);
     Ok(())
 }
 
 /// Requests something that the broker must refuse now. The channel ends, and nothing else changes.
-async fn be_refused(amqp: &Amqp, book: &QueueModel) -> Result<(), Stop> {
+async fn be_refused(amqp: &Amqp, model: &QueueModel) -> Result<(), Stop> {
     let channel = amqp.open(REFUSED_ON).await?;
-    let queue = ShortStr::truncated(&book.queue);
-    let mut declare = book.declaration();
+    let queue = ShortStr::truncated(&model.queue);
+    let mut declare = model.declaration();
     if let Method::QueueDeclare { auto_delete, .. } = &mut declare {
         *auto_delete = true;
     }
-    channel.send(&match book.ready() {
+    channel.send(&match model.ready() {
         0 => declare,
         _ => Method::QueueDelete { queue, if_unused: false, if_empty: true, no_wait: false },
     });
@@ -198,8 +198,8 @@ async fn be_refused(amqp: &Amqp, book: &QueueModel) -> Result<(), Stop> {
 /// Causes an error that ends the channel while publishes are on their way, and continues immediately with a new channel
 /// of the same number. Messages that were published before the error are stored, later ones are not, and the messages
 /// that the channel held return to the queue.
-async fn fail(amqp: &Amqp, channel: &Channel, book: &mut QueueModel) -> Result<Channel, Stop> {
-    send(amqp, channel, book, amqp.range(0, 8), true);
+async fn fail(amqp: &Amqp, channel: &Channel, model: &mut QueueModel) -> Result<Channel, Stop> {
+    send(amqp, channel, model, amqp.range(0, 8), true);
     let code = match amqp.range(0, 3) {
         0 => {
             channel.send(&declare(ABSENT, true, FieldTable::default()));
@@ -215,27 +215,27 @@ async fn fail(amqp: &Amqp, channel: &Channel, book: &mut QueueModel) -> Result<C
         }
     };
     for _ in 0..amqp.range(0, 3) {
-        channel.publish(PublishTarget { exchange: "", key: &book.queue, mandatory: false, stays: false });
+        channel.publish(PublishTarget { exchange: "", key: &model.queue, mandatory: false, stays: false });
     }
     channel.fails_with(code).await?;
-    book.all_accepted();
-    book.channel_ended(MAIN);
+    model.all_accepted();
+    model.channel_ended(MAIN);
     let channel = amqp.open_with_confirms(MAIN).await?;
-    publish(amqp, &channel, book, amqp.range(1, 8), true).await?;
+    publish(amqp, &channel, model, amqp.range(1, 8), true).await?;
     Ok(channel)
 }
 
-async fn reopen(amqp: &Amqp, channel: &Channel, book: &mut QueueModel) -> Result<Channel, Stop> {
-    close(amqp, channel, book).await?;
+async fn reopen(amqp: &Amqp, channel: &Channel, model: &mut QueueModel) -> Result<Channel, Stop> {
+    close(amqp, channel, model).await?;
     amqp.open_with_confirms(MAIN).await
 }
 
 /// Closes the channel while publishes are on their way. They are stored by the time that the answer arrives.
-async fn close(amqp: &Amqp, channel: &Channel, book: &mut QueueModel) -> Result<(), Stop> {
-    send(amqp, channel, book, amqp.range(0, 8), true);
+async fn close(amqp: &Amqp, channel: &Channel, model: &mut QueueModel) -> Result<(), Stop> {
+    send(amqp, channel, model, amqp.range(0, 8), true);
     channel.close().await?;
-    book.all_stored();
-    book.synced(MAIN);
-    book.channel_ended(MAIN);
+    model.all_stored();
+    model.synced(MAIN);
+    model.channel_ended(MAIN);
     Ok(())
 }

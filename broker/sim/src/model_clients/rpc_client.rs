@@ -11,7 +11,7 @@ use holdfast_amqp_codec::{BasicProperties, FieldTable, ShortStr};
 use super::amqp_api::{Amqp, Channel, PublishTarget, Stop};
 use super::amqp_connection::{Outcome, ReceivedMessage};
 use super::lasted;
-use super::shared_model::SharedModel;
+use super::shared_routing_model::SharedModel;
 use crate::Violation;
 use crate::ledger::MessageId;
 
@@ -36,23 +36,23 @@ struct RequestChannel {
     last: BTreeMap<(u32, u64), u64>,
 }
 
-pub(super) fn live(amqp: Amqp, board: Rc<RefCell<SharedModel>>) -> impl Future<Output = Result<(), Violation>> {
+pub(super) fn live(amqp: Amqp, shared_model: Rc<RefCell<SharedModel>>) -> impl Future<Output = Result<(), Violation>> {
     // Answerers go on until this client has ended, even if it connects late.
-    board.borrow_mut().add_rpc_client(amqp.id());
+    shared_model.borrow_mut().add_rpc_client(amqp.id());
     async move {
         loop {
             let is_last = amqp.is_draining();
-            if lasted(play(&amqp, &board, is_last).await)? && is_last {
+            if lasted(play(&amqp, &shared_model, is_last).await)? && is_last {
                 break;
             }
         }
-        board.borrow_mut().remove_rpc_client(amqp.id());
+        shared_model.borrow_mut().remove_rpc_client(amqp.id());
         Ok(())
     }
 }
 
 /// Asks for a while. With `is_last`, nothing fails any more.
-async fn play(amqp: &Amqp, board: &RefCell<SharedModel>, is_last: bool) -> Result<(), Stop> {
+async fn play(amqp: &Amqp, shared_model: &RefCell<SharedModel>, is_last: bool) -> Result<(), Stop> {
     amqp.connected().await;
     let main = amqp.open(1).await?;
     main.declare(REQUESTS, false, FieldTable::default()).await?;
@@ -75,13 +75,13 @@ async fn play(amqp: &Amqp, board: &RefCell<SharedModel>, is_last: bool) -> Resul
             _ => amqp.pause(amqp.range(0, 60_000)).await?,
         }
         for asking in &mut all {
-            asking.take(board)?;
+            asking.take(shared_model)?;
         }
     }
     for asking in &mut all {
-        while is_last && board.borrow().has_rpc_server() && asking.is_owed() {
+        while is_last && shared_model.borrow().has_rpc_server() && asking.is_owed() {
             let got = asking.channel.next().await?;
-            asking.got(&got, board)?;
+            asking.got(&got, shared_model)?;
         }
         asking.channel.close().await?;
     }
@@ -110,21 +110,21 @@ impl RequestChannel {
     }
 
     /// Takes what has arrived so far.
-    fn take(&mut self, board: &RefCell<SharedModel>) -> Result<(), Stop> {
+    fn take(&mut self, shared_model: &RefCell<SharedModel>) -> Result<(), Stop> {
         for (id, outcome) in self.channel.outcomes_so_far() {
             if outcome != Outcome::Confirmed {
                 return Err(Stop::Broken(format!("request {id:?}: {outcome:?}")));
             }
         }
         while let Some(got) = self.channel.next_so_far() {
-            self.got(&got, board)?;
+            self.got(&got, shared_model)?;
         }
         Ok(())
     }
 
-    fn got(&mut self, got: &ReceivedMessage, board: &RefCell<SharedModel>) -> Result<(), Stop> {
+    fn got(&mut self, got: &ReceivedMessage, shared_model: &RefCell<SharedModel>) -> Result<(), Stop> {
         let (number, id) = (self.number, got.id);
-        let Some(answer) = board.borrow_mut().take_response(id) else {
+        let Some(answer) = shared_model.borrow_mut().take_response(id) else {
             return Err(Stop::Broken(format!("answer {id:?} came to channel {number}, and had arrived before")));
         };
         let Some(answers) = self.requests.get_mut(&answer.to) else {

@@ -11,7 +11,7 @@ use super::amqp_api::{Amqp, Channel, PublishTarget, Stop, declare};
 use super::amqp_connection::{Outcome, ReceivedMessage};
 use super::lasted;
 use super::rpc_client::{REQUESTS, response_count};
-use super::shared_model::{RpcResponse, SharedModel};
+use super::shared_routing_model::{RpcResponse, SharedModel};
 use crate::Violation;
 use crate::ledger::MessageId;
 
@@ -19,20 +19,20 @@ const NOT_FOUND: u16 = 404;
 /// The channel that asks whether a client still waits.
 const LOOKS_ON: u16 = 3;
 
-pub(super) fn live(amqp: Amqp, board: Rc<RefCell<SharedModel>>) -> impl Future<Output = Result<(), Violation>> {
-    board.borrow_mut().add_rpc_server();
+pub(super) fn live(amqp: Amqp, shared_model: Rc<RefCell<SharedModel>>) -> impl Future<Output = Result<(), Violation>> {
+    shared_model.borrow_mut().add_rpc_server();
     async move {
         let mut connection = 0;
         loop {
             connection += 1;
-            if lasted(play(&amqp, &board, connection).await)? {
+            if lasted(play(&amqp, &shared_model, connection).await)? {
                 return Ok(());
             }
         }
     }
 }
 
-async fn play(amqp: &Amqp, board: &RefCell<SharedModel>, connection: u64) -> Result<(), Stop> {
+async fn play(amqp: &Amqp, shared_model: &RefCell<SharedModel>, connection: u64) -> Result<(), Stop> {
     amqp.connected().await;
     let answers = amqp.open_either_way(1).await?;
     answers.declare(REQUESTS, false, FieldTable::default()).await?;
@@ -41,10 +41,10 @@ async fn play(amqp: &Amqp, board: &RefCell<SharedModel>, connection: u64) -> Res
     requests.consume(REQUESTS, false).await?;
     // An answer is nacked while the member of its client is silent, which ends with the faults.
     let mut may_be_refused = BTreeSet::new();
-    while board.borrow().has_rpc_clients() {
+    while shared_model.borrow().has_rpc_clients() {
         while let Some(request) = requests.next_so_far() {
             if amqp.chance(80) || is_awaited(amqp, &request).await? {
-                let sent = answer(amqp, &answers, &request, board, connection);
+                let sent = answer(amqp, &answers, &request, shared_model, connection);
                 may_be_refused.extend(sent.into_iter().filter(|_| !amqp.is_draining()));
             }
             requests.ack(request.tag);
@@ -66,7 +66,7 @@ fn answer(
     amqp: &Amqp,
     answers: &Channel,
     request: &ReceivedMessage,
-    board: &RefCell<SharedModel>,
+    shared_model: &RefCell<SharedModel>,
     connection: u64,
 ) -> Vec<MessageId> {
     let mut sent = Vec::new();
@@ -74,7 +74,7 @@ fn answer(
         let to =
             PublishTarget { exchange: "", key: request.reply_to.as_str(), mandatory: amqp.chance(50), stays: false };
         let id = answers.publish(to);
-        board.borrow_mut().record_response(id, RpcResponse { to: request.id, connection });
+        shared_model.borrow_mut().record_response(id, RpcResponse { to: request.id, connection });
         sent.push(id);
     }
     sent

@@ -28,8 +28,8 @@ struct Consumer {
 }
 
 impl Consumer {
-    fn has_credit(&self, book: &QueueModel) -> bool {
-        self.prefetch == 0 || book.held_on(self.number).len() < usize::from(self.prefetch)
+    fn has_credit(&self, model: &QueueModel) -> bool {
+        self.prefetch == 0 || model.held_on(self.number).len() < usize::from(self.prefetch)
     }
 }
 
@@ -47,71 +47,71 @@ pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         names += 1;
-        let mut book = QueueModel::new(format!("single-{}-{names}", amqp.id()), amqp.id());
-        book.is_single_active = true;
-        if !lasted(play(&amqp, &mut book).await)? {
-            book.connection_lost();
+        let mut model = QueueModel::new(format!("single-{}-{names}", amqp.id()), amqp.id());
+        model.is_single_active = true;
+        if !lasted(play(&amqp, &mut model).await)? {
+            model.connection_lost();
         }
-        while !lasted(book.drain(&amqp).await)? {}
+        while !lasted(model.drain(&amqp).await)? {}
     }
     Ok(())
 }
 
-async fn play(amqp: &Amqp, book: &mut QueueModel) -> Result<(), Stop> {
+async fn play(amqp: &Amqp, model: &mut QueueModel) -> Result<(), Stop> {
     amqp.connected().await;
     let main = amqp.open_with_confirms(1).await?;
-    main.call(&book.declaration()).await?;
-    let mut team = ConsumerSet { has_priorities: amqp.chance(50), consumers: Vec::new(), active: None };
+    main.call(&model.declaration()).await?;
+    let mut consumer_set = ConsumerSet { has_priorities: amqp.chance(50), consumers: Vec::new(), active: None };
     for number in FIRST..FIRST + amqp.range(2, 5) as u16 {
-        team.begin(amqp, number, book).await?;
+        consumer_set.begin(amqp, number, model).await?;
     }
     for _ in 0..amqp.range(10, 80) {
         if amqp.is_draining() {
             break;
         }
-        team.take(book).await?;
+        consumer_set.take(model).await?;
         match amqp.range(0, 100) {
-            0..35 => publish(amqp, &main, book).await?,
+            0..35 => publish(amqp, &main, model).await?,
             35..70 => {
-                if let Some(active) = team.active() {
-                    settle(amqp, &active.channel, active.number, book);
+                if let Some(active) = consumer_set.active() {
+                    settle(amqp, &active.channel, active.number, model);
                 }
             }
             70..85 => amqp.pause(amqp.range(0, 500_000)).await?,
             _ => {
-                let number = match team.active {
+                let number = match consumer_set.active {
                     Some(number) if amqp.chance(70) => number,
-                    _ => team.consumers[amqp.range(0, team.consumers.len() as u64) as usize].number,
+                    _ => consumer_set.consumers[amqp.range(0, consumer_set.consumers.len() as u64) as usize].number,
                 };
-                team.end(number, book).await?;
+                consumer_set.end(number, model).await?;
                 // If the ended consumer was the active one, another one takes over now and gets its messages. Only then
                 // does a new consumer begin.
-                team.take(book).await?;
-                team.begin(amqp, number, book).await?;
+                consumer_set.take(model).await?;
+                consumer_set.begin(amqp, number, model).await?;
             }
         }
     }
-    while let Some(consumer) = team.consumers.last() {
-        team.end(consumer.number, book).await?;
+    while let Some(consumer) = consumer_set.consumers.last() {
+        consumer_set.end(consumer.number, model).await?;
     }
     main.close().await
 }
 
-async fn publish(amqp: &Amqp, main: &Channel, book: &mut QueueModel) -> Result<(), Stop> {
+async fn publish(amqp: &Amqp, main: &Channel, model: &mut QueueModel) -> Result<(), Stop> {
     for _ in 0..amqp.range(1, 10) {
-        book.sent(main.publish(PublishTarget { exchange: "", key: &book.queue, mandatory: true, stays: false }));
+        model.sent(main.publish(PublishTarget { exchange: "", key: &model.queue, mandatory: true, stays: false }));
     }
     for (id, outcome) in main.outcomes().await? {
         if outcome != Outcome::Confirmed {
-            return Err(Stop::Broken(format!("{id:?} to queue {}: {outcome:?}", book.queue)));
+            return Err(Stop::Broken(format!("{id:?} to queue {}: {outcome:?}", model.queue)));
         }
     }
-    book.all_stored();
+    model.all_stored();
     Ok(())
 }
 
 impl ConsumerSet {
-    async fn begin(&mut self, amqp: &Amqp, number: u16, book: &QueueModel) -> Result<(), Stop> {
+    async fn begin(&mut self, amqp: &Amqp, number: u16, model: &QueueModel) -> Result<(), Stop> {
         let priority = loop {
             let priority = if self.has_priorities { amqp.range(0, PRIORITIES) as i32 } else { 0 };
             if !self.has_priorities || self.consumers.iter().all(|other| other.priority != priority) {
@@ -121,18 +121,18 @@ impl ConsumerSet {
         let (channel, prefetch) = (amqp.open(number).await?, amqp.pick(&PREFETCHES));
         channel.sync(prefetch, false).await?;
         let arguments = FieldTable::from_entries([("x-priority", FieldValue::I32(priority))]).unwrap_or_default();
-        channel.consume_with(&book.queue, false, arguments).await?;
+        channel.consume_with(&model.queue, false, arguments).await?;
         self.consumers.push(Consumer { number, channel, prefetch, priority });
         Ok(())
     }
 
-    async fn end(&mut self, number: u16, book: &mut QueueModel) -> Result<(), Stop> {
+    async fn end(&mut self, number: u16, model: &mut QueueModel) -> Result<(), Stop> {
         self.active.take_if(|active| *active == number);
         for consumer in self.consumers.extract_if(.., |consumer| consumer.number == number) {
             consumer.channel.close().await?;
         }
-        book.synced(number);
-        book.channel_ended(number);
+        model.synced(number);
+        model.channel_ended(number);
         Ok(())
     }
 
@@ -142,12 +142,12 @@ impl ConsumerSet {
 
     /// Returns the consumer that must receive the next message as soon as it has prefetch capacity. `None` if another
     /// one is about to take over, and must wait until the present one holds nothing.
-    fn choose(&self, book: &QueueModel) -> Option<&Consumer> {
-        let with_room = self.consumers.iter().filter(|consumer| consumer.has_credit(book));
-        let first = with_room.min_by_key(|consumer| Reverse(consumer.priority));
+    fn choose(&self, model: &QueueModel) -> Option<&Consumer> {
+        let with_capacity = self.consumers.iter().filter(|consumer| consumer.has_credit(model));
+        let first = with_capacity.min_by_key(|consumer| Reverse(consumer.priority));
         match (self.active(), first) {
             (Some(active), Some(first)) if first.priority > active.priority => {
-                book.held_on(active.number).is_empty().then_some(first)
+                model.held_on(active.number).is_empty().then_some(first)
             }
             (Some(active), _) => Some(active),
             (None, first) => first,
@@ -155,19 +155,19 @@ impl ConsumerSet {
     }
 
     /// Takes the messages that the active consumer must receive now. The other consumers must receive none.
-    async fn take(&mut self, book: &mut QueueModel) -> Result<(), Stop> {
-        while book.ready() > 0
-            && let Some(next) = self.choose(book)
+    async fn take(&mut self, model: &mut QueueModel) -> Result<(), Stop> {
+        while model.ready() > 0
+            && let Some(next) = self.choose(model)
         {
             let number = next.number;
-            let got = if next.has_credit(book) { Some(next.channel.next().await?) } else { None };
+            let got = if next.has_credit(model) { Some(next.channel.next().await?) } else { None };
             self.active = Some(number);
             let Some(got) = got else { break };
-            book.on_delivery(&got, number, false, true)?;
+            model.on_delivery(&got, number, false, true)?;
         }
         for consumer in &self.consumers {
             if let Some(got) = consumer.channel.next_so_far() {
-                let (queue, number, active) = (&book.queue, consumer.number, self.active);
+                let (queue, number, active) = (&model.queue, consumer.number, self.active);
                 return Err(Stop::Broken(format!(
                     "queue {queue}: {got:?} came to channel {number}. The active consumer is that of channel {active:?}, \
                      and nobody may receive more now"

@@ -47,7 +47,7 @@ impl<'a> Reader<'a> {
     ) -> Result<Self, Stop> {
         let channel = client.amqp.open(2).await?;
         channel.sync(prefetch, false).await?;
-        let end = client.history().owed.end(stream);
+        let end = client.history().required.end(stream);
         let value = match start {
             Start::First => text("first"),
             Start::Last => text("last"),

@@ -8,7 +8,7 @@ use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue};
 use super::amqp_api::{Amqp, Channel, PublishTarget, Stop};
 use super::amqp_connection::Outcome;
 use super::lasted;
-use super::shared_model::SharedModel;
+use super::shared_routing_model::SharedModel;
 use crate::Violation;
 use crate::ledger::MessageId;
 use crate::streams::history_checker::{AGE_S, KEPT_BYTES, SIZED_BYTES, Sent, Stream, StreamHistory};
@@ -39,7 +39,7 @@ pub(super) fn table(entries: impl IntoIterator<Item = (&'static str, FieldValue)
 
 impl StreamClient {
     pub fn history(&self) -> RefMut<'_, StreamHistory> {
-        RefMut::map(self.shared_model.borrow_mut(), |board| &mut board.streams)
+        RefMut::map(self.shared_model.borrow_mut(), |shared_model| &mut shared_model.streams)
     }
 
     pub fn wall_us(&self) -> u64 {
@@ -104,7 +104,7 @@ impl Writer<'_> {
         if let Some(other) = outcomes.iter().find(|(_, outcome)| *outcome != Outcome::Confirmed) {
             return Err(Stop::Broken(format!("a publish to a stream: {other:?}")));
         }
-        self.client.history().owed.confirmed.extend(outcomes.into_iter().map(|(id, _)| id));
+        self.client.history().required.confirmed.extend(outcomes.into_iter().map(|(id, _)| id));
         Ok(())
     }
 }

@@ -43,7 +43,7 @@ pub(crate) fn plan(rng: &mut Rng) -> Plan {
         min_us: 0,
         upgrades_from: None,
         archive: None,
-        promises: Expectations::default(),
+        expectations: Expectations::default(),
     }
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
     let mut plan = plan.clone();
     if cause == Cause::Reconnect {
         run::terms_climbed(world, &terms, 0)?;
-        plan.promises.slowest_confirm_us = Some(CONFIRMS_WITHIN_US);
+        plan.expectations.slowest_confirm_us = Some(CONFIRMS_WITHIN_US);
     }
     run::recover(world, &plan)?;
     run::settle(world)?;

@@ -56,7 +56,7 @@ pub struct Outcome {
 }
 
 struct Replicas<'a> {
-    draws: &'a mut FaultRngs,
+    rngs: &'a mut FaultRngs,
     now_us: u64,
     agenda: BinaryHeap<Reverse<(u64, u64)>>,
     events: BTreeMap<u64, Event>,
@@ -87,10 +87,10 @@ pub fn run_seed(seed: u64, mutation: Option<Mutation>, live: bool) -> Result<Out
 pub fn run_dynamic(
     seed: u64,
     mutation: Option<Mutation>,
-    draws: &mut FaultRngs,
+    rngs: &mut FaultRngs,
     live: bool,
 ) -> Result<Summary, Box<Failure>> {
-    let outcome = run(seed, mutation, draws, live);
+    let outcome = run(seed, mutation, rngs, live);
     let outcome = outcome.map_err(|(what, trace)| Box::new(Failure { seed, what, trace, drawn: Vec::new() }))?;
     Ok(Summary {
         confirmed: outcome.confirmed,
@@ -104,27 +104,27 @@ pub fn run_dynamic(
 fn run(
     seed: u64,
     mutation: Option<Mutation>,
-    draws: &mut FaultRngs,
+    rngs: &mut FaultRngs,
     live: bool,
 ) -> Result<Outcome, (String, Vec<String>)> {
     crate::mutants::plant(mutation);
-    let mut world = Replicas::new(seed, draws);
+    let mut world = Replicas::new(seed, rngs);
     world.trace.live = live;
-    let played = crate::assertions::judge(world.play(), mutation);
+    let played = crate::broker_assertions::judge(world.play(), mutation);
     let lines = || world.trace.lines().map(str::to_owned).collect();
     played.map_err(|Violation(what)| (crate::expected_panics::with_locations(what), lines()))?;
     Ok(world.outcome)
 }
 
 impl<'a> Replicas<'a> {
-    fn new(seed: u64, draws: &'a mut FaultRngs) -> Self {
+    fn new(seed: u64, rngs: &'a mut FaultRngs) -> Self {
         let mut rng = Rng::new(seed);
         let count = 1 + rng.range(0, 4);
         let groups = (1..=count)
             .map(|group| RaftGroupKey { group, incarnation: Incarnation { counter: 1, nonce: rng.draw() } })
             .collect();
         Self {
-            draws,
+            rngs,
             now_us: SECOND_US,
             agenda: BinaryHeap::new(),
             events: BTreeMap::new(),
@@ -152,7 +152,7 @@ impl<'a> Replicas<'a> {
         let first = self.rng.range(0, 3 * SECOND_US);
         self.schedule(first, Event::Fault);
         self.schedule(5 * SECOND_US, Event::Heal);
-        let end = self.now_us + self.draws.faults_us(FAULTS_US);
+        let end = self.now_us + self.rngs.faults_us(FAULTS_US);
         while self.step(end)? {}
         self.trace.record(self.now_us, "faults stop".into());
         self.faults = false;
@@ -378,10 +378,10 @@ impl<'a> Replicas<'a> {
         }
         let wait = self.rng.range(100_000, 2 * SECOND_US);
         self.schedule(wait, Event::Fault);
-        let Some(rng) = self.draws.next(FaultKind::Transient, &mut self.rng) else { return Ok(()) };
-        let struck = self.inject_fault();
+        let Some(rng) = self.rngs.next(FaultKind::Transient, &mut self.rng) else { return Ok(()) };
+        let injected = self.inject_fault();
         self.rng = rng;
-        struck
+        injected
     }
 
     fn inject_fault(&mut self) -> Result<(), Violation> {

@@ -79,9 +79,9 @@ impl Node {
         for key in groups {
             let voters: Vec<MemberId> = (1..=3).map(MemberId).collect();
             let leader = Some(voters[key.group as usize % voters.len()]);
-            let birth = RaftGroupSpec { key: *key, voters, learners: Vec::new(), leader, machine: History::default() };
+            let spec = RaftGroupSpec { key: *key, voters, learners: Vec::new(), leader, machine: History::default() };
             if host.key(RaftGroupId(key.group)).is_none() {
-                host.create_group(birth, now).map_err(|error| error.to_string())?;
+                host.create_group(spec, now).map_err(|error| error.to_string())?;
             }
         }
         self.life += 1;

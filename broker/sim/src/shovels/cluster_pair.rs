@@ -23,7 +23,7 @@ const ASKS_AGAIN_US: u64 = 5 * SECOND_US;
 
 pub struct Regions {
     pub worlds: [World; 2],
-    pub line: Wan,
+    pub wan: Wan,
     /// Those that have a producer in this run.
     pub flows: Vec<&'static Flow>,
 }
@@ -40,7 +40,7 @@ impl Regions {
         let worlds = [world(Region::East)?, world(Region::West)?];
         let mut flows: Vec<_> = plan.clients.iter().flatten().filter_map(|one| Flow::with_source(&one.queue)).collect();
         flows.dedup();
-        Ok(Self { worlds, line: Wan::new(rng.split(6)), flows })
+        Ok(Self { worlds, wan: Wan::new(rng.split(6)), flows })
     }
 
     pub fn world(&self, region: Region) -> &World {
@@ -57,8 +57,8 @@ impl Regions {
 
     /// Handles the next event; false when there is none before `until_us`.
     pub fn step(&mut self, until_us: u64) -> Result<bool, Violation> {
-        self.line.take_from(&mut self.worlds);
-        let times = [self.worlds[0].next_us(), self.worlds[1].next_us(), self.line.next_us()];
+        self.wan.take_from(&mut self.worlds);
+        let times = [self.worlds[0].next_us(), self.worlds[1].next_us(), self.wan.next_us()];
         let next = times.into_iter().enumerate().filter_map(|(place, at_us)| Some((at_us?, place))).min();
         let next = next.filter(|(at_us, _)| *at_us <= until_us);
         let now_us = next.map_or(until_us, |(at_us, _)| at_us).max(self.now_us());
@@ -66,7 +66,7 @@ impl Regions {
         let Some((_, place)) = next else { return Ok(false) };
         match self.worlds.get_mut(place) {
             Some(world) => _ = world.step(now_us).map_err(|what| format!("{}: {what}", Region::BOTH[place]))?,
-            None => self.line.step(&mut self.worlds),
+            None => self.wan.step(&mut self.worlds),
         }
         self.pass_steps_on();
         Ok(true)
@@ -149,8 +149,8 @@ impl Regions {
                 for (queue, _) in machine.queues() {
                     let count = machine.messages(queue).map_or(0, |messages| messages.len() as u64);
                     if let Some((_, name)) = machine.queue_name(queue).filter(|_| count > 0) {
-                        let most: &mut u64 = queued.entry(name.to_owned()).or_default();
-                        *most = count.max(*most);
+                        let max: &mut u64 = queued.entry(name.to_owned()).or_default();
+                        *max = count.max(*max);
                     }
                 }
             }

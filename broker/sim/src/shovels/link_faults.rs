@@ -1,7 +1,7 @@
 //! Injects faults into shovels and federation links, and into the members that they involve.
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::ApplyTo;
 
 use super::cluster_pair::Regions;
@@ -87,30 +87,32 @@ fn runner(regions: &Regions, link: &Link) -> Machine {
     regions.leader(link.region, link.local_queue())
 }
 
-pub fn inject(regions: &mut Regions, strike: &LinkFault) -> Result<(), Violation> {
+pub fn inject(regions: &mut Regions, fault: &LinkFault) -> Result<(), Violation> {
     let now_us = regions.now_us();
-    if !matches!(strike, LinkFault::Within { .. }) {
-        regions.worlds[0].record(format!("strike: {strike:?}"));
+    if !matches!(fault, LinkFault::Within { .. }) {
+        regions.worlds[0].record(format!("strike: {fault:?}"));
     }
-    match *strike {
-        LinkFault::Within { region, ref strike } => return fault_injection::inject(regions.world_mut(region), strike),
-        LinkFault::Member { link, part, blow, for_us } => {
+    match *fault {
+        LinkFault::Within { region, strike: ref fault } => {
+            return fault_injection::inject(regions.world_mut(region), fault);
+        }
+        LinkFault::Member { link, part, blow: member_fault, for_us } => {
             let runner = runner(regions, link);
             let machine = match part {
                 LinkRole::Runner => runner,
-                LinkRole::Gateway => regions.line.gateway_of(runner).unwrap_or(runner),
+                LinkRole::Gateway => regions.wan.gateway_of(runner).unwrap_or(runner),
                 LinkRole::Leader(queue) => regions.leader(Region::of(queue), Some(queue)),
             };
-            return hit(regions, machine, blow, for_us);
+            return hit(regions, machine, member_fault, for_us);
         }
         LinkFault::Apart { towards, for_us } => {
-            regions.line.cuts.push(Partition { machine: None, towards, until_us: now_us + for_us });
+            regions.wan.cuts.push(Partition { machine: None, towards, until_us: now_us + for_us });
         }
         LinkFault::Late { link, inward, for_us } => {
-            regions.line.hold(runner(regions, link), if inward { DIALLER } else { ACCEPTOR }, now_us + for_us);
+            regions.wan.hold(runner(regions, link), if inward { DIALLER } else { ACCEPTOR }, now_us + for_us);
         }
         LinkFault::Reset { link, tells_runner, tells_gateway } => {
-            regions.line.reset(runner(regions, link), [tells_runner, tells_gateway], now_us);
+            regions.wan.reset(runner(regions, link), [tells_runner, tells_gateway], now_us);
         }
         LinkFault::Restart { link } => request(regions, runner(regions, link), link.restart()),
         LinkFault::Limit { queue, length, member } => {
@@ -124,12 +126,12 @@ pub fn inject(regions: &mut Regions, strike: &LinkFault) -> Result<(), Violation
     Ok(())
 }
 
-fn hit(regions: &mut Regions, machine: Machine, blow: MemberFault, for_us: u64) -> Result<(), Violation> {
+fn hit(regions: &mut Regions, machine: Machine, member_fault: MemberFault, for_us: u64) -> Result<(), Violation> {
     let who = FaultTarget::Member(machine.member);
     // A process that is asked to end is started again at a fixed time, which a pause must not outlast.
     let (now_us, process) = (regions.now_us(), &regions.world_mut(machine.region).processes[machine.member]);
     let (paused_us, is_ending) = (process.paused_until_us.saturating_sub(now_us), process.is_ending);
-    let strike = match blow {
+    let fault = match member_fault {
         MemberFault::Kill => Fault::Kill { who, power_loss: false, down_us: for_us },
         MemberFault::PowerLoss => Fault::Kill { who, power_loss: true, down_us: for_us },
         MemberFault::Shutdown => Fault::Shutdown { who, down_us: paused_us },
@@ -138,11 +140,11 @@ fn hit(regions: &mut Regions, machine: Machine, blow: MemberFault, for_us: u64) 
         MemberFault::Isolate => Fault::Isolate { who, for_us },
         MemberFault::CutOff => {
             let until_us = regions.now_us() + for_us;
-            regions.line.cuts.push(Partition { machine: Some(machine), towards: None, until_us });
+            regions.wan.cuts.push(Partition { machine: Some(machine), towards: None, until_us });
             return Ok(());
         }
     };
-    fault_injection::inject(regions.world_mut(machine.region), &strike)
+    fault_injection::inject(regions.world_mut(machine.region), &fault)
 }
 
 /// Sends a request that may fail.
@@ -164,7 +166,7 @@ pub fn limit(regions: &Regions, queue: &str, length: i64) -> AdminAction {
 
 /// Ends all faults, and lets every destination take messages. Bytes that are late stay so.
 pub fn heal(regions: &mut Regions) -> Result<(), Violation> {
-    regions.line.cuts.clear();
+    regions.wan.cuts.clear();
     for world in &mut regions.worlds {
         fault_injection::heal(world);
         world.resume_all()?;

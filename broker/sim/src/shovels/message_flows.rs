@@ -4,7 +4,7 @@
 use std::fmt;
 
 use holdfast_engine::admin::{AdminAction, ImportedObject, ManagementAction};
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::{
     ApplyTo, Author, Binding, Component, Destination, LinkCommand, LinkParameter, NewPolicy, ParameterName, PolicyKind,
 };

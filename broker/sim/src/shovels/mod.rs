@@ -52,7 +52,7 @@ pub fn play(seed: u64, plan: &Plan, mutation: Option<Mutation>, live: Option<Wat
     };
     let mut rng = Rng::new(seed);
     let mut regions = Regions::new(&mut rng, plan, mutation, live).map_err(|Violation(what)| fail(what, Vec::new()))?;
-    crate::assertions::judge(play_in(&mut regions, plan, &mut rng), mutation)
+    crate::broker_assertions::judge(play_in(&mut regions, plan, &mut rng), mutation)
         .map_err(|Violation(what)| fail(what, regions.trace()))
 }
 
@@ -68,8 +68,8 @@ fn play_in(regions: &mut Regions, plan: &Plan, rng: &mut Rng) -> Result<Summary,
     let start_us = regions.now_us();
     for timed in &plan.faults {
         regions.run_until(start_us + timed.at_us)?;
-        if let Fault::Links(strike) = &timed.fault {
-            link_faults::inject(regions, strike)?;
+        if let Fault::Links(fault) = &timed.fault {
+            link_faults::inject(regions, fault)?;
         }
     }
     regions.run_until(start_us + plan.faults_us)?;
@@ -77,7 +77,7 @@ fn play_in(regions: &mut Regions, plan: &Plan, rng: &mut Rng) -> Result<Summary,
     settle(regions)?;
     all_links_run(regions)?;
     // Goes on for a while, to notice messages that come late, and so twice.
-    regions.run_until(regions.line.arrived_us().max(regions.now_us()) + plan.quiet_us)?;
+    regions.run_until(regions.wan.arrived_us().max(regions.now_us()) + plan.quiet_us)?;
     settle(regions)?;
     compare(regions)?;
     judge(regions)?;

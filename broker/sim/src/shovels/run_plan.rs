@@ -25,37 +25,41 @@ pub fn plan(seed: u64, rng: &mut Rng) -> Plan {
         Some(PlannedClient { queue: (*queue).to_owned(), role })
     };
     let clients: Vec<_> = flows.iter().flat_map(|flow| flow.sources).map(producer).collect();
-    let mut strikes = Vec::new();
+    let mut timed_faults = Vec::new();
     let mut at_us = rng.range(SECOND_US / 2, 2 * SECOND_US);
     while at_us < FAULTS_US {
         let flow = flows[rng.index(flows.len())];
-        strikes.extend(link_faults(rng, flow).into_iter().map(|(after_us, strike)| (at_us + after_us, strike)));
+        timed_faults
+            .extend(link_faults(rng, flow).into_iter().map(|(after_us, injected)| (at_us + after_us, injected)));
         at_us += rng.range(SECOND_US / 2, 5 * SECOND_US);
     }
     if flows.iter().any(|flow| flow.has_gate()) {
-        strikes.push((rng.range(0, FAULTS_US / 2), LinkFault::OpenGate { member: rng.index(MEMBERS) }));
+        timed_faults.push((rng.range(0, FAULTS_US / 2), LinkFault::OpenGate { member: rng.index(MEMBERS) }));
     }
     for region in Region::BOTH {
         if rng.chance(30) {
             let any = mixed_faults(rng, clients.len(), FAULTS_US, 8 * SECOND_US, false).into_iter();
             let any = any.filter(|timed| !matches!(timed.fault, Fault::Rot { .. }));
-            strikes.extend(any.map(|one| (one.at_us, LinkFault::Within { region, strike: Box::new(one.fault) })));
+            timed_faults.extend(any.map(|one| (one.at_us, LinkFault::Within { region, strike: Box::new(one.fault) })));
         }
     }
-    strikes.retain(|(at_us, _)| *at_us < FAULTS_US);
-    strikes.sort_by_key(|(at_us, _)| *at_us);
+    timed_faults.retain(|(at_us, _)| *at_us < FAULTS_US);
+    timed_faults.sort_by_key(|(at_us, _)| *at_us);
     Plan {
         has_small_limits: rng.chance(60),
         min_in_sync: 0,
         segment_bytes: 256 << 10,
         clients,
-        faults: strikes.into_iter().map(|(at_us, strike)| TimedFault { at_us, fault: Fault::Links(strike) }).collect(),
+        faults: timed_faults
+            .into_iter()
+            .map(|(at_us, injected)| TimedFault { at_us, fault: Fault::Links(injected) })
+            .collect(),
         faults_us: FAULTS_US,
         quiet_us: 3 * SECOND_US,
         min_us: 0,
         upgrades_from: None,
         archive: None,
-        promises: Expectations::default(),
+        expectations: Expectations::default(),
     }
 }
 
@@ -66,7 +70,7 @@ fn link_faults(rng: &mut Rng, flow: &'static Flow) -> Vec<(u64, LinkFault)> {
     // Some outlast the heartbeats of a connection, and the boot of a member.
     let for_us = if rng.chance(25) { rng.range(10, 18) * SECOND_US } else { rng.range(SECOND_US / 5, 7 * SECOND_US) };
     let soon_us = rng.range(SECOND_US / 5, SECOND_US);
-    let strike = match rng.range(0, 100) {
+    let injected = match rng.range(0, 100) {
         0..20 => interruption(rng, link, for_us),
         20..35 => {
             let source = flow.sources[rng.index(flow.sources.len())];
@@ -84,14 +88,14 @@ fn link_faults(rng: &mut Rng, flow: &'static Flow) -> Vec<(u64, LinkFault)> {
         _ => {
             let (length, member) = ([0, 0, 3][rng.index(3)], rng.index(MEMBERS));
             let limit = |length| LinkFault::Limit { queue, length, member };
-            let mut strikes = vec![(0, limit(length)), (for_us, limit(NO_LIMIT))];
+            let mut timed_faults = vec![(0, limit(length)), (for_us, limit(NO_LIMIT))];
             if rng.chance(50) {
-                strikes.push((soon_us, interruption(rng, link, for_us)));
+                timed_faults.push((soon_us, interruption(rng, link, for_us)));
             }
-            return strikes;
+            return timed_faults;
         }
     };
-    vec![(0, strike)]
+    vec![(0, injected)]
 }
 
 /// A fault that ends the present run of a link.

@@ -11,10 +11,10 @@ use holdfast_recovery::restore::HoldCopy;
 
 use super::history_checker::{RequiredState, Stream, StreamHistory};
 use crate::Violation;
-use crate::backup_restore::copy_of;
 use crate::disk::SimDisk;
 use crate::diverged_replicas::pass;
 use crate::ledger::{MessageId, decode_body};
+use crate::restore_into_new_cluster::copy_of;
 use crate::run_plan::SECOND_US;
 use crate::world::{MEMBERS, World};
 
@@ -24,13 +24,13 @@ const ANSWERED_WITHIN_US: u64 = 4 * SECOND_US;
 pub(crate) struct Backup {
     pub manifest: Manifest,
     pub copies: Vec<HoldCopy<SimDisk>>,
-    pub owed: RequiredState,
+    pub required: RequiredState,
 }
 
 struct PendingBackup {
     request: u64,
     at_us: u64,
-    owed: RequiredState,
+    required: RequiredState,
 }
 
 /// Takes one backup after the other.
@@ -49,9 +49,9 @@ impl Backups {
         let is_over = |asked: &mut PendingBackup| {
             world.admin_response(asked.request).is_some() || world.now_us > asked.at_us + ANSWERED_WITHIN_US
         };
-        if let Some(PendingBackup { request, owed, .. }) = self.asked.take_if(is_over) {
+        if let Some(PendingBackup { request, required, .. }) = self.asked.take_if(is_over) {
             if world.admin_response(request).is_some_and(Result::is_ok) {
-                let backup = copy(world, &id, owed)?;
+                let backup = copy(world, &id, required)?;
                 check(&backup, &world.shared_model.borrow().streams).map_err(|why| format!("backup {id}: {why}"))?;
                 self.last = Some(backup);
             }
@@ -61,10 +61,10 @@ impl Backups {
             }
             self.count += 1;
         } else if self.asked.is_none() {
-            let owed = world.shared_model.borrow().streams.owed.clone();
+            let required = world.shared_model.borrow().streams.required.clone();
             let barrier = BarrierRequest { id, hold_seconds: 60, allow_partial: false };
             let request = world.admin_request(self.count % MEMBERS, AdminAction::Barrier(barrier))?;
-            self.asked = Some(PendingBackup { request, at_us: world.now_us, owed });
+            self.asked = Some(PendingBackup { request, at_us: world.now_us, required });
         }
         Ok(())
     }
@@ -81,7 +81,7 @@ pub(crate) fn take(world: &mut World) -> Result<Backup, Violation> {
 }
 
 /// Copies the holds of two members, which together have every group.
-fn copy(world: &World, id: &str, owed: RequiredState) -> Result<Backup, Violation> {
+fn copy(world: &World, id: &str, required: RequiredState) -> Result<Backup, Violation> {
     let holds = || world.processes.iter().filter_map(|it| Some((&it.name, it.disk.open_hold(id).ok()?)));
     let file = holds().find_map(|(_, hold)| read_file(&hold, MANIFEST).ok());
     let manifest = Manifest::from_file(&file.ok_or("a barrier succeeded, and no member has its manifest")?)
@@ -90,10 +90,10 @@ fn copy(world: &World, id: &str, owed: RequiredState) -> Result<Backup, Violatio
     for (name, hold) in holds().filter(|(name, _)| manifest.members.iter().any(|it| it.name == **name)).take(2) {
         copies.push(HoldCopy { member: name.clone(), files: copy_of(&hold).map_err(|error| error.to_string())? });
     }
-    Ok(Backup { manifest, copies, owed })
+    Ok(Backup { manifest, copies, required })
 }
 
-fn check(Backup { manifest, copies, owed }: &Backup, book: &StreamHistory) -> Result<(), Violation> {
+fn check(Backup { manifest, copies, required }: &Backup, history: &StreamHistory) -> Result<(), Violation> {
     let mut found: BTreeSet<MessageId> = BTreeSet::new();
     for (number, copy) in copies.iter().enumerate() {
         let member = manifest.members.iter().find(|it| it.name == copy.member).ok_or("an unknown member")?;
@@ -106,8 +106,10 @@ fn check(Backup { manifest, copies, owed }: &Backup, book: &StreamHistory) -> Re
     if found.len() as u64 != manifest.totals.messages {
         return Err(Violation(format!("it counts {} messages, and has {}", manifest.totals.messages, found.len())));
     }
-    let keeps = |id: &&MessageId| book.sent(**id).is_some_and(|sent| sent.stream.keeps_all());
-    if let Some(id) = owed.confirmed.iter().chain(owed.seen.values()).filter(keeps).find(|id| !found.contains(id)) {
+    let keeps = |id: &&MessageId| history.sent(**id).is_some_and(|sent| sent.stream.keeps_all());
+    if let Some(id) =
+        required.confirmed.iter().chain(required.seen.values()).filter(keeps).find(|id| !found.contains(id))
+    {
         return Err(Violation(format!("{id:?} was confirmed or read before, and is not there")));
     }
     let mut queues = manifest.groups.iter().flat_map(|group| &group.state.queues);
@@ -115,13 +117,13 @@ fn check(Backup { manifest, copies, owed }: &Backup, book: &StreamHistory) -> Re
     let number = |text: &String| text.parse::<u64>().unwrap_or_default();
     let end = kept.map_or(0, |kept| number(&kept.next_offset));
     let stored = kept.and_then(|kept| kept.stored_offsets.values().next()).map_or(0, number);
-    if !(owed.stored..=end).contains(&stored) {
+    if !(required.stored..=end).contains(&stored) {
         return Err(Violation(format!(
             "its stored offset is {stored}; it was {} before, and the stream ends at {end}",
-            owed.stored
+            required.stored
         )));
     }
-    match found.iter().filter_map(|id| book.sent(*id)?.result_of).find(|offset| *offset >= end) {
+    match found.iter().filter_map(|id| history.sent(*id)?.result_of).find(|offset| *offset >= end) {
         Some(offset) => {
             Err(Violation(format!("it has a reader's result for offset {offset}, and the stream ends at {end}")))
         }

@@ -1,7 +1,7 @@
 //! Generates the scenario and the fault schedule of a run with streams from its seed.
 
 use holdfast_engine::admin::AdminAction;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 
 use crate::archive::{ArchiveFault, ArchivePlan, Caller, StoreFault};
@@ -58,22 +58,22 @@ pub fn plan(seed: u64, rng: &mut Rng) -> Plan {
     ];
     let clients = programs.map(|program| Some(PlannedClient { queue: "exact".into(), role: Role::Exact(program) }));
     let kind = Kind::of(seed);
-    let mut strikes = faults(kind, clients.len(), rng);
-    strikes.sort_by_key(|timed| timed.at_us);
+    let mut timed_faults = faults(kind, clients.len(), rng);
+    timed_faults.sort_by_key(|timed| timed.at_us);
     let moves = matches!(kind, Kind::Moves | Kind::LostHalf);
     Plan {
         has_small_limits: rng.chance(80),
         min_in_sync: 0,
         segment_bytes: 64 << 10,
         clients: clients.to_vec(),
-        faults: strikes,
+        faults: timed_faults,
         faults_us: if kind == Kind::LostHalf { 2 * FAULTS_US } else { FAULTS_US },
         quiet_us: 0,
         min_us: 0,
         upgrades_from: None,
         // The archive of this seed is continuous, and has one standby.
         archive: Profile::Archive.plan(seed * 10 + 1).archive.filter(|_| kind == Kind::Archive).map(with_short_window),
-        promises: match moves {
+        expectations: match moves {
             true => Expectations { replicas_stay: false, serves_within_us: MOVES_WITHIN_US, ..Expectations::default() },
             false => Expectations::default(),
         },
@@ -87,7 +87,7 @@ fn with_short_window(mut plan: ArchivePlan) -> ArchivePlan {
 
 fn faults(kind: Kind, clients: usize, rng: &mut Rng) -> Vec<TimedFault> {
     let mut every = |every_us: u64, draw: fn(&mut Rng) -> Fault| -> Vec<TimedFault> {
-        let at = |turn| TimedFault { at_us: turn * every_us + rng.range(0, every_us), fault: draw(rng) };
+        let at = |round| TimedFault { at_us: round * every_us + rng.range(0, every_us), fault: draw(rng) };
         (0..FAULTS_US / every_us).map(at).collect()
     };
     match kind {

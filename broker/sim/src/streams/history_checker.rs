@@ -105,7 +105,7 @@ pub struct StreamHistory {
     pub is_partition: bool,
     /// The clients that the last reader waits for.
     pub busy: u32,
-    pub owed: RequiredState,
+    pub required: RequiredState,
     /// These three also hold what earlier clusters have told, of which this one is a restore or a recovery.
     names: MessagesByOffset,
     sent: BTreeMap<MessageId, Sent>,
@@ -119,21 +119,21 @@ pub struct StreamHistory {
 
 impl Default for StreamHistory {
     fn default() -> Self {
-        let (owed, names, sent, acked, skips, turns) = Default::default();
+        let (required, names, sent, acked, skips, epochs) = Default::default();
         let (epoch_ms, has_true_clocks) = (EPOCH_MS, true);
         Self {
             epoch_ms,
             has_true_clocks,
             is_partition: false,
             busy: 0,
-            owed,
+            required,
             names,
             sent,
             acked,
             kept_bytes: 0,
             channels: 0,
             skips,
-            epochs: turns,
+            epochs,
         }
     }
 }
@@ -141,8 +141,8 @@ impl Default for StreamHistory {
 impl StreamHistory {
     /// The book of a cluster that begins with what is `owed`, and perhaps with more.
     #[must_use]
-    pub fn successor(self, owed: RequiredState, epoch_ms: u64) -> Self {
-        Self { epoch_ms, has_true_clocks: true, busy: 0, owed, skips: Vec::new(), epochs: BTreeMap::new(), ..self }
+    pub fn successor(self, required: RequiredState, epoch_ms: u64) -> Self {
+        Self { epoch_ms, has_true_clocks: true, busy: 0, required, skips: Vec::new(), epochs: BTreeMap::new(), ..self }
     }
 
     /// Takes out what the offsets of these streams have named.
@@ -201,7 +201,7 @@ impl StreamHistory {
     /// The known messages below `end` that a reader must get, unless retention takes them.
     fn owed_to(&self, cursor: &Cursor, end: u64) -> impl DoubleEndedIterator<Item = (u64, &Sent)> {
         let Cursor { stream, filter, next, since_us } = *cursor;
-        let between = self.owed.seen.range((stream, next)..(stream, end));
+        let between = self.required.seen.range((stream, next)..(stream, end));
         let sent = between.filter_map(|((_, offset), id)| Some((*offset, self.sent.get(id)?)));
         sent.filter(move |(_, sent)| sent.at_us >= since_us && (filter.is_none() || sent.filter == filter))
     }
@@ -214,7 +214,7 @@ impl StreamHistory {
         if self.sent.get(&id).is_none_or(|sent| sent.stream != stream) {
             return Err(Violation(format!("offset {offset} of {stream:?} names {id:?}, which was not sent there")));
         }
-        self.owed.seen.insert((stream, offset), id);
+        self.required.seen.insert((stream, offset), id);
         match *self.names.entry((stream, offset)).or_insert(id) {
             first if first != id => {
                 Err(Violation(format!("offset {offset} of {stream:?} names {first:?}, and now {id:?}")))
@@ -261,7 +261,7 @@ impl StreamHistory {
             return Ok(());
         }
         self.epochs.insert(number, (arrived_us, arrived_us));
-        let mut before = self.owed.seen.range((Stream::Kept, 0)..(Stream::Kept, offset));
+        let mut before = self.required.seen.range((Stream::Kept, 0)..(Stream::Kept, offset));
         match before.find(|((_, offset), _)| !self.acked.contains(offset)) {
             Some(((_, open), _)) => {
                 Err(Violation(format!("a named consumer begins at {offset}, and {open} is not settled")))
@@ -277,10 +277,10 @@ impl StreamHistory {
     pub fn judge(&self) -> Result<(), Violation> {
         self.skips.iter().try_for_each(|skip| self.judge_skip(skip))?;
         let offsets = self.judge_order()?;
-        self.owed.confirmed.iter().try_for_each(|id| self.judge_confirmed(*id, &offsets))?;
-        let mut turns: Vec<(u64, u64)> = self.epochs.values().copied().collect();
-        turns.sort_unstable();
-        match turns.windows(2).find(|pair| pair[1].0 < pair[0].1) {
+        self.required.confirmed.iter().try_for_each(|id| self.judge_confirmed(*id, &offsets))?;
+        let mut epochs: Vec<(u64, u64)> = self.epochs.values().copied().collect();
+        epochs.sort_unstable();
+        match epochs.windows(2).find(|pair| pair[1].0 < pair[0].1) {
             Some(pair) => {
                 Err(Violation(format!("two consumers of one name were active together, from and to: {pair:?} us")))
             }
@@ -295,7 +295,7 @@ impl StreamHistory {
             Stream::Kept | Stream::Results => false,
             Stream::Aged => sent.at_us + AGE_S * SECOND_US <= at_us + TIME_ERROR_US,
             Stream::Sized => {
-                let older = self.owed.seen.range((from.stream, 0)..=(from.stream, offset));
+                let older = self.required.seen.range((from.stream, 0)..=(from.stream, offset));
                 let older: BTreeSet<&MessageId> = older.map(|(_, id)| id).collect();
                 let later = self.sent.iter().filter(|(id, _)| !older.contains(id)).map(|(_, sent)| sent);
                 let later = later.filter(|sent| sent.stream == from.stream && sent.at_us <= *at_us);
@@ -315,7 +315,7 @@ impl StreamHistory {
     /// Each message is there once, in the order of its channel. Returns the offsets of the messages.
     fn judge_order(&self) -> Result<BTreeMap<MessageId, u64>, Violation> {
         let (mut offsets, mut latest) = (BTreeMap::new(), BTreeMap::new());
-        for (&(stream, offset), &id) in &self.owed.seen {
+        for (&(stream, offset), &id) in &self.required.seen {
             if let Some(first) = offsets.insert(id, offset) {
                 return Err(Violation(format!("{id:?} is in {stream:?} at the offsets {first} and {offset}")));
             }

@@ -22,11 +22,11 @@ pub use fault_plan::plan;
 pub(crate) use fault_plan::{Kind, replicas};
 
 use crate::Violation;
-use crate::backup_restore::{bootstrap_disk, copy_of, new_cluster};
 use crate::disk::SimDisk;
 use crate::fault_injection::{self, Fault};
 use crate::invariants::{has_not_warned, stream_checksums_match};
 use crate::network::{Lag, Slowness};
+use crate::restore_into_new_cluster::{bootstrap_disk, copy_of, new_cluster};
 use crate::rng::Rng;
 use crate::run::{self, Summary};
 use crate::run_plan::{Expectations, Plan, SECOND_US};
@@ -60,13 +60,17 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
     let summary = run::judge(world, plan)?;
     if kind == Kind::Archive {
         let [earlier, last] = crate::archive::earlier_and_last(world)?;
-        origins.extend([(earlier, RequiredState::default()), (last, world.shared_model.borrow().streams.owed.clone())]);
+        origins.extend([
+            (earlier, RequiredState::default()),
+            (last, world.shared_model.borrow().streams.required.clone()),
+        ]);
     }
-    let mut book = std::mem::take(&mut world.shared_model.borrow_mut().streams);
-    let consumed = book.owed.seen.len() as u64;
+    let mut history = std::mem::take(&mut world.shared_model.borrow_mut().streams);
+    let consumed = history.required.seen.len() as u64;
     for (number, (disk, owed)) in (1..).zip(origins) {
-        let successor = book.successor(owed, SUCCESSORS_FROM_MS + u64::from(number) * HOUR_MS);
-        book = run_successor(disk, successor, plan, number, rng).map_err(|why| format!("successor {number}: {why}"))?;
+        let successor = history.successor(owed, SUCCESSORS_FROM_MS + u64::from(number) * HOUR_MS);
+        history =
+            run_successor(disk, successor, plan, number, rng).map_err(|why| format!("successor {number}: {why}"))?;
     }
     Ok(Summary { consumed, ..summary })
 }
@@ -88,10 +92,10 @@ fn slow_one_link(world: &mut World, until_us: u64, rng: &mut Rng) {
 }
 
 fn under_faults(world: &mut World, plan: &Plan, kind: Kind, rng: &mut Rng) -> Result<Vec<Origin>, Violation> {
-    let (start_us, mut strikes) = (world.now_us, plan.faults.iter().peekable());
+    let (start_us, mut timed_faults) = (world.now_us, plan.faults.iter().peekable());
     let (mut backups, mut origins) = (Backups::default(), Vec::new());
-    for look_us in (1..=plan.faults_us / LOOK_EVERY_US).map(|turn| turn * LOOK_EVERY_US) {
-        while let Some(timed) = strikes.next_if(|timed| timed.at_us < look_us) {
+    for look_us in (1..=plan.faults_us / LOOK_EVERY_US).map(|round| round * LOOK_EVERY_US) {
+        while let Some(timed) = timed_faults.next_if(|timed| timed.at_us < look_us) {
             while world.step(start_us + timed.at_us)? {}
             fault_injection::inject(world, &timed.fault)?;
         }
@@ -113,7 +117,7 @@ fn under_faults(world: &mut World, plan: &Plan, kind: Kind, rng: &mut Rng) -> Re
     if let Some(backup) = backups.last.filter(|_| kind == Kind::Backups) {
         for _ in 0..2 {
             let (disk, _) = bootstrap_disk(&backup.manifest, &backup.copies, &new_cluster(rng), plan.segment_bytes)?;
-            origins.push((disk, backup.owed.clone()));
+            origins.push((disk, backup.required.clone()));
         }
     }
     Ok(origins)
@@ -151,27 +155,31 @@ fn end(world: &mut World) -> Result<(), Violation> {
 /// Runs the cluster that begins with this disk and two blank ones. Returns the book.
 fn run_successor(
     disk: SimDisk,
-    book: StreamHistory,
+    history: StreamHistory,
     plan: &Plan,
     number: u32,
     rng: &mut Rng,
 ) -> Result<StreamHistory, Violation> {
     // Its groups begin with one replica.
-    let plan = Plan { archive: None, promises: Expectations { replicas_stay: false, ..plan.promises }, ..plan.clone() };
-    let mut world = World::at(book.epoch_ms, rng, &plan, None, vec![disk])?;
-    world.shared_model.borrow_mut().streams = book;
+    let plan = Plan {
+        archive: None,
+        expectations: Expectations { replicas_stay: false, ..plan.expectations },
+        ..plan.clone()
+    };
+    let mut world = World::at(history.epoch_ms, rng, &plan, None, vec![disk])?;
+    world.shared_model.borrow_mut().streams = history;
     let serve = |world: &mut World| {
         run::wait_until_ready(world)?;
         // A point may be older than a stream. Clients then declare another stream of that name, which begins at 0.
         let new = undeclared(world).ok_or("the founder has no metadata")?;
-        let aside = world.shared_model.borrow_mut().streams.take_offsets(&new);
+        let saved_offsets = world.shared_model.borrow_mut().streams.take_offsets(&new);
         add_clients(world, &plan, number);
         let until_us = world.now_us + SUCCESSOR_SERVES_US;
         while world.step(until_us)? {}
         end(world)?;
-        let book = &mut world.shared_model.borrow_mut().streams;
-        book.take_offsets(&new);
-        book.add_offsets(aside);
+        let history = &mut world.shared_model.borrow_mut().streams;
+        history.take_offsets(&new);
+        history.add_offsets(saved_offsets);
         Ok::<(), Violation>(())
     };
     serve(&mut world).map_err(|why| format!("{why}\n{}", world.trace.lines().collect::<Vec<_>>().join("\n")))?;

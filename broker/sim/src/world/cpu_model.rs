@@ -78,10 +78,10 @@ impl Core {
         self.used.disk_us += takes_us;
     }
 
-    fn take(&mut self, mut intake: InputBudget) -> Vec<Input> {
+    fn take(&mut self, mut input_budget: InputBudget) -> Vec<Input> {
         let mut inputs = std::mem::take(&mut self.urgent);
-        while let Some(input) = self.clients.pop_front_if(|_| intake.has_capacity()) {
-            intake.count(&input);
+        while let Some(input) = self.clients.pop_front_if(|_| input_budget.has_capacity()) {
+            input_budget.count(&input);
             inputs.push(input);
         }
         inputs

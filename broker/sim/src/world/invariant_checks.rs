@@ -67,15 +67,15 @@ impl World {
         }
         let (queue, connections) = (&state.queue, state.connections());
         let gaps = &mut self.service_gaps_us;
-        self.unanswered_faults.retain(|(strike_us, waiting, connection)| {
+        self.unanswered_faults.retain(|(fault_us, waiting, connection)| {
             if *waiting != client {
                 return true;
             }
             let is_same = *connection == connections;
-            if is_same && sent_us >= *strike_us {
-                gaps.push(now - strike_us);
+            if is_same && sent_us >= *fault_us {
+                gaps.push(now - fault_us);
             }
-            is_same && sent_us < *strike_us
+            is_same && sent_us < *fault_us
         });
         let ledger = self.ledgers.get(queue);
         match ledger.and_then(|ledger| ledger.violations().first()) {

@@ -2,7 +2,7 @@
 //! the log names it. That record is the checkpoint's mark.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{small_config, test_key};
+use holdfast_journal::filesystem_conformance::{small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, CheckpointStored, FileSystem, InspectionDepth, Journal, JournalConfig, Op, Recovered, inspect,
 };

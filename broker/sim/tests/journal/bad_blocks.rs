@@ -1,7 +1,7 @@
 //! Unreadable blocks: in unused space, in a footer, in a full segment, and right after the last write.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{Batch, BatchId, FileSystem, Journal, Op, StoredFile};
 use holdfast_sim::disk::SimDisk;
 

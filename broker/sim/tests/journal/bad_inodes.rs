@@ -1,7 +1,7 @@
 //! Files with damaged inodes, which cannot be opened, removed or renamed.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, FileSystem, Finding, HoldingFileSystem, Journal, JournalConfig, JournalError, Op,
 };

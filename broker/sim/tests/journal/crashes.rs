@@ -6,7 +6,7 @@ use std::cell::Cell;
 use bytes::Bytes;
 
 use crate::model::{Model, Workload, recovered_equals};
-use holdfast_journal::conformance::{
+use holdfast_journal::filesystem_conformance::{
     check_all, check_full_disk, check_holds, check_power_loss, recount, run_task, small_config, test_key,
 };
 use holdfast_journal::{

@@ -2,7 +2,7 @@
 
 use crate::model::{Model, recovered_equals};
 use bytes::Bytes;
-use holdfast_journal::conformance::{small_config, test_key};
+use holdfast_journal::filesystem_conformance::{small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, EntryReader, FileSystem, HardState, InspectionDepth, Journal, JournalError, JournalReader,
     Location, Op, RaftGroupKey, Recovered, StoredFile, inspect,
@@ -302,30 +302,30 @@ fn a_group_recreated_after_unknown_damage_is_whole_at_later_starts() {
     let first = disk.list().expect("list").into_iter().find(|name| name.starts_with("segment")).expect("a segment");
     // If only two of the three groups are written again, the third still needs the readable records in the damaged
     // segment.
-    for (readable, anew) in [(BLOCK, 3), (20 * BLOCK, 3), (20 * BLOCK, 2)] {
+    for (readable, recreated) in [(BLOCK, 3), (20 * BLOCK, 3), (20 * BLOCK, 2)] {
         let disk = edited(&disk, &first, |bytes| bytes[readable..].fill(0));
         let (recovered, _) = open(&disk, 2);
         assert!(recovered.groups.iter().all(|group| group.corruption.is_some()), "all may have lost something");
         let (mut journal, _) = Journal::open(disk.clone(), small_config(3)).expect("open");
-        let is_anew = |key: RaftGroupKey| (0..anew).any(|group| test_key(group) == key);
-        let ops = (0..anew).map(|group| Op::Destroy { key: test_key(group) }).collect();
+        let is_recreated = |key: RaftGroupKey| (0..recreated).any(|group| test_key(group) == key);
+        let ops = (0..recreated).map(|group| Op::Destroy { key: test_key(group) }).collect();
         journal.write(&Batch { id: BatchId(0), ops }).expect("destroyed");
         let mut model = Model::default();
         for number in 1..=200 {
             let mut batch = batch(number);
-            batch.ops.retain(|op| op.key().is_some_and(is_anew));
+            batch.ops.retain(|op| op.key().is_some_and(is_recreated));
             batch.ops.iter().for_each(|op| model.apply(op));
             journal.write(&batch).expect("write");
         }
         drop(journal);
         for nonce in 4..7 {
             let (mut recovered, reader) = open(&disk, nonce);
-            let others = recovered.groups.extract_if(.., |group| !is_anew(group.key)).collect::<Vec<_>>();
+            let others = recovered.groups.extract_if(.., |group| !is_recreated(group.key)).collect::<Vec<_>>();
             assert!(others.iter().all(|group| group.corruption.is_some()), "nobody has repaired it");
             assert!(recovered.groups.iter().all(|group| group.corruption.is_none()), "{:?}", recovered.findings);
             assert_eq!(recovered_equals(&recovered, &model, &reader), Ok(()));
         }
-        assert_eq!(disk.list().expect("list").contains(&first), anew < 3, "it goes once nothing in it is needed");
+        assert_eq!(disk.list().expect("list").contains(&first), recreated < 3, "it goes once nothing in it is needed");
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{recount, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{recount, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, EntryReader, FileSystem, HeldView, HoldingFileSystem, InspectionDepth, Journal, JournalConfig,
     JournalError, Location, Op, inspect,

@@ -2,7 +2,7 @@
 //! moves messages out of old segments, or marks a checkpoint as stored.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, CheckpointStored, FileSystem, Journal, JournalConfig, MaintenanceReport, Op, RaftGroupKey,
 };
@@ -34,11 +34,11 @@ fn nearly_full(reserve_bytes: u64) -> (SimDisk, Journal<SimDisk>, u64) {
 
 /// Checkpoints that together need more space than the open segment has left.
 fn asides() -> impl Iterator<Item = Op> {
-    let aside = |id| {
+    let background_checkpoint = |id| {
         let (key, machine) = (test_key(id), Bytes::from(vec![7; 800]));
         Op::BackgroundCheckpoint { key, id, index: 1, term: 1, conf: Bytes::new(), machine }
     };
-    (1..=ASIDES).map(aside)
+    (1..=ASIDES).map(background_checkpoint)
 }
 
 fn kept_up(journal: &mut Journal<SimDisk>) -> MaintenanceReport {
@@ -199,9 +199,9 @@ fn a_checkpoint_counts_although_moved_messages_wait_for_space() {
     disk.set_capacity(Some(disk.used_bytes() + 500));
     // The first tasks read messages to move. The later ones write the checkpoint's file.
     (0..20).for_each(|_| _ = run_task(&mut journal));
-    let aside =
+    let background_checkpoint =
         Op::BackgroundCheckpoint { key, id: 7, index: last + 1, term: 1, conf: Bytes::new(), machine: Bytes::new() };
-    write(&mut journal, vec![aside]);
+    write(&mut journal, vec![background_checkpoint]);
     (0..20).for_each(|_| _ = run_task(&mut journal));
     assert_eq!(stored(&kept_up(&mut journal)), 1);
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{Batch, BatchId, EntryReader, InspectionDepth, Journal, JournalConfig, Location, Op, inspect};
 use holdfast_sim::disk::SimDisk;
 

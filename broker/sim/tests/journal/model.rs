@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_journal::conformance::test_key;
+use holdfast_journal::filesystem_conformance::test_key;
 use holdfast_journal::{
     Batch, BatchId, Checkpoint, EntryReader, HardState, Op, RaftGroupKey, Recovered, RecoveredGroup,
 };
@@ -21,7 +21,7 @@ pub struct ModelGroup {
     pub hard_state: Option<HardState>,
     pub checkpoint: Option<Checkpoint>,
     /// The checkpoint that is being stored in the background, with its id.
-    pub aside: Option<(u64, Checkpoint)>,
+    pub background_checkpoint: Option<(u64, Checkpoint)>,
     pub compacted: u64,
     pub log: BTreeMap<u64, (u64, Bytes)>,
     pub bodies: BTreeMap<u64, Bytes>,
@@ -80,7 +80,7 @@ impl Model {
             }
             Op::BackgroundCheckpoint { id, index, term, conf, machine, .. } => {
                 let (conf, machine) = (conf.clone(), machine.clone());
-                group.aside = Some((*id, Checkpoint { index: *index, term: *term, conf, machine }));
+                group.background_checkpoint = Some((*id, Checkpoint { index: *index, term: *term, conf, machine }));
             }
             Op::Repaired { .. }
             | Op::Destroy { .. }
@@ -90,14 +90,14 @@ impl Model {
             | Op::ReadBack { .. } => {}
         }
         if matches!(op, Op::Checkpoint { .. } | Op::Reset { .. }) {
-            group.aside = None;
+            group.background_checkpoint = None;
         }
     }
 
     /// The checkpoint was stored in the background, and is valid from now on.
     pub fn stored(&mut self, key: RaftGroupKey, id: u64) {
         let Some(group) = self.groups.get_mut(&key) else { return };
-        if let Some((_, checkpoint)) = group.aside.take_if(|(pending, _)| *pending == id) {
+        if let Some((_, checkpoint)) = group.background_checkpoint.take_if(|(pending, _)| *pending == id) {
             group.checkpoint = Some(checkpoint);
         }
     }
@@ -106,12 +106,12 @@ impl Model {
     pub fn with_background_checkpoints(&self) -> Vec<Model> {
         let mut all = vec![self.clone()];
         for (key, group) in &self.groups {
-            let Some((id, _)) = &group.aside else { continue };
+            let Some((id, _)) = &group.background_checkpoint else { continue };
             let mut more = all.clone();
             more.iter_mut().for_each(|model| model.stored(*key, *id));
             all.extend(more);
         }
-        all.iter_mut().flat_map(|model| model.groups.values_mut()).for_each(|group| group.aside = None);
+        all.iter_mut().flat_map(|model| model.groups.values_mut()).for_each(|group| group.background_checkpoint = None);
         all
     }
 }
@@ -161,7 +161,7 @@ impl Workload {
             }
             94..96 => self.install(key, group, term),
             92..94 if group.last() > group.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.index) => {
-                self.checkpoint_aside(key, group, term)
+                self.checkpoint_in_background(key, group, term)
             }
             96 => vec![Op::Body { key, index: group.last() + 5, payload: self.payload() }],
             97 => vec![Op::Destroy { key }],
@@ -188,7 +188,7 @@ impl Workload {
         Op::Checkpoint { key, index, term, conf: self.payload(), machine: self.payload() }
     }
 
-    fn checkpoint_aside(&mut self, key: RaftGroupKey, group: &ModelGroup, term: u64) -> Vec<Op> {
+    fn checkpoint_in_background(&mut self, key: RaftGroupKey, group: &ModelGroup, term: u64) -> Vec<Op> {
         let (id, index, conf, machine) = (self.rng.draw(), group.last(), self.payload(), self.payload());
         let hard_state = self.hard_state(key, group, term);
         vec![hard_state, Op::BackgroundCheckpoint { key, id, index, term, conf, machine }]

@@ -1,7 +1,7 @@
 //! A disk with read errors (EIO), for a moment or for good.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{Batch, BatchId, FileSystem, Journal, JournalError, Op, Recovered};
 use holdfast_sim::disk::SimDisk;
 

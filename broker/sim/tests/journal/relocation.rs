@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{recount, run_task, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{recount, run_task, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, EntryReader, FileSystem, Journal, JournalConfig, Location, MaintenanceReport, Op, RaftGroupKey,
     Recovered, StoredFile,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{Batch, BatchId, FileSystem, Journal, Op, StoredFile};
 use holdfast_sim::disk::SimDisk;
 use holdfast_sim::rng::Rng;

@@ -1,7 +1,7 @@
 //! Sealed segments: a start relies on their footers, and a scrub finds later damage.
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{run_task, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, EntryReader, FileSystem, InspectionDepth, Journal, MaintenanceReport, Op, Recovered, StoredFile,
     inspect,

@@ -1,6 +1,6 @@
 //! Files of dead segments that are used again, and the old records in them.
 
-use holdfast_journal::conformance::{churn, small_config, test_key};
+use holdfast_journal::filesystem_conformance::{churn, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, EntryReader, FileSystem, InspectionDepth, Journal, JournalConfig, Op, Recovered, StoredFile,
     inspect,
@@ -163,7 +163,7 @@ fn after_a_burst(disk: &SimDisk) -> Journal<SimDisk> {
 fn idle(journal: &mut Journal<SimDisk>, seconds: u32) {
     for _ in 0..seconds {
         journal.maintenance_report().expect("upkeep");
-        while holdfast_journal::conformance::run_task(journal) {}
+        while holdfast_journal::filesystem_conformance::run_task(journal) {}
     }
 }
 
@@ -193,7 +193,7 @@ fn spare_files_count_as_free_and_go_before_the_disk_is_full() {
 }
 
 #[test]
-fn spare_files_make_room_for_a_write_over_a_quota() {
+fn spare_files_free_space_for_a_write_over_a_quota() {
     let disk = SimDisk::default();
     let mut journal = after_a_burst(&disk);
     disk.set_quota(Some(disk.used_bytes()));
@@ -214,7 +214,7 @@ fn a_busy_journal_frees_one_piece_of_its_surplus_for_each_grant() {
     let mut journal = with_a_surplus(&disk);
     for files in (0..named(&disk, "spare").len()).rev() {
         journal.grant(0);
-        while holdfast_journal::conformance::run_task(&mut journal) {}
+        while holdfast_journal::filesystem_conformance::run_task(&mut journal) {}
         assert_eq!(named(&disk, "spare").len(), files.max(4));
     }
 }

@@ -113,14 +113,14 @@ fn a_close_ok_does_not_cover_publishes_that_an_error_has_refused() {
 #[test]
 fn most_damage_on_running_members_is_repaired_in_place() {
     let mut repaired = 0;
-    let mut copied_anew = 0;
+    let mut copied_again = 0;
     for seed in 1..=3 {
         let summary = Run::new(Profile::Rot, seed).play(None);
         let summary = summary.unwrap_or_else(|failure| panic!("{}\n{}", failure.what, failure.trace.join("\n")));
         repaired += summary.repairs.repaired;
-        copied_anew += summary.repairs.copied_anew;
+        copied_again += summary.repairs.copied_again;
     }
-    assert!(repaired > 2 * copied_anew, "{repaired} replicas were repaired and {copied_anew} copied anew");
+    assert!(repaired > 2 * copied_again, "{repaired} replicas were repaired and {copied_again} copied anew");
 }
 
 #[test]
@@ -130,11 +130,11 @@ fn the_same_seed_gives_the_same_run() {
 }
 
 #[test]
-fn every_simulated_fault_strikes_in_its_profile() {
+fn every_simulated_fault_occurs_in_its_profile() {
     for (place, fault) in FAULTS.iter().enumerate() {
         assert_eq!(usize::from(fault.number), place + 1);
-        let strikes = Profile::Fault(fault.number).plan(1).faults.len();
-        assert_eq!(strikes > 0, matches!(fault.how, Coverage::Simulated(..)), "fault {}", fault.number);
+        let fault_count = Profile::Fault(fault.number).plan(1).faults.len();
+        assert_eq!(fault_count > 0, matches!(fault.coverage, Coverage::Simulated(..)), "fault {}", fault.number);
     }
 }
 
@@ -177,7 +177,7 @@ fn an_old_unacked_message_does_not_pin_the_log_of_any_member() {
     };
     let producer = |total, eagerness| Role::Producer { total, eagerness, confirms: 100 };
     world.add_client("orders", producer(1, 100));
-    world.add_client("orders", Role::Scheduler);
+    world.add_client("orders", Role::HoldingConsumer);
     run_for(&mut world, SECOND_US);
     let (_, old) = live(&world.processes[0]);
     assert!(old.is_some());
@@ -199,8 +199,8 @@ fn an_old_unacked_message_does_not_pin_the_log_of_any_member() {
         for process in &world.processes {
             let (used, (bytes, first)) = (process.disk.used_bytes(), live(process));
             assert_eq!(first, old, "it is not settled");
-            let most = 2 * bytes + SLACK_SEGMENTS * plan.segment_bytes;
-            assert!(used <= most, "{}: {used} bytes on the disk for {bytes} live ones, at most {most}", process.name);
+            let max = 2 * bytes + SLACK_SEGMENTS * plan.segment_bytes;
+            assert!(used <= max, "{}: {used} bytes on the disk for {bytes} live ones, at most {max}", process.name);
         }
     }
     for process in &world.processes {

@@ -39,13 +39,16 @@ fn a_minimised_failing_run_still_fails_when_replayed() {
 #[test]
 fn a_minimised_run_with_random_faults_still_fails_when_replayed() {
     let bug = Some(Mutation::LateReportAccepted);
-    let play = |seed: u64, cut: &PlanSubset| DynamicProfile::Replicas.play(seed, bug, cut, None).err();
+    let play = |seed: u64, subset: &PlanSubset| DynamicProfile::Replicas.play(seed, bug, subset, None).err();
     let found = (1..=200).find_map(|seed| play(seed, &PlanSubset::default()));
     let whole = found.expect("what a disk says too late breaks a log");
-    let (cut, failure) =
+    let (subset, failure) =
         minimize_dynamic(DynamicProfile::Replicas, whole.seed, bug, &PlanSubset::default()).expect("it fails again");
-    assert!(cut.faults.as_ref().is_some_and(|kept| !kept.is_empty() && kept.len() < whole.drawn.len()), "{cut:?}");
-    let again = play(whole.seed, &cut).expect("what is left of it still fails");
+    assert!(
+        subset.faults.as_ref().is_some_and(|kept| !kept.is_empty() && kept.len() < whole.drawn.len()),
+        "{subset:?}"
+    );
+    let again = play(whole.seed, &subset).expect("what is left of it still fails");
     assert_eq!(again.what, failure.what);
 }
 

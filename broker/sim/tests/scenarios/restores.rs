@@ -5,15 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_engine::admin::AdminAction;
 use holdfast_engine::backup::{Manifest, MissingRaftGroup};
 use holdfast_journal::{FileSystem, StoredFile};
-use holdfast_machines::arguments::Arguments;
 use holdfast_machines::codec::Message;
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_recovery::restore::{HoldCopy, check};
-use holdfast_sim::backup_restore::{back_up, backed_up_messages, bootstrap_disk, consume, copy_of, new_cluster};
 use holdfast_sim::client::Role;
 use holdfast_sim::disk::SimDisk;
 use holdfast_sim::ledger::Ledger;
+use holdfast_sim::restore_into_new_cluster::{
+    back_up, backed_up_messages, bootstrap_disk, consume, copy_of, new_cluster,
+};
 use holdfast_sim::rng::Rng;
 use holdfast_sim::run::bootstrap;
 use holdfast_sim::run_plan::{Plan, Profile};

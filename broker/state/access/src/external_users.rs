@@ -25,17 +25,22 @@ impl Identity {
             (false, true) => "is not that of a ServiceAccount",
             _ => {
                 let tags = scopes.as_ref().map(|scopes| scopes.tags().to_vec()).unwrap_or_default();
-                let rights = scopes.map_or(PermissionSource::Stored, |scopes| PermissionSource::Scopes(scopes.into()));
-                return Ok(Self { name: name.to_owned(), source, tags, permissions: rights, ..Self::default() });
+                let permissions =
+                    scopes.map_or(PermissionSource::Stored, |scopes| PermissionSource::Scopes(scopes.into()));
+                return Ok(Self { name: name.to_owned(), source, tags, permissions, ..Self::default() });
             }
         };
         Err(IdentityError::InvalidName { name: excerpt(&name.into()), problem })
     }
 
     /// A user of the HTTP back end, which also decides its permissions.
-    pub fn delegated(asker: AccessSubject) -> Result<Self, IdentityError> {
-        let named = Self::external(&asker.user, Source::Http, None)?;
-        Ok(Self { tags: asker.tags.clone(), permissions: PermissionSource::Delegated(Delegation::new(asker)), ..named })
+    pub fn delegated(subject: AccessSubject) -> Result<Self, IdentityError> {
+        let named = Self::external(&subject.user, Source::Http, None)?;
+        Ok(Self {
+            tags: subject.tags.clone(),
+            permissions: PermissionSource::Delegated(Delegation::new(subject)),
+            ..named
+        })
     }
 
     /// Completes an external login. `stored` is the cluster's user with the same name.

@@ -136,21 +136,21 @@ enum Stage {
 }
 
 impl Delegation {
-    pub fn new(asker: AccessSubject) -> Arc<Self> {
-        Arc::new(Self { subject: asker, state: Mutex::default() })
+    pub fn new(subject: AccessSubject) -> Arc<Self> {
+        Arc::new(Self { subject, state: Mutex::default() })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn allows(&self, vhost: &str, wish: RequestedAccess) -> bool {
-        let (question, mut state) = (AccessQuery { vhost: vhost.to_owned(), access: wish }, self.state());
-        let known = state.known.get(&question).copied();
-        let added = if known.is_some() { 0 } else { question.bytes() };
+    pub(crate) fn allows(&self, vhost: &str, access: RequestedAccess) -> bool {
+        let (query, mut state) = (AccessQuery { vhost: vhost.to_owned(), access }, self.state());
+        let known = state.known.get(&query).copied();
+        let added = if known.is_some() { 0 } else { query.bytes() };
         if known.is_none_or(|it| it.until <= state.began)
             && state.known_bytes + state.new_bytes + added <= MAX_BYTES
-            && state.open.insert(question)
+            && state.open.insert(query)
         {
             state.new_bytes += added;
         }
@@ -221,9 +221,9 @@ impl Delegation {
     /// `None` if all checks since [`Delegation::begin_preflight`] were decided. That ends the request.
     pub fn take_authorization_request(self: &Arc<Self>) -> Option<AuthorizationRequest> {
         let mut state = self.state();
-        let questions = Vec::from_iter(std::mem::take(&mut state.open));
-        state.stage = if questions.is_empty() { Stage::BetweenRequests } else { Stage::Asking };
-        (!questions.is_empty()).then(|| AuthorizationRequest { of: self.clone(), queries: questions })
+        let queries = Vec::from_iter(std::mem::take(&mut state.open));
+        state.stage = if queries.is_empty() { Stage::BetweenRequests } else { Stage::Asking };
+        (!queries.is_empty()).then(|| AuthorizationRequest { of: self.clone(), queries })
     }
 
     /// For a request that was dropped while it waited.
@@ -249,16 +249,16 @@ impl AuthorizationResponse {
         let mut state = self.of.state();
         (state.stage, state.new_bytes) = (Stage::Answered, 0);
         state.timeouts = if self.are_complete() { 0 } else { state.timeouts + 1 };
-        for AccessDecision { query: question, decision, valid_for } in self.all {
+        for AccessDecision { query, decision, valid_for } in self.all {
             if decision == Decision::Undecided {
                 // A login has no time to wait longer.
-                if question.access == RequestedAccess::Enter {
+                if query.access == RequestedAccess::Enter {
                     state.timeouts = MAX_TIMEOUTS;
                 }
                 continue;
             }
-            let (bytes, until) = (question.bytes(), (now + valid_for).max(state.began + Duration::from_micros(1)));
-            if state.known.insert(question, CachedDecision { decision, until }).is_none() {
+            let (bytes, until) = (query.bytes(), (now + valid_for).max(state.began + Duration::from_micros(1)));
+            if state.known.insert(query, CachedDecision { decision, until }).is_none() {
                 state.known_bytes += bytes;
             }
         }

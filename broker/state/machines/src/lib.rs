@@ -3,10 +3,10 @@
 //! This crate does no I/O, reads no clock and draws no random numbers. A machine takes the payloads of committed log
 //! entries and returns effects. Message contents stay in the journal; the state only has their positions.
 
-pub mod arguments;
 pub mod codec;
-pub mod command_sequences;
+pub mod command_deduplication;
 mod dense_map;
+pub mod field_table;
 pub mod ids;
 pub mod invariant;
 pub mod machine;

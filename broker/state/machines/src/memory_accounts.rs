@@ -133,53 +133,53 @@ mod tests {
     const LIMIT: u64 = 1_000;
 
     /// Takes as much as it can, and returns how much that was.
-    fn fill(ledger: &mut MemoryAccounts, vhost: &str, user: &str) -> u64 {
+    fn fill(accounts: &mut MemoryAccounts, vhost: &str, user: &str) -> u64 {
         let owner = Owner { vhost, user };
-        while ledger.admits(owner, 1, LIMIT) {
-            ledger.charge(owner, 1);
+        while accounts.admits(owner, 1, LIMIT) {
+            accounts.charge(owner, 1);
         }
-        ledger.shares(owner).of_user
+        accounts.shares(owner).of_user
     }
 
     #[test]
     fn one_owner_can_fill_the_limit_and_others_go_on() {
-        let mut ledger = MemoryAccounts::default();
+        let mut accounts = MemoryAccounts::default();
         let taken = [("a", "ann"), ("a", "bob"), ("b", "ann"), ("c", "cat")]
-            .map(|(vhost, user)| fill(&mut ledger, vhost, user));
+            .map(|(vhost, user)| fill(&mut accounts, vhost, user));
         assert_eq!(taken, [LIMIT, 125, 187, 94]);
-        assert_eq!(ledger.largest(), Some(Owner { vhost: "a", user: "ann" }));
+        assert_eq!(accounts.largest(), Some(Owner { vhost: "a", user: "ann" }));
     }
 
     #[test]
-    fn many_users_of_one_vhost_leave_room_for_another_vhost() {
-        let mut ledger = MemoryAccounts::default();
+    fn many_users_of_one_vhost_leave_capacity_for_another_vhost() {
+        let mut accounts = MemoryAccounts::default();
         for device in 0..100 {
-            fill(&mut ledger, "fleet", &device.to_string());
+            fill(&mut accounts, "fleet", &device.to_string());
         }
-        assert_eq!(fill(&mut ledger, "shop", "app"), 125);
+        assert_eq!(fill(&mut accounts, "shop", "app"), 125);
         for vhost in 0..100 {
-            fill(&mut ledger, &vhost.to_string(), "app");
+            fill(&mut accounts, &vhost.to_string(), "app");
         }
-        assert!(ledger.total() <= LIMIT + LIMIT / 2);
+        assert!(accounts.total() <= LIMIT + LIMIT / 2);
     }
 
     #[test]
     fn a_vhost_far_beyond_the_limit_locks_out_no_other() {
-        let mut ledger = MemoryAccounts::default();
-        ledger.charge(Owner { vhost: "a", user: "ann" }, 10 * LIMIT);
-        let taken = [("a", "ann"), ("b", "bob"), ("c", "cat")].map(|(vhost, user)| fill(&mut ledger, vhost, user));
+        let mut accounts = MemoryAccounts::default();
+        accounts.charge(Owner { vhost: "a", user: "ann" }, 10 * LIMIT);
+        let taken = [("a", "ann"), ("b", "bob"), ("c", "cat")].map(|(vhost, user)| fill(&mut accounts, vhost, user));
         assert_eq!(taken, [10 * LIMIT, 125, 62]);
     }
 
     #[test]
     fn what_is_released_leaves_no_trace() {
-        let (mut ledger, ann, bob) =
+        let (mut accounts, ann, bob) =
             (MemoryAccounts::default(), Owner { vhost: "a", user: "ann" }, Owner { vhost: "a", user: "bob" });
-        ledger.charge(ann, 7);
-        ledger.charge(bob, 5);
-        ledger.release(ann, 7);
-        assert_eq!(ledger.owners().collect::<Vec<_>>(), [(bob, 5)]);
-        ledger.release(bob, 5);
-        assert_eq!(ledger, MemoryAccounts::default());
+        accounts.charge(ann, 7);
+        accounts.charge(bob, 5);
+        accounts.release(ann, 7);
+        assert_eq!(accounts.owners().collect::<Vec<_>>(), [(bob, 5)]);
+        accounts.release(bob, 5);
+        assert_eq!(accounts, MemoryAccounts::default());
     }
 }

@@ -4,8 +4,8 @@
 //! Each step can be repeated, at any member. Messages are numbered from 0, and those that were already restored are
 //! skipped.
 
-use crate::arguments::Arguments;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
+use crate::field_table::Arguments;
 use crate::ids::QueueId;
 use crate::meta::{Component, Limits, LinkParameter, StreamRestoreCommand, TopicPermission, Vhost};
 use crate::queue::{RestoredChunk, StreamOutline};

@@ -5,7 +5,7 @@ use holdfast_journal::{Batch, Incarnation as JournalIncarnation, Location, RaftG
 use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
 
 use crate::envelope::Envelope;
-use crate::log::background_encoding::Encoding;
+use crate::log::background_snapshot_codec::Encoding;
 
 pub fn group_key(group: RaftGroupId, incarnation: Incarnation) -> RaftGroupKey {
     let incarnation = JournalIncarnation { counter: incarnation.counter, nonce: incarnation.nonce };

@@ -14,7 +14,7 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 use crate::api::{HOST_PAYLOAD, group_key};
 use crate::byte_codec::{Malformed, Reader, put_bytes, put_varint};
-use crate::log::term_history::TermHistory;
+use crate::log::fork_detection::TermHistory;
 use crate::repair::startup_repair::{FoundEntry, put_indexes, read_indexes};
 
 /// The version that this build writes. Other versions are refused.

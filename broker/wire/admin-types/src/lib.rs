@@ -8,9 +8,9 @@
 //! - Brokers refuse a body with an unknown field. So a new field of a body is left out unless it is set.
 
 mod archive;
-mod archive_source;
 mod backup;
 mod canary;
+mod client_facing_settings;
 mod disk_capacity;
 mod health;
 mod live_settings;
@@ -21,7 +21,7 @@ mod queues;
 mod raft_groups;
 mod recovery;
 mod restore;
-mod settings_profile;
+mod restore_from_archive;
 mod slow_members;
 mod users;
 
@@ -29,9 +29,9 @@ pub use archive::{
     ArchiveBackup, ArchiveBackupRequest, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, HandOver,
     HandOverRequest, HandOverStage, NamedQueues, Promotion, Superseded,
 };
-pub use archive_source::{ApplySourceRequest, SourceOrder, SourceProblem, SourceProgress, SourceStage, Until};
 pub use backup::{Barrier, BarrierRequest, BarrierTotals, Hold, HoldRenewal, Holds, MissingRaftGroup};
 pub use canary::{CANARY_FEATURE, Canary, CanaryState};
+pub use client_facing_settings::{Profile, Profiles};
 pub use disk_capacity::{MemberData, SpaceShortage};
 pub use health::{
     Alarm, CatchingUp, Failover, Health, KnownMember, MemberState, ProviderHealth, RaftGroupCounts, ZoneFault,
@@ -51,6 +51,6 @@ pub use recovery::{
 pub use restore::{
     LostProgress, ReceivedFile, ReceivedFiles, RestoreId, RestoreProgress, RestoreState, StepDone, StreamsProgress,
 };
-pub use settings_profile::{Profile, Profiles};
+pub use restore_from_archive::{ApplySourceRequest, SourceOrder, SourceProblem, SourceProgress, SourceStage, Until};
 pub use slow_members::{SLOW_MEMBERS_FEATURE, SlowCause, SlowMember};
 pub use users::{Credentials, Password, User, Users};

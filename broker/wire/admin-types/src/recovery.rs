@@ -78,9 +78,9 @@ pub struct QueueRecoveryPlan {
 }
 
 /// The nonce of an interrupted recovery with the same plan, if the inventoried disk has already applied its part.
-pub fn begun_under(plan_hash: &str, survey: &RawInventory) -> Option<u64> {
+pub fn begun_under(plan_hash: &str, inventory: &RawInventory) -> Option<u64> {
     #[derive(Deserialize)]
-    struct Surveyed {
+    struct PartialInventory {
         record: Option<Record>,
     }
     #[derive(Deserialize)]
@@ -89,8 +89,8 @@ pub fn begun_under(plan_hash: &str, survey: &RawInventory) -> Option<u64> {
         plan_hash: String,
         nonce: u64,
     }
-    let surveyed: Surveyed = serde_json::from_str(survey.get()).ok()?;
-    surveyed.record.filter(|record| record.plan_hash == plan_hash).map(|record| record.nonce)
+    let dir_inventory: PartialInventory = serde_json::from_str(inventory.get()).ok()?;
+    dir_inventory.record.filter(|record| record.plan_hash == plan_hash).map(|record| record.nonce)
 }
 
 /// `POST /v1/recovery/plan`: what a forced recovery would do. Brokers send the engine's whole plan as `P`, of which

@@ -89,8 +89,8 @@ impl FrameDecoder {
             return None;
         }
         if !PROTOCOL_HEADER.starts_with(&self.partial) {
-            let most = self.partial.len().min(PROTOCOL_HEADER.len());
-            return Some(ProtocolHeader::Other { received: Bytes::copy_from_slice(&self.partial[..most]) });
+            let max = self.partial.len().min(PROTOCOL_HEADER.len());
+            return Some(ProtocolHeader::Other { received: Bytes::copy_from_slice(&self.partial[..max]) });
         }
         if self.partial.len() < PROTOCOL_HEADER.len() {
             return None;

@@ -8,17 +8,16 @@
 //! - [`ContentHeader`] and [`Properties`] keep a message's property list byte for byte, and decode it on demand.
 //! - [`FieldTable`] is a validated table in its encoded form.
 
-mod arguments;
 mod client_handshake;
 mod content;
 mod error;
 mod frame;
 mod method;
+mod method_arguments;
 mod properties;
 mod strings;
 mod table;
 
-pub use arguments::{ArgumentReader, ArgumentWriter};
 pub use client_handshake::PlainLogin;
 pub use content::{ContentHeader, body_frames, write_body_frame, write_frame_end};
 pub use error::{ReplyCode, WireError};
@@ -26,6 +25,7 @@ pub use frame::{
     FRAME_END, FRAME_OVERHEAD_BYTES, Frame, FrameDecoder, FrameKind, PROTOCOL_HEADER, ProtocolHeader, write_heartbeat,
 };
 pub use method::{Method, MethodId};
+pub use method_arguments::{ArgumentReader, ArgumentWriter};
 pub use properties::{BasicProperties, Properties};
 pub use strings::{LongStr, ShortStr};
 pub use table::{FieldArray, FieldTable, FieldValue, TableIter};

@@ -2,8 +2,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::arguments::Argument;
 use crate::frame::{FRAME_END, FrameKind};
+use crate::method_arguments::Argument;
 use crate::{ArgumentReader, ArgumentWriter, FieldTable, LongStr, ShortStr, WireError};
 
 /// Class and method id, as used in errors; (0, 0) if the error concerns no method.

@@ -50,16 +50,16 @@ fn healthy() -> ClusterState {
     }
 }
 
-fn member(look: &mut ClusterState, number: u32) -> &mut MemberFacts {
-    look.observed.members.get_mut(&number).expect("a member")
+fn member(state: &mut ClusterState, number: u32) -> &mut MemberFacts {
+    state.observed.members.get_mut(&number).expect("a member")
 }
 
-fn pod(look: &mut ClusterState, number: u32) -> &mut PodFacts {
-    member(look, number).pod.as_mut().expect("a pod")
+fn pod(state: &mut ClusterState, number: u32) -> &mut PodFacts {
+    member(state, number).pod.as_mut().expect("a pod")
 }
 
-fn health(look: &mut ClusterState, number: u32) -> &mut Health {
-    member(look, number).answer.as_mut().expect("an answer").as_mut().expect("health")
+fn health(state: &mut ClusterState, number: u32) -> &mut Health {
+    member(state, number).answer.as_mut().expect("an answer").as_mut().expect("health")
 }
 
 #[test]
@@ -67,45 +67,48 @@ fn a_pod_goes_only_if_the_cluster_is_at_rest_and_no_queue_needs_it() {
     type Change = fn(&mut ClusterState);
     let table: &[(Change, &str)] = &[
         (|_| (), "none"),
-        (|look| look.groups[1] = group(1, &[1]), "none"),
-        (|look| look.groups[1] = group(1, &[0]), "lasting: queue 'orders' would lose its majority without mq-0-0"),
-        (|look| look.groups[1] = group(1, &[0, 1]), "lasting: queue 'orders' would lose its majority"),
-        (|look| look.groups[1].min_in_sync_replicas = 2, "none"),
-        (|look| look.groups[1].min_in_sync_replicas = 3, "lasting: queue 'orders' would refuse publishes"),
-        (|look| look.groups[1].in_sync_replicas = Some(2), "passing: without mq-0-0, queue 'orders' would have 1 of"),
-        (|look| look.groups[0].in_sync_replicas = Some(2), "passing: without mq-0-0, the metadata would have 1 of"),
-        (|look| look.groups[1].leading = false, "passing: no member leads queue 'orders'"),
-        (|look| look.groups.clear(), "passing: no member reports"),
-        (|look| member(look, 1).pod = None, "passing: mq-1-0 is not ready"),
-        (|look| member(look, 0).answer = None, "passing: mq-0-0 is not ready"),
-        (|look| pod(look, 2).going = true, "passing: mq-2-0 is not ready"),
-        (|look| health(look, 1).groups.quarantined = 1, "passing: mq-1-0 has 1 damaged replica"),
-        (|look| health(look, 2).groups.lagging = 1, "passing: replicas are missing or behind"),
+        (|state| state.groups[1] = group(1, &[1]), "none"),
+        (|state| state.groups[1] = group(1, &[0]), "lasting: queue 'orders' would lose its majority without mq-0-0"),
+        (|state| state.groups[1] = group(1, &[0, 1]), "lasting: queue 'orders' would lose its majority"),
+        (|state| state.groups[1].min_in_sync_replicas = 2, "none"),
+        (|state| state.groups[1].min_in_sync_replicas = 3, "lasting: queue 'orders' would refuse publishes"),
+        (|state| state.groups[1].in_sync_replicas = Some(2), "passing: without mq-0-0, queue 'orders' would have 1 of"),
+        (|state| state.groups[0].in_sync_replicas = Some(2), "passing: without mq-0-0, the metadata would have 1 of"),
+        (|state| state.groups[1].leading = false, "passing: no member leads queue 'orders'"),
+        (|state| state.groups.clear(), "passing: no member reports"),
+        (|state| member(state, 1).pod = None, "passing: mq-1-0 is not ready"),
+        (|state| member(state, 0).answer = None, "passing: mq-0-0 is not ready"),
+        (|state| pod(state, 2).going = true, "passing: mq-2-0 is not ready"),
+        (|state| health(state, 1).groups.quarantined = 1, "passing: mq-1-0 has 1 damaged replica"),
+        (|state| health(state, 2).groups.lagging = 1, "passing: replicas are missing or behind"),
         (
-            |look| health(look, 1).alarms.push(Alarm { member: "mq-2-0".into(), disk: true, ..Alarm::default() }),
+            |state| health(state, 1).alarms.push(Alarm { member: "mq-2-0".into(), disk: true, ..Alarm::default() }),
             "passing: mq-2-0 is low on disk space",
         ),
-        (|look| look.backups.push("nightly".into()), "passing: the members hold files for the backup nightly"),
-        (|look| look.cluster.metadata.generation = Some(3), "passing: the operator has not seen"),
-        (|look| look.cluster = cluster(json!({}), &[condition("Ready", "False")]), "passing: the cluster is not Ready"),
+        (|state| state.backups.push("nightly".into()), "passing: the members hold files for the backup nightly"),
+        (|state| state.cluster.metadata.generation = Some(3), "passing: the operator has not seen"),
         (
-            |look| look.cluster = cluster(json!({}), &[condition("Ready", "True"), condition("Progressing", "True")]),
+            |state| state.cluster = cluster(json!({}), &[condition("Ready", "False")]),
+            "passing: the cluster is not Ready",
+        ),
+        (
+            |state| state.cluster = cluster(json!({}), &[condition("Ready", "True"), condition("Progressing", "True")]),
             "passing: the operator is at work",
         ),
-        (|look| look.cluster.spec.hibernate = true, "lasting: it hibernates"),
-        (|look| look.queues.push(queue("holdfast-drill-x", Some(3), "mq-1-0")), "lasting: another drill runs"),
-        (|look| look.queues.push(queue("replies", None, "mq-1-0")), "none"),
+        (|state| state.cluster.spec.hibernate = true, "lasting: it hibernates"),
+        (|state| state.queues.push(queue("holdfast-drill-x", Some(3), "mq-1-0")), "lasting: another drill runs"),
+        (|state| state.queues.push(queue("replies", None, "mq-1-0")), "none"),
         (
-            |look| look.queues.push(queue("replies", None, "mq-0-0")),
+            |state| state.queues.push(queue("replies", None, "mq-0-0")),
             "lasting: queue 'replies' in vhost '/' is exclusive",
         ),
-        (|look| pod(look, 0).node_going = true, "lasting: the node of mq-0-0 is cordoned"),
-        (|look| pod(look, 1).node_going = true, "none"),
+        (|state| pod(state, 0).node_going = true, "lasting: the node of mq-0-0 is cordoned"),
+        (|state| pod(state, 1).node_going = true, "none"),
     ];
     for (row, (change, expected)) in table.iter().enumerate() {
-        let mut look = healthy();
-        change(&mut look);
-        let found = match look.blocker(0, &Allowed { own_queue: "holdfast-drill-own", transient_queues: false }) {
+        let mut state = healthy();
+        change(&mut state);
+        let found = match state.blocker(0, &Allowed { own_queue: "holdfast-drill-own", transient_queues: false }) {
             None => "none".to_owned(),
             Some(Blocker::Passing(why)) => format!("passing: {why}"),
             Some(Blocker::Lasting(why)) => format!("lasting: {why}"),
@@ -116,9 +119,9 @@ fn a_pod_goes_only_if_the_cluster_is_at_rest_and_no_queue_needs_it() {
 
 #[test]
 fn transient_queues_may_be_given_up() {
-    let mut look = healthy();
-    look.queues.push(queue("replies", None, "mq-0-0"));
-    assert_eq!(look.blocker(0, &Allowed { own_queue: "holdfast-drill-own", transient_queues: true }), None);
+    let mut state = healthy();
+    state.queues.push(queue("replies", None, "mq-0-0"));
+    assert_eq!(state.blocker(0, &Allowed { own_queue: "holdfast-drill-own", transient_queues: true }), None);
 }
 
 #[test]

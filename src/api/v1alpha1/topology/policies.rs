@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Table, cel_rules, default_vhost};
-use crate::api::v1alpha1::schema;
+use crate::api::v1alpha1::custom_schemas;
 
 kind! {
     "Policy", "policies", "mqpol", ("Vhost", ".spec.vhost"),
@@ -48,7 +48,7 @@ pub struct PolicyRule {
     #[schemars(range(max = i32::MAX))]
     pub priority: i32,
     /// The settings, such as `max-length: 100000`.
-    #[schemars(schema_with = "schema::free_object")]
+    #[schemars(schema_with = "custom_schemas::free_object")]
     pub definition: Table,
 }
 

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{NameReference, Table, cel_rules, default_vhost};
-use crate::api::v1alpha1::schema;
+use crate::api::v1alpha1::custom_schemas;
 
 kind! {
     "Shovel", "shovels", "mqshovel", ("Vhost", ".spec.vhost"),
@@ -35,7 +35,7 @@ kind! {
         pub src_queue: Option<String>,
         /// The arguments with which it is declared.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schemars(schema_with = "schema::free_object")]
+        #[schemars(schema_with = "custom_schemas::free_object")]
         pub src_queue_args: Option<Table>,
         /// Wait for that queue if it is missing, instead of declaring it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -50,7 +50,7 @@ kind! {
         pub src_exchange_key: Option<String>,
         /// The arguments of the shovel's consumer.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schemars(schema_with = "schema::free_object")]
+        #[schemars(schema_with = "custom_schemas::free_object")]
         pub src_consumer_args: Option<Table>,
         /// The tag of the shovel's consumer. A stream stores the shovel's offset under this name.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,7 +73,7 @@ kind! {
         pub dest_queue: Option<String>,
         /// The arguments with which it is declared.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schemars(schema_with = "schema::free_object")]
+        #[schemars(schema_with = "custom_schemas::free_object")]
         pub dest_queue_args: Option<Table>,
         /// Wait for that queue if it is missing, instead of declaring it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -92,7 +92,7 @@ kind! {
         pub on_unroutable: Option<OnUnroutable>,
         /// Properties to replace, such as `delivery_mode: 2`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schemars(schema_with = "schema::free_object")]
+        #[schemars(schema_with = "custom_schemas::free_object")]
         pub dest_publish_properties: Option<Table>,
         /// Add the header `x-shovelled`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -121,15 +121,15 @@ kind! {
         pub dest_address: Option<String>,
         /// Rejected: AMQP 1.0 only.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schemars(schema_with = "schema::free_object", transform = cel_rules::of_amqp_1_0)]
+        #[schemars(schema_with = "custom_schemas::free_object", transform = cel_rules::of_amqp_1_0)]
         pub dest_application_properties: Option<Table>,
         /// Rejected: AMQP 1.0 only.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schemars(schema_with = "schema::free_object", transform = cel_rules::of_amqp_1_0)]
+        #[schemars(schema_with = "custom_schemas::free_object", transform = cel_rules::of_amqp_1_0)]
         pub dest_properties: Option<Table>,
         /// Rejected: AMQP 1.0 only.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schemars(schema_with = "schema::free_object", transform = cel_rules::of_amqp_1_0)]
+        #[schemars(schema_with = "custom_schemas::free_object", transform = cel_rules::of_amqp_1_0)]
         pub dest_message_annotations: Option<Table>,
     }
 }

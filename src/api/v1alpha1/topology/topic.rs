@@ -1,7 +1,7 @@
 //! The CRD `Topic`, which declares a Kafka topic.
 
 use super::{Table, cel_rules, default_vhost, yes};
-use crate::api::v1alpha1::schema;
+use crate::api::v1alpha1::custom_schemas;
 
 kind! {
     "Topic", "topics", "mqtopic", ("Vhost", ".spec.vhost"),
@@ -26,7 +26,7 @@ kind! {
         /// Kafka's topic settings, such as `cleanup.policy: compact` or `retention.ms: 86400000`. They replace those
         /// that clients have set. Without this field, the settings are left alone.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schemars(schema_with = "schema::free_object")]
+        #[schemars(schema_with = "custom_schemas::free_object")]
         pub config: Option<Table>,
         /// Delete it only while no partition holds a record. With false, the records are deleted too.
         #[serde(default = "yes")]

@@ -14,7 +14,7 @@ use crate::{
     api::v1alpha1::{BROKER_CONTAINER, WhenUnsatisfiable},
     cluster_view::{validate::ValidatedCluster, zone_placement::Placement},
     pods::{
-        parts::{PodParts, secret_source, volume_mount},
+        env_and_volumes::{PodParts, secret_source, volume_mount},
         pod_template::{DATA_PATH, TLS_PATH, broker_container, security_context},
     },
 };

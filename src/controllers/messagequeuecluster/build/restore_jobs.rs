@@ -3,14 +3,14 @@
 use super::{
     super::{
         observe::restore::COMPONENT,
-        plan::restore::{Loader, Restore},
+        plan::snapshot_restore::{Loader, Restore},
         validate::ValidatedCluster,
     },
     Object,
 };
 use crate::{
     api::v1alpha1::object_labels,
-    backup_recovery::jobs::{BrokerJob, admin_args, backup_args, data, job, manifest},
+    backup_recovery::restore_jobs::{BrokerJob, admin_args, backup_args, data, job, manifest},
     resources::volume_snapshots::Source,
 };
 

@@ -49,23 +49,23 @@ pub fn keep_or_generate(
     now: Timestamp,
 ) -> Result<Secrets, Error> {
     let is_taken = observed.is_taken("Secret", &cluster.names.ca_secret());
-    let authority = match observed.secrets.usable_ca() {
+    let ca = match observed.secrets.usable_ca() {
         // There is no new CA while running brokers trust the lost one, or while its Secret cannot be stored.
         _ if observed.ca_lost().is_some() || is_taken => None,
-        Some(authority) => Some(authority),
+        Some(ca) => Some(ca),
         None => Some(certificates::new_ca(&cluster.ca_name, now)?),
     };
-    let fresh_leaf = match (&plan.leaf, &authority) {
-        (LeafPlan::Issue { .. }, Some(authority)) => {
+    let fresh_leaf = match (&plan.leaf, &ca) {
+        (LeafPlan::Issue { .. }, Some(ca)) => {
             let sans = cluster.certificate_names();
-            Some(certificates::new_leaf(authority, &cluster.ca_name, &cluster.names.cluster, &sans, now)?)
+            Some(certificates::new_leaf(ca, &cluster.ca_name, &cluster.names.cluster, &sans, now)?)
         }
         _ => None,
     };
     let there = &observed.secrets;
     let generated = || Credentials { name: there.user_name(), password: fresh_password() };
     let user = there.default_user().or_else(|| there.given_user.is_none().then(generated));
-    Ok(Secrets { ca: authority, user, fresh_leaf, client_cas: ClientCas::of(cluster, observed, plan, now) })
+    Ok(Secrets { ca, user, fresh_leaf, client_cas: ClientCas::of(cluster, observed, plan, now) })
 }
 
 fn fresh_password() -> String {
@@ -80,13 +80,13 @@ impl Secrets {
         };
         let there = &observed.secrets;
         let mut objects = Vec::new();
-        if let Some(authority) = &self.ca {
-            let data = [("tls.crt", authority.certificate.clone()), ("tls.key", authority.key.clone())];
+        if let Some(ca) = &self.ca {
+            let data = [("tls.crt", ca.certificate.clone()), ("tls.key", ca.key.clone())];
             let object = secret(cluster, cluster.names.ca_secret(), "kubernetes.io/tls", data);
             objects.push(read(object, &there.ca));
-            let connection = self.user.as_ref().map(|user| connection(cluster, &self.client_cas, user, authority));
+            let connection = self.user.as_ref().map(|user| connection(cluster, &self.client_cas, user, ca));
             objects.extend(connection.map(|connection| read(connection, &there.user)));
-            let leaf = self.fresh_leaf.as_ref().map(|leaf| self.leaf(cluster, plan, authority, leaf));
+            let leaf = self.fresh_leaf.as_ref().map(|leaf| self.leaf(cluster, plan, ca, leaf));
             let leaf = leaf.or_else(|| kept_leaf(cluster, there.tls.as_ref()?));
             objects.extend(leaf.map(|leaf| read(leaf, &there.tls)));
         }
@@ -98,18 +98,18 @@ impl Secrets {
         &self,
         cluster: &ValidatedCluster,
         plan: &ClusterPlan,
-        authority: &KeyedCertificate,
+        ca: &KeyedCertificate,
         leaf: &certificates::Leaf,
     ) -> Object {
         let data = [
-            ("ca.crt", authority.certificate.clone()),
+            ("ca.crt", ca.certificate.clone()),
             ("tls.crt", leaf.pair.certificate.clone()),
             ("tls.key", leaf.pair.key.clone()),
         ];
         secret(cluster, cluster.names.tls_secret(), "kubernetes.io/tls", data).annotated(json!({
             LEAF_ANNOTATION: plan.leaf.id(),
             RENEW_ANNOTATION: leaf.renew_after.to_string(),
-            NAMES_ANNOTATION: certified(cluster, &authority.certificate),
+            NAMES_ANNOTATION: certified(cluster, &ca.certificate),
         }))
     }
 }
@@ -125,12 +125,7 @@ fn kept_leaf(cluster: &ValidatedCluster, there: &Secret) -> Option<Object> {
 }
 
 /// The connection Secret for clients, with the fields of servicebinding.io.
-fn connection(
-    cluster: &ValidatedCluster,
-    client_cas: &ClientCas,
-    user: &Credentials,
-    authority: &KeyedCertificate,
-) -> Object {
+fn connection(cluster: &ValidatedCluster, client_cas: &ClientCas, user: &Credentials, ca: &KeyedCertificate) -> Object {
     let (host, port, scheme) = cluster.client_address();
     let Credentials { name, password } = user;
     let login = format!("{}:{}", percent_encoded(name), percent_encoded(password));
@@ -142,7 +137,7 @@ fn connection(
         ("username", name.clone()),
         ("password", password.clone()),
         ("uri", format!("{scheme}://{login}@{}:{port}", uri_host(&host))),
-        ("ca.crt", format!("{}{}", authority.certificate, client_cas.pem)),
+        ("ca.crt", format!("{}{}", ca.certificate, client_cas.pem)),
     ]);
     if cluster.listeners.management.enabled {
         let host = uri_host(&cluster.management_host());

@@ -8,7 +8,7 @@ use k8s_openapi::api::{
 use serde_json::{Value, json};
 
 use super::{
-    super::{observe::ObservedCluster, storage_class, validate::ValidatedCluster},
+    super::{observe::ObservedCluster, storage_class_change, validate::ValidatedCluster},
     Object,
     pod_spec::pod_spec,
 };
@@ -122,7 +122,9 @@ fn claim(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u32) ->
         "accessModes": ["ReadWriteOnce"],
         "resources": { "requests": { "storage": size } },
     });
-    if let Some(class) = storage_class::of_template(cluster.storage_class.as_deref(), observed.members.get(&number)) {
+    if let Some(class) =
+        storage_class_change::of_template(cluster.storage_class.as_deref(), observed.members.get(&number))
+    {
         spec["storageClassName"] = json!(class);
     }
     let mut metadata = json!({ "name": "data" });

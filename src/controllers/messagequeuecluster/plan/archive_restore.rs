@@ -3,13 +3,13 @@
 
 use super::{
     super::{observe::ObservedCluster, validate::ValidatedCluster},
-    archive_source::{Reader, SourceStep},
+    read_source_archive::{Reader, SourceStep},
 };
 use crate::{
     api::v1alpha1::{MessageQueueClusterStatus, Reason},
     broker_admin::{SourceStage, Until},
     pods::archive_mounts::location,
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,16 +2,16 @@
 
 use super::{
     super::{
-        archives::{BootstrapMode, knows_archives},
+        archive_settings::{BootstrapMode, knows_archives},
         observe::ObservedCluster,
         validate::ValidatedCluster,
     },
     BootstrapGuard,
     archive_restore::{self, ArchiveRestore},
-    archive_source::SourceStep,
     bootstrap_guard,
-    demotion::{self, Demotion},
-    hand_over::{self, HandOver},
+    demotion_preconditions::{self, Demotion},
+    hand_over_to_standby::{self, HandOver},
+    read_source_archive::SourceStep,
     standby::{self, Standby},
 };
 use crate::api::v1alpha1::{MessageQueueCluster, Reason};
@@ -54,9 +54,9 @@ pub fn plan(
     let status = mqc.status_or_default();
     let mut guard = bootstrap_guard::decide(cluster, &status, observed, fresh_id);
     let mut plan = ArchivePlan {
-        hand_over: hand_over::hand_over(mqc, cluster, observed),
-        demotion: demotion::demotion(mqc, cluster, observed, &guard),
-        blocks_restart: hand_over::blocks_restart(cluster, observed),
+        hand_over: hand_over_to_standby::hand_over(mqc, cluster, observed),
+        demotion: demotion_preconditions::demotion(mqc, cluster, observed, &guard),
+        blocks_restart: hand_over_to_standby::blocks_restart(cluster, observed),
         ..ArchivePlan::default()
     };
     let is_blank = match guard {
@@ -64,7 +64,7 @@ pub fn plan(
         BootstrapGuard::Wait(_) => cluster.archives.was_standby,
         _ => false,
     };
-    match &cluster.archives.beginning {
+    match &cluster.archives.bootstrap_mode {
         _ if !is_blank || bootstrap_guard::leftovers(&status, observed).is_some() => {}
         BootstrapMode::Other => plan.restore = archive_restore::given_up(observed),
         // What the bootstrap member has of snapshots is discarded first.
@@ -104,5 +104,5 @@ pub fn may_bootstrap(
     let is_known =
         health.zip(cluster.template.archive.as_ref()).is_some_and(|(it, own)| knows_archives(it, &own.mounted));
     let has_archive = is_known && !is_outdated && !cluster.frozen;
-    cluster.archives.beginning == BootstrapMode::Other && (cluster.template.archive.is_none() || has_archive)
+    cluster.archives.bootstrap_mode == BootstrapMode::Other && (cluster.template.archive.is_none() || has_archive)
 }

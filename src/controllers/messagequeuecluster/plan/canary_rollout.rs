@@ -16,7 +16,7 @@ use crate::{
     api::v1alpha1::{
         CanarySpec, CheckedMember, MessageQueueCluster, MessageQueueClusterSpec, Reason, RolloutStatus, UpdateStatus,
     },
-    reconciler::{blocker::Blocker, elapsed},
+    reconciler::{blocked_reason::Blocker, elapsed},
 };
 
 mod member_health;
@@ -91,8 +91,8 @@ pub fn plan(
             roll
         }
         Some(canary) if is_update => {
-            let judge = RolloutEvaluator { canary, cluster, observed, members: &members, now };
-            let (update, waits) = judge.next(status.update.as_ref());
+            let evaluator = RolloutEvaluator { canary, cluster, observed, members: &members, now };
+            let (update, waits) = evaluator.next(status.update.as_ref());
             let is_recorded = status.update.as_ref().is_some_and(|it| it.failing_before == update.failing_before);
             let recording = || (!is_recorded).then(|| "the update is being recorded".to_owned());
             gate.closed = waits.as_ref().map(|it| it.message.clone()).or_else(recording);
@@ -100,8 +100,9 @@ pub fn plan(
                 gate.exempt = numbers(&|member| update.failing_before.contains(&member.name));
             }
             let roll = roll(&gate);
-            plan.keep_last_good =
-                numbers(&|it| it.stage != Stage::Updated && !it.set_is_current && roll.turn != Some(it.number));
+            plan.keep_last_good = numbers(&|it| {
+                it.stage != Stage::Updated && !it.set_is_current && roll.updating_member != Some(it.number)
+            });
             status.update = Some(update);
             // A cluster that has handed over runs no canary, and may serve again.
             if waits.is_none() && not_updated.is_empty() && !observed.has_stepped_down() {
@@ -169,7 +170,7 @@ impl RolloutEvaluator<'_> {
                 paused(format!("{why}, and has not been updated. To update it regardless, remove rollout.canary"))
             }),
             Some(member) => Some(match (self.blocker(member), excuse(member), member.problem()) {
-                (Some(obstacle), ..) => paused(obstacle),
+                (Some(blocker), ..) => paused(blocker),
                 (None, Some(excuse), Some(problem)) => paused(format!("{problem}, but {excuse}")),
                 (None, excuse, _) => {
                     let known = before.and_then(|it| it.checking.as_ref()).filter(|it| it.name == member.name);

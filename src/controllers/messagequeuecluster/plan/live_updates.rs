@@ -9,7 +9,7 @@ use super::pod_resize::{self, PodResize};
 use crate::{
     api::v1alpha1::Reason,
     cluster_view::{observe::ObservedCluster, validate::ValidatedCluster},
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

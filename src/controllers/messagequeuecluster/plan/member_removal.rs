@@ -1,4 +1,4 @@
-//! Plans the removal of members, one at a time. If the spec asks for fewer members, `scale_down` chooses the one that
+//! Plans the removal of members, one at a time. If the spec asks for fewer members, `choose_member_to_remove` chooses the one that
 //! leaves. If a member is replaced (`member_replacement`), its successor joins first.
 //!
 //! ```text
@@ -21,15 +21,15 @@ use super::{
         observe::{MemberFacts, MembershipState, ObservedCluster, PodFacts},
         validate::ValidatedCluster,
     },
-    expected_members, member_replacement,
+    choose_member_to_remove, expected_members, member_replacement,
     rolling_restart::{PodRemoval, RollingRestart, others_unfit},
-    scale_down, storage_class_change,
+    storage_class_change,
     zone_rebalancing::{self, RebalanceStep},
 };
 use crate::{
     api::v1alpha1::{DeletionPolicy, MessageQueueClusterStatus, Reason},
     broker_admin::{ExpectedMember, MoveState, Rebalance, SpaceShortage},
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,16 +71,17 @@ pub fn leave(
     roll: &RollingRestart,
     now: Timestamp,
 ) -> (Option<MemberRemoval>, Option<Blocker>) {
-    let (leave, said) = next_step(cluster, status, observed, roll, now);
+    let (removal, said) = next_step(cluster, status, observed, roll, now);
     let next = || {
-        let next = member_replacement::due(cluster, observed).or_else(|| scale_down::next(cluster, observed, now))?;
+        let next = member_replacement::due(cluster, observed)
+            .or_else(|| choose_member_to_remove::next(cluster, observed, now))?;
         let message = format!("{} is to leave the cluster next", cluster.names.pod(next));
-        leave.is_some().then_some(Blocker { reason: Reason::Scaling, message })
+        removal.is_some().then_some(Blocker { reason: Reason::Scaling, message })
     };
-    let asked = leave.as_ref().filter(|leave| matches!(leave.step, RemovalStep::Ask { .. }));
+    let asked = removal.as_ref().filter(|removal| matches!(removal.step, RemovalStep::Ask { .. }));
     let growing = || cluster.auto_growth.awaited_expansion(&asked?.name, &observed.leaving.moves.as_ref()?.shortages);
     let said = growing().or(said).or_else(next);
-    (leave, said)
+    (removal, said)
 }
 
 fn next_step(
@@ -117,14 +118,14 @@ fn next_step(
             said(format!("{name} waits for a volume of a former storage class")),
         );
     }
-    if let Some((leave, said)) = zone_rebalancing::give_up(cluster, status, observed, now) {
-        return (Some(leave), Some(said));
+    if let Some((removal, said)) = zone_rebalancing::give_up(cluster, status, observed, now) {
+        return (Some(removal), Some(said));
     }
     let recorded = status.leaving_member().filter(|number| cluster.members.contains(number));
     let due = member_replacement::due(cluster, observed).filter(|_| !observed.is_new(status));
-    let Some(number) = recorded.or(due).or_else(|| scale_down::next(cluster, observed, now)) else {
-        if let Some((leave, said)) = zone_rebalancing::begin(cluster, status, observed, roll) {
-            return (Some(leave), Some(said));
+    let Some(number) = recorded.or(due).or_else(|| choose_member_to_remove::next(cluster, observed, now)) else {
+        if let Some((removal, said)) = zone_rebalancing::begin(cluster, status, observed, roll) {
+            return (Some(removal), Some(said));
         }
         // No member has to leave. If one is still recorded as leaving, its objects were deleted by hand.
         return (status.leaving.as_ref().and_then(|leaving| step(&leaving.name, RemovalStep::Forget)), None);
@@ -157,13 +158,13 @@ fn next_step(
         && answers(number)
         && observed.membership_state(&name) == MembershipState::Member
     {
-        let leave = MemberRemoval {
+        let removal = MemberRemoval {
             name: cluster.names.pod(successor),
             step: RemovalStep::Note,
             replaced_because: None,
             rebalance: None,
         };
-        return (Some(leave), said(format!("{name} stays, since its replacement is no longer requested")));
+        return (Some(removal), said(format!("{name} stays, since its replacement is no longer requested")));
     }
     match (observed.membership_state(&name), recorded) {
         (MembershipState::Gone, _) => {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    super::{archives::BootstrapMode, observe::ObservedCluster, validate::ValidatedCluster},
+    super::{archive_settings::BootstrapMode, observe::ObservedCluster, validate::ValidatedCluster},
     storage_class_change,
 };
 use crate::{api::v1alpha1::MessageQueueClusterStatus, formats::pluralize::counted};
@@ -13,7 +13,7 @@ const ON_REQUEST: &str = "the annotation holdfast.dev/replace-member names it";
 
 /// A standby's members have no replicas to move, and a cluster that has stepped down is about to be deleted.
 pub fn is_possible(cluster: &ValidatedCluster, observed: &ObservedCluster) -> bool {
-    cluster.archives.beginning == BootstrapMode::Other && !observed.has_stepped_down()
+    cluster.archives.bootstrap_mode == BootstrapMode::Other && !observed.has_stepped_down()
 }
 
 pub fn due(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<u32> {

@@ -5,7 +5,7 @@
 
 use jiff::Timestamp;
 
-use super::super::maintenance::early_update::{has_template, why_down};
+use super::super::maintenance::update_broken_members::{has_template, why_down};
 use crate::{
     api::v1alpha1::Reason,
     cluster_view::{
@@ -14,7 +14,7 @@ use crate::{
         pod_resize::{ResizeState, Resizing, Resources},
         validate::{ValidatedCluster, Validation},
     },
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
 };
 
 /// For a resize that the kubelet defers, or that would lower the limit below the memory in use.
@@ -39,9 +39,9 @@ pub enum ResizeStep {
 
 impl PodResize {
     pub(super) fn progress(&self, cluster: &ValidatedCluster, observed: &ObservedCluster) -> Blocker {
-        let obstacle = observed.members.get(&self.member).and_then(|it| it.pod.as_ref()?.resize.blocker.as_ref());
-        let obstacle = obstacle.map(|why| format!(" ({why})")).unwrap_or_default();
-        let message = format!("resizing {} in place{obstacle}", cluster.names.pod(self.member));
+        let blocker = observed.members.get(&self.member).and_then(|it| it.pod.as_ref()?.resize.blocker.as_ref());
+        let blocker = blocker.map(|why| format!(" ({why})")).unwrap_or_default();
+        let message = format!("resizing {} in place{blocker}", cluster.names.pod(self.member));
         Blocker { reason: Reason::ResizingPods, message }
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::super::{diverged_replicas, observe::ObservedCluster, validate::ValidatedCluster};
-use crate::reconciler::{blocker::Blocker, elapsed};
+use crate::reconciler::{blocked_reason::Blocker, elapsed};
 
 /// Time before a refused recovery is tried again. Each attempt reads whole disks.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);

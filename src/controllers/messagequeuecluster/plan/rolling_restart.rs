@@ -49,7 +49,7 @@ pub struct RollingRestart {
     /// Why the next member has to wait, if it does.
     pub held: Option<String>,
     /// The member that gets the present template now.
-    pub turn: Option<u32>,
+    pub updating_member: Option<u32>,
 }
 
 /// What the canary allows.
@@ -88,52 +88,52 @@ pub fn plan_restart(
     let absent = MemberFacts::default();
     let replicas = i32::from(!cluster.hibernate);
     let inputs = cluster.current_inputs(leaf);
-    let turns: Vec<RestartCandidate<'_>> = cluster
+    let candidates: Vec<RestartCandidate<'_>> = cluster
         .members
         .iter()
         .map(|number| {
             let member = observed.members.get(number).unwrap_or(&absent);
             let Some(early) = cluster.deferred.early_for(*number) else {
-                return turn(cluster, *number, member, &inputs, now);
+                return restart_candidate(cluster, *number, member, &inputs, now);
             };
-            let turn = turn(cluster, *number, member, &early.current_inputs(leaf), now);
+            let candidate = restart_candidate(cluster, *number, member, &early.current_inputs(leaf), now);
             match cluster.deferred.causes.contains_key(number) {
-                true => turn,
-                false => RestartCandidate { set_differs: false, pod_differs: false, ..turn },
+                true => candidate,
+                false => RestartCandidate { set_differs: false, pod_differs: false, ..candidate },
             }
         })
         .collect();
     let mut roll = RollingRestart::default();
     let min_epoch = observed.min_epoch(&cluster.members);
-    for turn in &turns {
-        let set = turn.member.stateful_set.as_ref();
+    for candidate in &candidates {
+        let set = candidate.member.stateful_set.as_ref();
         // The pod is up to date, so its StatefulSet has only lost its annotation.
-        let unlabelled = turn.set_differs && turn.member.pod.is_some() && !turn.pod_differs;
+        let unlabelled = candidate.set_differs && candidate.member.pod.is_some() && !candidate.pod_differs;
         // The lowest epoch, the placement and the end of a source apply to the next pod, and need no restart.
         let is_late = |s: &StatefulSetFacts| {
-            let has_former_source = s.source.is_some() && cluster.archives.source_of(turn.number).is_none();
-            s.min_epoch != min_epoch || s.placement.as_ref() != Some(&turn.placement) || has_former_source
+            let has_former_source = s.source.is_some() && cluster.archives.source_of(candidate.number).is_none();
+            s.min_epoch != min_epoch || s.placement.as_ref() != Some(&candidate.placement) || has_former_source
         };
-        let late = !turn.set_differs && set.is_some_and(is_late);
-        if set.is_none_or(|s| s.replicas != replicas) || !turn.member.has_config || unlabelled || late {
-            roll.write.insert(turn.number);
+        let late = !candidate.set_differs && set.is_some_and(is_late);
+        if set.is_none_or(|s| s.replicas != replicas) || !candidate.member.has_config || unlabelled || late {
+            roll.write.insert(candidate.number);
         }
-        if turn.set_differs || turn.pod_differs {
-            roll.outdated.insert(turn.number);
+        if candidate.set_differs || candidate.pod_differs {
+            roll.outdated.insert(candidate.number);
         }
     }
     if cluster.hibernate {
         return roll;
     }
-    if nobody_is_up(&turns) {
-        roll.write.extend(turns.iter().filter(|t| t.set_differs && t.broken).map(|t| t.number));
+    if nobody_is_up(&candidates) {
+        roll.write.extend(candidates.iter().filter(|t| t.set_differs && t.broken).map(|t| t.number));
     }
-    roll.removal = turns.iter().find_map(misplaced);
+    roll.removal = candidates.iter().find_map(misplaced);
     if roll.removal.is_some() {
         return roll;
     }
-    let Some(next) = next_candidate(cluster, observed, gate, &turns) else { return roll };
-    let broken = next.broken && !spoiled_others(&turns, next);
+    let Some(next) = next_candidate(cluster, observed, gate, &candidates) else { return roll };
+    let broken = next.broken && !spoiled_others(&candidates, next);
     let failed = gate.failed.contains(&next.number);
     let check = if failed { others_unready } else { others_unfit };
     let unfit = || check(&cluster.names, &cluster.members, observed, next.number);
@@ -144,7 +144,7 @@ pub fn plan_restart(
         roll.held = Some(format!("{name} waits for its turn: {why}"));
         return roll;
     }
-    roll.turn = Some(next.number);
+    roll.updating_member = Some(next.number);
     if next.set_differs {
         roll.write.insert(next.number);
     }
@@ -162,7 +162,7 @@ pub fn plan_restart(
     roll
 }
 
-fn turn<'a>(
+fn restart_candidate<'a>(
     cluster: &ValidatedCluster,
     number: u32,
     member: &'a MemberFacts,
@@ -192,12 +192,13 @@ fn turn<'a>(
 
 /// The member's pod, if no node accepts it but a new placement may help. Only the placement of the next pod differs, so
 /// no bad template can spread.
-fn misplaced(turn: &RestartCandidate<'_>) -> Option<PodRemoval> {
-    let waits = turn.member.pod.as_ref().filter(|pod| pod.unschedulable.is_some() && !pod.going);
-    let pod = waits
-        .filter(|pod| !turn.set_differs && !turn.pod_differs && pod.placement.as_ref() != Some(&turn.placement))?;
+fn misplaced(candidate: &RestartCandidate<'_>) -> Option<PodRemoval> {
+    let waits = candidate.member.pod.as_ref().filter(|pod| pod.unschedulable.is_some() && !pod.going);
+    let pod = waits.filter(|pod| {
+        !candidate.set_differs && !candidate.pod_differs && pod.placement.as_ref() != Some(&candidate.placement)
+    })?;
     Some(PodRemoval {
-        member: turn.number,
+        member: candidate.number,
         pod: pod.name.clone(),
         uid: pod.uid.clone(),
         cause: "it found no node, and may run elsewhere now".into(),
@@ -213,14 +214,14 @@ fn next_candidate<'a>(
     cluster: &ValidatedCluster,
     observed: &ObservedCluster,
     gate: &CanaryGate,
-    turns: &'a [RestartCandidate<'a>],
+    candidates: &'a [RestartCandidate<'a>],
 ) -> Option<&'a RestartCandidate<'a>> {
     let leader = observed.quorum_member().and_then(|(_, h)| h.metadata_leader.clone());
-    let due = |turn: &&RestartCandidate<'_>| match &turn.member.pod {
-        Some(pod) => turn.pod_differs && !pod.going,
-        None => turn.set_differs && turn.broken && turn.member.stateful_set.is_some(),
+    let due = |candidate: &&RestartCandidate<'_>| match &candidate.member.pod {
+        Some(pod) => candidate.pod_differs && !pod.going,
+        None => candidate.set_differs && candidate.broken && candidate.member.stateful_set.is_some(),
     };
-    turns.iter().filter(due).min_by_key(|t| {
+    candidates.iter().filter(due).min_by_key(|t| {
         let leads = leader.as_deref() == Some(&cluster.names.pod(t.number));
         // A member whose StatefulSet has the new template keeps its turn, or two could get it at once.
         let is_untouched = t.set_differs && cluster.rollout.canary.is_some();
@@ -228,18 +229,19 @@ fn next_candidate<'a>(
     })
 }
 
-fn nobody_is_up(turns: &[RestartCandidate<'_>]) -> bool {
-    turns.iter().all(|t| t.member.health().is_none() && t.member.pod.as_ref().is_none_or(|p| !p.running))
+fn nobody_is_up(candidates: &[RestartCandidate<'_>]) -> bool {
+    candidates.iter().all(|t| t.member.health().is_none() && t.member.pod.as_ref().is_none_or(|p| !p.running))
 }
 
 /// Does another member fail with the template that `member` would get? Then `member` has to wait until all others are
 /// healthy. If no broker is up, only failures of the template itself count.
-fn spoiled_others(turns: &[RestartCandidate<'_>], member: &RestartCandidate<'_>) -> bool {
-    let nobody_is_up = nobody_is_up(turns);
-    let have_it = turns.iter().filter(|t| t.number != member.number && !t.pod_differs && t.is_early == member.is_early);
-    have_it.filter_map(|t| Some((t, t.member.pod.as_ref()?))).any(|(turn, pod)| match nobody_is_up {
+fn spoiled_others(candidates: &[RestartCandidate<'_>], member: &RestartCandidate<'_>) -> bool {
+    let nobody_is_up = nobody_is_up(candidates);
+    let have_it =
+        candidates.iter().filter(|t| t.number != member.number && !t.pod_differs && t.is_early == member.is_early);
+    have_it.filter_map(|t| Some((t, t.member.pod.as_ref()?))).any(|(candidate, pod)| match nobody_is_up {
         true => pod.template_fails(),
-        false => turn.member.health().is_none(),
+        false => candidate.member.health().is_none(),
     })
 }
 

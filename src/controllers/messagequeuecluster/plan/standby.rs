@@ -6,16 +6,16 @@
 
 use super::{
     super::{
-        archives::{BootstrapMode, key},
+        archive_settings::{BootstrapMode, key},
         observe::ObservedCluster,
         validate::ValidatedCluster,
     },
-    archive_source::{Reader, SourceStep},
+    read_source_archive::{Reader, SourceStep},
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Promote, Reason},
     broker_admin::{Promotion, SourceProblem, SourceStage, Until},
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub fn standby(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed: 
     let stage = observed.source().map(|source| source.stage);
     let withdraw = (stage == Some(SourceStage::Founding)).then_some(SourceStep::Withdraw);
     let (&BootstrapMode::Standby { promote, allow_partial }, Some(source)) =
-        (&cluster.archives.beginning, &cluster.archives.source)
+        (&cluster.archives.bootstrap_mode, &cluster.archives.source)
     else {
         return Standby { step: withdraw, ..Standby::default() };
     };

@@ -140,18 +140,18 @@ fn secrets(mqc: &MessageQueueCluster) -> SecretFacts {
         )
         .expect("a Secret")
     };
-    static AUTHORITY: OnceLock<KeyedCertificate> = OnceLock::new();
-    let pair = AUTHORITY.get_or_init(|| certificates::new_ca("ns/demo", now()).expect("an authority"));
+    static CA: OnceLock<KeyedCertificate> = OnceLock::new();
+    let pair = CA.get_or_init(|| certificates::new_ca("ns/demo", now()).expect("an authority"));
     let text = |text: &str| json!(ByteString(text.as_bytes().to_vec()));
-    let authority = json!({ "tls.crt": text(&pair.certificate), "tls.key": text(&pair.key) });
-    let mut facts = SecretFacts { ca: Some(secret(authority, json!({}))), ..SecretFacts::default() };
-    let authority = ObservedCluster { secrets: facts.clone(), ..ObservedCluster::default() };
+    let ca = json!({ "tls.crt": text(&pair.certificate), "tls.key": text(&pair.key) });
+    let mut facts = SecretFacts { ca: Some(secret(ca, json!({}))), ..SecretFacts::default() };
+    let ca = ObservedCluster { secrets: facts.clone(), ..ObservedCluster::default() };
     facts.tls = Some(secret(
         json!({ "ca.crt": text(&pair.certificate) }),
         json!({
             LEAF_ANNOTATION: "leaf-1",
             RENEW_ANNOTATION: "2027-01-01T00:00:00Z",
-            NAMES_ANNOTATION: certified_names(&cluster(mqc, &ObservedCluster::default()), &authority),
+            NAMES_ANNOTATION: certified_names(&cluster(mqc, &ObservedCluster::default()), &ca),
         }),
     ));
     facts.user = Some(secret(json!({}), json!({})));
@@ -271,7 +271,7 @@ fn a_silent_broker_gets_no_new_connections_until_it_answers() {
 }
 
 #[test]
-fn a_lost_authority_is_replaced_only_when_no_pods_are_left() {
+fn a_lost_ca_is_replaced_only_when_no_pods_are_left() {
     let mqc = bootstrapped();
     let other = || certificates::new_ca("ns/demo", now()).expect("an authority");
     type Loss = Box<dyn Fn(&mut ObservedCluster)>;

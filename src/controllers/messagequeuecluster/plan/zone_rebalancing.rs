@@ -17,7 +17,7 @@ use super::{
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueClusterStatus, Reason, RebalanceFailure},
     broker_admin::MoveState,
-    reconciler::{blocker::Blocker, elapsed},
+    reconciler::{blocked_reason::Blocker, elapsed},
 };
 
 /// The pause after a move has failed. It doubles with each further failure in the same zone.

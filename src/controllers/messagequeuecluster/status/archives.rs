@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use kube::runtime::events::{Event, EventType};
 
 use super::super::{
-    archives::BootstrapMode,
+    archive_settings::BootstrapMode,
     observe::ObservedCluster,
     plan::{BootstrapGuard, ClusterPlan},
     validate::ValidatedCluster,
@@ -136,7 +136,7 @@ pub fn restore(
     }
     let before = before?;
     let is_blank = matches!(plan.guard, BootstrapGuard::Bootstrap { .. } | BootstrapGuard::Standby);
-    let is_wanted = matches!(cluster.archives.beginning, BootstrapMode::Restore { .. });
+    let is_wanted = matches!(cluster.archives.bootstrap_mode, BootstrapMode::Restore { .. });
     let read = observed.source().filter(|_| before.archive.is_some() && !cluster.archives.was_standby);
     match read {
         None if before.archive.is_some() && is_blank && !is_wanted => None,

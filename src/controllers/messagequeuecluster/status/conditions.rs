@@ -14,7 +14,7 @@ use crate::{
     cluster_view::service_exposure,
     formats::pluralize::{counted, there_are},
     reconciler::{
-        blocker::Blocker,
+        blocked_reason::Blocker,
         conditions::{ConditionState, ConditionStatus},
     },
 };
@@ -68,28 +68,28 @@ pub struct ConditionInputs<'a> {
 }
 
 /// All present conditions, in reading order.
-pub fn all(picture: &ConditionInputs<'_>) -> Vec<(ConditionType, ConditionState)> {
+pub fn all(inputs: &ConditionInputs<'_>) -> Vec<(ConditionType, ConditionState)> {
     let always = [
-        (ConditionType::Ready, ready(picture)),
-        (ConditionType::Available, available(picture)),
-        (ConditionType::Progressing, progressing(picture)),
-        (ConditionType::Degraded, degraded(picture)),
-        (ConditionType::ZoneFaultTolerant, zone_fault_tolerant(picture)),
+        (ConditionType::Ready, ready(inputs)),
+        (ConditionType::Available, available(inputs)),
+        (ConditionType::Progressing, progressing(inputs)),
+        (ConditionType::Degraded, degraded(inputs)),
+        (ConditionType::ZoneFaultTolerant, zone_fault_tolerant(inputs)),
     ];
     let sometimes = [
-        (ConditionType::Reconciling, reconciling(picture)),
-        (ConditionType::Stalled, stalled(picture)),
-        (ConditionType::Paused, paused(picture)),
-        (ConditionType::MaintenancePending, picture.cluster.and_then(|it| it.deferred.condition.clone())),
-        (ConditionType::CanaryHealthy, picture.cluster.and_then(|it| canary::healthy(it, picture.observed))),
-        (ConditionType::AuthenticationHealthy, authentication::healthy(picture)),
-        (ConditionType::MemberSlow, slow_members::any(picture)),
-        (ConditionType::BackupHealthy, backups::healthy(&picture.observed.schedules)),
-        (ConditionType::BackupVerified, backups::verified(&picture.observed.schedules)),
-        (ConditionType::ExposureWarning, picture.cluster.and_then(|it| service_exposure::warning(&it.listeners))),
+        (ConditionType::Reconciling, reconciling(inputs)),
+        (ConditionType::Stalled, stalled(inputs)),
+        (ConditionType::Paused, paused(inputs)),
+        (ConditionType::MaintenancePending, inputs.cluster.and_then(|it| it.deferred.condition.clone())),
+        (ConditionType::CanaryHealthy, inputs.cluster.and_then(|it| canary::healthy(it, inputs.observed))),
+        (ConditionType::AuthenticationHealthy, authentication::healthy(inputs)),
+        (ConditionType::MemberSlow, slow_members::any(inputs)),
+        (ConditionType::BackupHealthy, backups::healthy(&inputs.observed.schedules)),
+        (ConditionType::BackupVerified, backups::verified(&inputs.observed.schedules)),
+        (ConditionType::ExposureWarning, inputs.cluster.and_then(|it| service_exposure::warning(&it.listeners))),
     ];
     let sometimes = sometimes.into_iter().filter_map(|(type_, v)| Some((type_, v?)));
-    always.into_iter().chain(sometimes).chain(picture.archives.conditions.iter().cloned()).collect()
+    always.into_iter().chain(sometimes).chain(inputs.archives.conditions.iter().cloned()).collect()
 }
 
 /// Is the whole spec in effect? Unless the cluster is hibernated, a standby or handed over, it then also serves clients.
@@ -378,8 +378,8 @@ fn lasting_problems(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Vec<
 }
 
 fn pod_problem(member: &MemberFacts, namespace: &str) -> Option<(Reason, String)> {
-    if let Some(obstacle) = &member.start_blocker {
-        return Some((Reason::MemberCannotStart, obstacle.clone()));
+    if let Some(blocker) = &member.start_blocker {
+        return Some((Reason::MemberCannotStart, blocker.clone()));
     }
     let pod = member.pod.as_ref()?;
     if let Some(words) = &pod.unschedulable {

@@ -8,7 +8,7 @@ use crate::{
     api::v1alpha1::{ConditionType, ListenersSpec, MessageQueueClusterSpec, Reason},
     pods::pod_template::merge::without_removals,
     reconciler::{
-        blocker::Blocker,
+        blocked_reason::Blocker,
         conditions::{ConditionState, ConditionStatus},
     },
 };

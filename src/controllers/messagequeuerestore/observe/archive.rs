@@ -7,7 +7,7 @@ use kube::{Api, ResourceExt};
 use crate::{
     api::v1alpha1::{ArchiveReading, ArchiveToRestore, MessageQueueCluster, MessageQueueRestore, Reason},
     pods::archive_mounts::{Access, MountedArchive, is_same},
-    reconciler::{Context, Error, ErrorContext, blocker::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::volume_snapshots::archived,
 };
 

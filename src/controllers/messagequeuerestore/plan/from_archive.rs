@@ -8,7 +8,7 @@ use crate::{
     api::v1alpha1::{ArchiveReading, LostMessagesStatus, MessageQueueRestore, Reason},
     backup_recovery::archive_error_hints::Misconfiguration,
     formats::pluralize::counted,
-    reconciler::blocker::Blocker,
+    reconciler::blocked_reason::Blocker,
     resources::jobs::observe::LoaderFacts,
 };
 
@@ -100,17 +100,20 @@ fn progress(restore: &MessageQueueRestore, reading: &ArchiveReading, job: &str) 
 
 /// Ends the restore at the Job's first failure if the store or the keys are wrong.
 fn mistaken(restore: &MessageQueueRestore, job: &LoaderFacts) -> Option<Blocker> {
-    let mistake = Misconfiguration::of_advice(job.advice.as_ref()?)?;
+    let misconfiguration = Misconfiguration::of_advice(job.advice.as_ref()?)?;
     let section = match &restore.spec.from.archive {
         None => "the backup's status.archive",
-        Some(asked) if asked.store.is_some() || (asked.encryption.is_some() && mistake != Misconfiguration::Store) => {
+        Some(asked)
+            if asked.store.is_some() || (asked.encryption.is_some() && misconfiguration != Misconfiguration::Store) =>
+        {
             "from.archive"
         }
         Some(asked) if asked.after_failover => "the cluster's spec.standby",
         Some(_) => "the cluster's spec.archive",
     };
     let reason = if job.damage.is_some() { Reason::NotRestorable } else { Reason::RestoreRefused };
-    let message = format!("{}; then create another restore", mistake.explained(job.problem.as_ref()?, section));
+    let message =
+        format!("{}; then create another restore", misconfiguration.explained(job.problem.as_ref()?, section));
     Some(Blocker { reason, message })
 }
 

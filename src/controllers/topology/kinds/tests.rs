@@ -47,7 +47,7 @@ fn listed(rows: &[(Listing, Value)]) -> Listed {
     listed
 }
 
-fn compare_as(mark: Option<&str>, thing: &dyn BrokerObject, rows: &[(Listing, Value)]) -> Comparison {
+fn compare_as(mark: Option<&str>, broker_object: &dyn BrokerObject, rows: &[(Listing, Value)]) -> Comparison {
     let uris = secret(&[("srcUri", b"amqp://"), ("destUri", b"amqp://a,amqp://b"), ("uri", b"amqp://u:secret@c")]);
     let password = Password::Plain("test12".to_owned());
     let inputs = Inputs {
@@ -59,11 +59,11 @@ fn compare_as(mark: Option<&str>, thing: &dyn BrokerObject, rows: &[(Listing, Va
         password: Some(&password),
         uris: Some(&uris),
     };
-    thing.compare(&inputs, &listed(rows)).expect("a usable spec")
+    broker_object.compare(&inputs, &listed(rows)).expect("a usable spec")
 }
 
-fn compare(thing: &dyn BrokerObject, rows: &[(Listing, Value)]) -> Comparison {
-    compare_as(None, thing, rows)
+fn compare(broker_object: &dyn BrokerObject, rows: &[(Listing, Value)]) -> Comparison {
+    compare_as(None, broker_object, rows)
 }
 
 fn requests(comparison: Comparison) -> Vec<Request> {
@@ -85,13 +85,13 @@ fn in_short(comparison: Comparison) -> String {
 /// Checks the request for a broker object that is missing, that `row` satisfies it, and what each change of `row` leads
 /// to.
 #[track_caller]
-fn check(thing: Box<dyn BrokerObject>, request: &str, row: Value, changes: &[(Value, &str)]) -> Value {
-    let Comparison::Missing(mut requests) = compare(&*thing, &[]) else { panic!("it is not missing") };
+fn check(broker_object: Box<dyn BrokerObject>, request: &str, row: Value, changes: &[(Value, &str)]) -> Value {
+    let Comparison::Missing(mut requests) = compare(&*broker_object, &[]) else { panic!("it is not missing") };
     assert_eq!(format!("{requests:?}"), format!("[{request}]"));
     let row = with(&json!({ "vhost": "/", "name": "a/b" }), row);
     for (change, expected) in [(json!({}), "same")].iter().chain(changes) {
-        let rows = [(thing.key("u").listing, with(&row, change.clone()))];
-        assert_eq!(in_short(compare(&*thing, &rows)), *expected, "{change}");
+        let rows = [(broker_object.key("u").listing, with(&row, change.clone()))];
+        assert_eq!(in_short(compare(&*broker_object, &rows)), *expected, "{change}");
     }
     requests.remove(0).body.expect("a body")
 }
@@ -296,7 +296,7 @@ fn a_team_is_held_to_its_virtual_hosts_and_its_rank() {
         spec::<FederationSpec>,
         spec::<SuperStreamSpec>,
     ];
-    let refusal = |thing: Box<dyn BrokerObject>| refusal_for_team(&*thing, &["own".to_owned()]);
+    let refusal = |broker_object: Box<dyn BrokerObject>| refusal_for_team(&*broker_object, &["own".to_owned()]);
     let within = |vhost: &str, more: Value| with(&with(&fields, json!({ "name": vhost, "vhost": vhost })), more);
     for kind in in_vhost {
         assert_eq!(refusal(kind(within("own", json!({})))), None);
@@ -312,7 +312,7 @@ fn a_team_is_held_to_its_virtual_hosts_and_its_rank() {
         (spec::<VhostSpec>(within("own", json!({ "tracing": true }))), "tracing"),
         (spec::<FederationSpec>(within("own", json!({ "trustUserId": true }))), "trustUserId"),
     ];
-    for (thing, part) in refused {
-        assert!(refusal(thing).is_some_and(|why| why.contains(part)), "{part}");
+    for (broker_object, part) in refused {
+        assert!(refusal(broker_object).is_some_and(|why| why.contains(part)), "{part}");
     }
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use holdfast_e2e::kubernetes::eventually;
-use holdfast_e2e::load::fixed_endpoints;
+use holdfast_e2e::producers_and_consumers::fixed_endpoints;
 use holdfast_e2e::tcp_proxy::{Encryption, TcpProxy};
 use holdfast_server::config::TlsFiles;
 use holdfast_server::security::local_ca::LocalCa;
@@ -56,14 +56,14 @@ async fn all_refuse(run: &mut Run, caller: TlsFiles) -> Result<()> {
 async fn rotate(run: &mut Run, client: &Client) -> Result<()> {
     let old = run.cluster.admin.clone();
     let dir = old.ca.with_file_name("new");
-    let authority = LocalCa::load_or_create(&dir)?;
-    let new = authority.issue("admin", &["admin.localhost"])?;
+    let ca = LocalCa::load_or_create(&dir)?;
+    let new = ca.issue("admin", &["admin.localhost"])?;
     let new_ca = std::fs::read(&new.ca)?;
     std::fs::write(&old.ca, [std::fs::read(&old.ca)?, new_ca.clone()].concat())?;
     all_accept(run, TlsFiles { ca: old.ca.clone(), ..new.clone() }).await?;
     client.publish(QUEUE, 50).await?;
     for member in &run.cluster.members {
-        let issued = authority.issue(&member.name, &[&format!("*.{DOMAIN}")])?;
+        let issued = ca.issue(&member.name, &[&format!("*.{DOMAIN}")])?;
         std::fs::copy(issued.cert, &member.tls.cert)?;
         std::fs::copy(issued.key, &member.tls.key)?;
     }
@@ -77,8 +77,8 @@ async fn rotate(run: &mut Run, client: &Client) -> Result<()> {
 pub async fn rotate_under_load(run: &mut Run) -> Result<()> {
     let leader = run.cluster.leader_of(LIVE).await?;
     let tls: Encryption = (Certificates::load(&run.cluster.admin)?.client()?, host(leader).try_into()?);
-    let relay = TcpProxy::start(run.cluster.members[leader].tls_clients(), Some(tls))?;
-    let endpoints = fixed_endpoints(vec![format!("amqp://guest:guest@{}/%2f", relay.address())]);
+    let proxy = TcpProxy::start(run.cluster.members[leader].tls_clients(), Some(tls))?;
+    let endpoints = fixed_endpoints(vec![format!("amqp://guest:guest@{}/%2f", proxy.address())]);
     let client = Client::connect(&endpoints, 0).await.context("a client that uses TLS")?;
     client.declare(QUEUE).await?;
     let watch = run.workload.watch(&run.cluster, &[]);

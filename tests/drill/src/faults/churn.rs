@@ -48,14 +48,14 @@ impl Crowd {
             tokio::spawn(async move {
                 let first = began + Duration::from_secs(1) * number / per_second;
                 let mut beat = interval_at(first.into(), Duration::from_secs(1) * CLIENTS / per_second);
-                let mut turn = number as usize;
+                let mut round = number as usize;
                 loop {
                     beat.tick().await;
                     if stop.load(Ordering::Relaxed) {
                         return;
                     }
-                    turn += 1;
-                    if visit_someone(churn, &members, turn, number).await {
+                    round += 1;
+                    if visit_someone(churn, &members, round, number).await {
                         done.fetch_add(1, Ordering::Relaxed);
                     }
                 }
@@ -75,9 +75,9 @@ impl Crowd {
 }
 
 /// Visits the member whose turn it is, or the next one that accepts the client.
-async fn visit_someone(churn: Churn, members: &[SocketAddr], turn: usize, number: u32) -> bool {
+async fn visit_someone(churn: Churn, members: &[SocketAddr], round: usize, number: u32) -> bool {
     for step in 0..members.len() {
-        if visit(churn, members[(turn + step) % members.len()], number).await.is_ok() {
+        if visit(churn, members[(round + step) % members.len()], number).await.is_ok() {
             return true;
         }
     }
@@ -85,11 +85,11 @@ async fn visit_someone(churn: Churn, members: &[SocketAddr], turn: usize, number
 }
 
 async fn visit(churn: Churn, member: SocketAddr, number: u32) -> Result<()> {
-    let mut visitor = LightweightClient::connect(member).await?;
+    let mut client = LightweightClient::connect(member).await?;
     if matches!(churn, Churn::Queues) {
-        visitor.declare_and_delete(&format!("churn-{number}")).await?;
+        client.declare_and_delete(&format!("churn-{number}")).await?;
     }
-    visitor.leave().await
+    client.leave().await
 }
 
 pub async fn churn_through_a_failover(run: &mut Run) -> Result<()> {
@@ -117,17 +117,17 @@ pub async fn churn_through_a_failover(run: &mut Run) -> Result<()> {
 }
 
 pub async fn no_descriptors(run: &mut Run) -> Result<()> {
-    let struck = run.cluster.leader_of(LIVE).await?;
-    run.cluster.members[struck].kill().await?;
+    let target = run.cluster.leader_of(LIVE).await?;
+    run.cluster.members[target].kill().await?;
     let limit = format!("--nofile={DESCRIPTORS}");
-    run.cluster.members[struck].wrapper = vec!["prlimit".into(), limit, "--".into()];
-    run.cluster.members[struck].start()?;
+    run.cluster.members[target].wrapper = vec!["prlimit".into(), limit, "--".into()];
+    run.cluster.members[target].start()?;
     run.fully_recovered().await?;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let watch = run.workload.watch(&run.cluster, &[struck]);
+    let watch = run.workload.watch(&run.cluster, &[target]);
     let mut held = Vec::new();
     // All ports are tried, not only those for clients.
-    let member = &run.cluster.members[struck];
+    let member = &run.cluster.members[target];
     let ports = [member.clients(), member.peers(), member.admin(), member.probes()];
     for number in 0..2 * ports.len() * DESCRIPTORS {
         let connect = TcpStream::connect(ports[number % ports.len()]);
@@ -139,13 +139,13 @@ pub async fn no_descriptors(run: &mut Run) -> Result<()> {
     run.record_gap(&watch, Duration::from_secs(8)).await;
     drop(held);
     run.record_return(Instant::now(), Producers::All).await?;
-    let member = &mut run.cluster.members[struck];
+    let member = &mut run.cluster.members[target];
     if let Some(code) = member.ended_by_itself() {
         let words = member.log_tail();
         run.broken(format!("it ended with {code:?}: {words}"));
     }
-    let uri = run.cluster.members[struck].uri();
-    Client::connect(&holdfast_e2e::load::fixed_endpoints(vec![uri]), 0)
+    let uri = run.cluster.members[target].uri();
+    Client::connect(&holdfast_e2e::producers_and_consumers::fixed_endpoints(vec![uri]), 0)
         .await
         .context("log in when descriptors are free")?;
     Ok(())

@@ -70,9 +70,9 @@ fn is_of(line: &str, clock_ms: u64) -> bool {
 
 /// Each member loads a new certificate, even if its clock is behind, and logs this with its own time. This also proves
 /// that the clocks differ.
-async fn all_take_up_certificates(run: &Run, strike: usize) -> Result<()> {
+async fn all_take_up_certificates(run: &Run, round: usize) -> Result<()> {
     for member in &run.cluster.members {
-        let off_s = off_s(strike, member.number);
+        let off_s = off_s(round, member.number);
         eventually(&format!("{} takes a certificate up", member.name), TAKEN_UP_WITHIN, || async {
             let log = member.log();
             let line = log.lines().rfind(|line| line.contains(TAKEN_UP)).unwrap_or_default();
@@ -85,8 +85,8 @@ async fn all_take_up_certificates(run: &Run, strike: usize) -> Result<()> {
     Ok(())
 }
 
-fn off_s(strike: usize, member: usize) -> i64 {
-    OFF_S[(strike + member) % OFF_S.len()]
+fn off_s(round: usize, member: usize) -> i64 {
+    OFF_S[(round + member) % OFF_S.len()]
 }
 
 pub async fn jumping_clocks(run: &mut Run) -> Result<()> {
@@ -100,21 +100,21 @@ pub async fn jumping_clocks(run: &mut Run) -> Result<()> {
         run.fully_recovered().await?;
         run.all_in_sync().await?;
     }
-    for strike in 1..=run.fault_count(6) as usize {
+    for round in 1..=run.fault_count(6) as usize {
         let everyone = run.workload.watch(&run.cluster, &[]);
         for member in &run.cluster.members {
-            set_clock(member, off_s(strike, member.number))?;
+            set_clock(member, off_s(round, member.number))?;
             run.cluster.renew_certificate(member.number)?;
         }
         run.record_gap(&everyone, JUMP).await;
-        all_take_up_certificates(run, strike).await?;
+        all_take_up_certificates(run, round).await?;
         // Kill the leader, so that a member with another time takes over. Before the killed member returns, its clock
         // gets the opposite offset.
         let leader = run.cluster.leader_of(LIVE).await?;
         let watch = run.workload.watch(&run.cluster, &[leader]);
         run.cluster.members[leader].kill().await?;
         run.record_gap(&watch, AWAY).await;
-        set_clock(&run.cluster.members[leader], -off_s(strike, leader))?;
+        set_clock(&run.cluster.members[leader], -off_s(round, leader))?;
         run.fully_recovered().await?;
         run.all_in_sync().await?;
     }
@@ -134,11 +134,11 @@ mod tests {
     }
 
     #[test]
-    fn each_strike_gives_every_member_a_new_clock_offset() {
-        for strike in 0..6 {
+    fn each_fault_gives_every_member_a_new_clock_offset() {
+        for round in 0..6 {
             for member in 0..3 {
-                assert_ne!(off_s(strike, member), off_s(strike + 1, member));
-                assert_ne!(off_s(strike, member), off_s(strike, (member + 1) % 3));
+                assert_ne!(off_s(round, member), off_s(round + 1, member));
+                assert_ne!(off_s(round, member), off_s(round, (member + 1) % 3));
             }
         }
     }

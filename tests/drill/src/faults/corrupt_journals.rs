@@ -25,20 +25,20 @@ type Damage = fn(&JournalFiles, &mut StdRng) -> Result<()>;
 
 /// Kills a member during a sync. `tear` decides which part of the unsynced batch reached the disk.
 async fn torn_tail(run: &mut Run, tear: Tear) -> Result<()> {
-    for strike in 0..run.fault_count(6) {
+    for round in 0..run.fault_count(6) {
         let any = run.rng.random_range(0..run.cluster.members.len());
-        let struck = if strike % 2 == 0 { run.cluster.leader_of(LIVE).await? } else { any };
+        let target = if round % 2 == 0 { run.cluster.leader_of(LIVE).await? } else { any };
         // The member has not confirmed anything in the batch that waits for this sync, so the batch may be torn.
-        let stall = Injection::into(&run.cluster.members[struck], "fdatasync:delay_enter=20000000").await?;
+        let stall = Injection::into(&run.cluster.members[target], "fdatasync:delay_enter=20000000").await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
-        run.cluster.members[struck].kill().await?;
+        run.cluster.members[target].kill().await?;
         drop(stall);
-        let files = JournalFiles::of(run.cluster.members[struck].volume.path());
+        let files = JournalFiles::of(run.cluster.members[target].volume.path());
         let torn = tear(&files.open_segment()?, &mut run.rng)?;
-        run.note(format!("drill-{struck}: {torn}"));
-        run.cluster.members[struck].start()?;
+        run.note(format!("drill-{target}: {torn}"));
+        run.cluster.members[target].start()?;
         run.fully_recovered().await?;
-        let health = run.cluster.call(struck, Method::GET, "/v1/health", None).await?;
+        let health = run.cluster.call(target, Method::GET, "/v1/health", None).await?;
         if health["groups"]["quarantined"] != 0 {
             run.broken(format!("a torn tail was taken for damage: {}", health["groups"]));
         }
@@ -60,18 +60,18 @@ pub async fn flip_and_campaign(run: &mut Run) -> Result<()> {
     for _ in 0..run.fault_count(3) {
         run.all_in_sync().await?;
         let leader = run.cluster.leader_of(KEPT).await?;
-        let struck = (leader + 1) % run.cluster.members.len();
-        run.cluster.members[struck].kill().await?;
-        let segment = JournalFiles::of(run.cluster.members[struck].volume.path()).open_segment()?;
+        let target = (leader + 1) % run.cluster.members.len();
+        run.cluster.members[target].kill().await?;
+        let segment = JournalFiles::of(run.cluster.members[target].volume.path()).open_segment()?;
         let found = batches(&segment)?;
         let batch = found[run.rng.random_range(found.len() / 4..(found.len() * 3).div_ceil(4))].clone();
         flip(&segment, run.rng.random_range(batch), run.rng.random_range(0..8))?;
         run.cluster.members[leader].kill().await?;
-        run.cluster.members[struck].start()?;
+        run.cluster.members[target].start()?;
         tokio::time::sleep(Duration::from_secs(6)).await;
         run.cluster.members[leader].start()?;
         run.record_return(Instant::now(), Producers::Any).await?;
-        repair(run, struck, "a bit flip in the middle").await?;
+        repair(run, target, "a bit flip in the middle").await?;
     }
     Ok(())
 }
@@ -80,25 +80,25 @@ pub async fn flip_and_campaign(run: &mut Run) -> Result<()> {
 const CHECKPOINTS: &str = "a bit of each checkpoint file";
 
 /// Waits until the member is repaired. If it cannot start, it must say why, and gets the empty volume that it asks for.
-async fn repair(run: &mut Run, struck: usize, what: &str) -> Result<()> {
+async fn repair(run: &mut Run, target: usize, what: &str) -> Result<()> {
     let began = Instant::now();
-    while began.elapsed() < JUDGED && run.cluster.members[struck].ended_by_itself().is_none() {
-        let health = run.cluster.call(struck, Method::GET, "/v1/health", None).await;
+    while began.elapsed() < JUDGED && run.cluster.members[target].ended_by_itself().is_none() {
+        let health = run.cluster.call(target, Method::GET, "/v1/health", None).await;
         if health.is_ok_and(|health| health["ready"] == true) {
             break;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    let member = &mut run.cluster.members[struck];
+    let member = &mut run.cluster.members[target];
     if member.pid().is_none() {
         let words = member.log_tail();
         let code = member.last_code();
         if code != Some(DATA_EXIT) {
-            run.broken(format!("{what}: drill-{struck} ended with {code:?}, not {DATA_EXIT}: {words}"));
+            run.broken(format!("{what}: drill-{target} ended with {code:?}, not {DATA_EXIT}: {words}"));
         }
         run.note(format!("{what}: it did not start ({words}) and was given an empty volume"));
-        run.cluster.members[struck].volume.replace_with_blank().await?;
-        run.cluster.members[struck].start()?;
+        run.cluster.members[target].volume.replace_with_blank().await?;
+        run.cluster.members[target].start()?;
     }
     run.fully_recovered().await.with_context(|| what.to_owned())?;
     run.all_in_sync().await.with_context(|| what.to_owned())?;
@@ -109,16 +109,16 @@ async fn repair(run: &mut Run, struck: usize, what: &str) -> Result<()> {
 /// Damages files in each of these ways, each time at the next member.
 async fn change_files(run: &mut Run, kinds: &[(&str, Damage)]) -> Result<()> {
     for (number, (what, damage)) in kinds.iter().enumerate() {
-        let struck = number % run.cluster.members.len();
-        wait_for_sealed_segment(run, struck).await?;
+        let target = number % run.cluster.members.len();
+        wait_for_sealed_segment(run, target).await?;
         if *what == CHECKPOINTS {
-            wait_for_checkpoint(run, struck).await?;
+            wait_for_checkpoint(run, target).await?;
         }
-        run.cluster.members[struck].kill().await?;
-        let files = JournalFiles::of(run.cluster.members[struck].volume.path());
+        run.cluster.members[target].kill().await?;
+        let files = JournalFiles::of(run.cluster.members[target].volume.path());
         damage(&files, &mut run.rng).with_context(|| (*what).to_owned())?;
-        run.cluster.members[struck].start()?;
-        repair(run, struck, what).await?;
+        run.cluster.members[target].start()?;
+        repair(run, target, what).await?;
     }
     Ok(())
 }
@@ -162,7 +162,7 @@ async fn wait_for_record(
     sealed: bool,
 ) -> Result<(PathBuf, Range<usize>)> {
     let files = JournalFiles::of(run.cluster.members[member].volume.path());
-    let mut visitor = LightweightClient::connect(run.cluster.members[member].clients()).await?;
+    let mut client = LightweightClient::connect(run.cluster.members[member].clients()).await?;
     let end = Instant::now() + Duration::from_secs(60);
     loop {
         let segment = if sealed { files.sealed_segment() } else { files.open_segment() };
@@ -173,26 +173,26 @@ async fn wait_for_record(
             return Ok((segment, place));
         }
         anyhow::ensure!(Instant::now() < end, "drill-{member} wrote no such record within 60 s");
-        visitor.declare_and_delete("passing").await?;
+        client.declare_and_delete("passing").await?;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
 async fn flip_precious_records(run: &mut Run) -> Result<()> {
     for (number, (what, wanted, sealed)) in PRECIOUS.into_iter().enumerate() {
-        let struck = number % run.cluster.members.len();
-        let (segment, place) = wait_for_record(run, struck, wanted, sealed).await.context(what)?;
-        run.cluster.members[struck].kill().await?;
+        let target = number % run.cluster.members.len();
+        let (segment, place) = wait_for_record(run, target, wanted, sealed).await.context(what)?;
+        run.cluster.members[target].kill().await?;
         flip(&segment, run.rng.random_range(place), run.rng.random_range(0..8))?;
         if sealed {
             // Damage the footer too, so that the next start has to read the segment itself.
             let footer = journal_corruption::footer(&segment)?.context("the footer that was there")?;
             flip(&segment, run.rng.random_range(footer), run.rng.random_range(0..8))?;
         }
-        let findings = journal_corruption::findings(run.cluster.members[struck].volume.path()).context(what)?;
+        let findings = journal_corruption::findings(run.cluster.members[target].volume.path()).context(what)?;
         run.note(format!("{what}: {}", findings.join("; ")));
-        run.cluster.members[struck].start()?;
-        repair(run, struck, what).await?;
+        run.cluster.members[target].start()?;
+        repair(run, target, what).await?;
     }
     Ok(())
 }

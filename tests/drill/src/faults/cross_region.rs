@@ -46,7 +46,7 @@ pub async fn apart_and_killed(run: &mut Run) -> Result<()> {
     let west = run.at(Site::West);
     let places: Vec<usize> = west.members.iter().map(|member| member.place).collect();
     let far_member = west.members[0].clients();
-    let distance = NetworkLatency::begin(&places, ONE_WAY_MS, 0).await?;
+    let latency = NetworkLatency::begin(&places, ONE_WAY_MS, 0).await?;
     let trips = round_trips(far_member, 11).await?;
     ensure!(trips[0] >= Duration::from_millis(75), "packets are there and back after {:?}", trips[0]);
     run.note(format!("{} ms there and back", trips[trips.len() / 2].as_millis()));
@@ -65,9 +65,9 @@ pub async fn apart_and_killed(run: &mut Run) -> Result<()> {
         stream.consume(&to, places.len());
         streams.push(stream);
     }
-    let struck = inject_faults(run, &streams).await;
+    let injected = inject_faults(run, &streams).await;
     let judged = run.workload.judge_too(streams).await;
-    struck.and(judged).and(distance.end().await)
+    injected.and(judged).and(latency.end().await)
 }
 
 async fn inject_faults(run: &mut Run, streams: &[Stream]) -> Result<()> {

@@ -22,13 +22,13 @@ const END: Duration = Duration::from_secs(15);
 const MEMORY_IS_COLD: Duration = Duration::from_secs(14);
 
 pub async fn power_loss_of_one(run: &mut Run) -> Result<()> {
-    for strike in 0..run.fault_count(5) {
+    for round in 0..run.fault_count(5) {
         let any = run.rng.random_range(0..run.cluster.members.len());
-        let struck = if strike % 2 == 0 { run.cluster.leader_of(LIVE).await? } else { any };
-        let watch = run.workload.watch(&run.cluster, &[struck]);
-        run.power_off(struck).await?;
+        let target = if round % 2 == 0 { run.cluster.leader_of(LIVE).await? } else { any };
+        let watch = run.workload.watch(&run.cluster, &[target]);
+        run.power_off(target).await?;
         run.record_gap(&watch, DARK).await;
-        run.power_on(struck).await?;
+        run.power_on(target).await?;
         run.fully_recovered().await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
@@ -58,8 +58,8 @@ pub async fn power_loss_of_all(run: &mut Run) -> Result<()> {
 /// Pauses one member, so that the other two are the majority. Then one of these two loses power.
 pub async fn power_loss_while_others_pause(run: &mut Run) -> Result<()> {
     let members = run.cluster.members.len();
-    for strike in 0..run.fault_count(4) as usize {
-        let victim = strike % members;
+    for round in 0..run.fault_count(4) as usize {
+        let victim = round % members;
         let paused = (victim + 1 + run.rng.random_range(0..members - 1)) % members;
         run.cluster.members[paused].pause()?;
         tokio::time::sleep(Duration::from_secs(3)).await;
@@ -76,18 +76,18 @@ pub async fn power_loss_while_others_pause(run: &mut Run) -> Result<()> {
 
 pub async fn blank_volume(run: &mut Run) -> Result<()> {
     for _ in 0..run.fault_count(2) {
-        let struck = run.cluster.leader_of(KEPT).await?;
-        let watch = run.workload.watch(&run.cluster, &[struck]);
-        run.cluster.members[struck].kill().await?;
-        run.cluster.members[struck].volume.replace_with_blank().await?;
-        run.cluster.members[struck].start()?;
+        let target = run.cluster.leader_of(KEPT).await?;
+        let watch = run.workload.watch(&run.cluster, &[target]);
+        run.cluster.members[target].kill().await?;
+        run.cluster.members[target].volume.replace_with_blank().await?;
+        run.cluster.members[target].start()?;
         run.record_gap(&watch, Duration::from_secs(3)).await;
         let began = Instant::now();
         run.fully_recovered().await?;
         run.all_in_sync().await?;
         run.note(format!("a blank volume holds every group again after {:.1} s", began.elapsed().as_secs_f64()));
         // Kill another member, so that the new replicas on the blank disk are needed for a majority.
-        let other = (struck + 1) % run.cluster.members.len();
+        let other = (target + 1) % run.cluster.members.len();
         run.cluster.members[other].kill().await?;
         tokio::time::sleep(Duration::from_secs(3)).await;
         run.fully_recovered().await?;
@@ -99,12 +99,12 @@ pub async fn blank_volume(run: &mut Run) -> Result<()> {
 pub async fn failing_disk(run: &mut Run) -> Result<()> {
     for of_leader in [true, false] {
         let leader = run.cluster.leader_of(LIVE).await?;
-        let struck = if of_leader { leader } else { (leader + 1) % run.cluster.members.len() };
-        let watch = run.workload.watch(&run.cluster, &[struck]);
-        let injection = Injection::into(&run.cluster.members[struck], "fdatasync:error=EIO").await?;
-        let code = run.cluster.members[struck].ended(END).await?;
+        let target = if of_leader { leader } else { (leader + 1) % run.cluster.members.len() };
+        let watch = run.workload.watch(&run.cluster, &[target]);
+        let injection = Injection::into(&run.cluster.members[target], "fdatasync:error=EIO").await?;
+        let code = run.cluster.members[target].ended(END).await?;
         drop(injection);
-        let words = run.cluster.members[struck].log_tail();
+        let words = run.cluster.members[target].log_tail();
         if code != Some(IO_EXIT) {
             run.broken(format!("a failed fdatasync ended the process with {code:?}, not {IO_EXIT}: {words}"));
         }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use holdfast_e2e::kubernetes::eventually;
-use holdfast_e2e::load::fixed_endpoints;
+use holdfast_e2e::producers_and_consumers::fixed_endpoints;
 use http::Method;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
@@ -181,18 +181,18 @@ async fn network_is_up(member: &Member) -> Result<()> {
 pub async fn return_elsewhere(run: &mut Run) -> Result<()> {
     Client::connect(&run.cluster.endpoints(), 0).await?.declare(VISITED).await?;
     for _ in 0..run.fault_count(4) {
-        let struck = run.cluster.leader_of(LIVE).await?;
-        let watch = run.workload.watch(&run.cluster, &[struck]);
-        run.network.plug(struck, false).await?;
-        run.cluster.members[struck].kill().await?;
+        let target = run.cluster.leader_of(LIVE).await?;
+        let watch = run.workload.watch(&run.cluster, &[target]);
+        run.network.plug(target, false).await?;
+        run.cluster.members[target].kill().await?;
         tokio::time::sleep(AWAY).await;
-        let address = run.network.readdress(struck).await?;
-        run.cluster.members[struck].ip = address;
-        run.network.plug(struck, true).await?;
-        network_is_up(&run.cluster.members[struck]).await?;
+        let address = run.network.readdress(target).await?;
+        run.cluster.members[target].ip = address;
+        run.network.plug(target, true).await?;
+        network_is_up(&run.cluster.members[target]).await?;
         let started = Instant::now();
-        run.cluster.members[struck].start()?;
-        let endpoints = fixed_endpoints(vec![run.cluster.members[struck].uri()]);
+        run.cluster.members[target].start()?;
+        let endpoints = fixed_endpoints(vec![run.cluster.members[target].uri()]);
         let visit = || async { Client::connect(&endpoints, 0).await?.publish(VISITED, 1).await };
         eventually("a client finds it by its name", SERVED, visit).await?;
         let found = started.elapsed();
@@ -201,12 +201,12 @@ pub async fn return_elsewhere(run: &mut Run) -> Result<()> {
         // The gap is measured until now, so that it includes the member's return.
         run.record_gap(&watch, watch.from.elapsed()).await;
         run.note(format!(
-            "drill-{struck} at {address}: serves {:.1} s after its start, in sync after {:.1} s",
+            "drill-{target} at {address}: serves {:.1} s after its start, in sync after {:.1} s",
             found.as_secs_f64(),
             took.as_secs_f64()
         ));
         if took > CAUGHT_UP {
-            run.late(format!("drill-{struck} took {took:.1?} to catch up at its new address"));
+            run.late(format!("drill-{target} took {took:.1?} to catch up at its new address"));
         }
         run.fully_recovered().await?;
         // Wait for the targeted member's own clients, which need some seconds to notice its end. Otherwise they would

@@ -93,15 +93,15 @@ pub async fn flap(run: &mut Run) -> Result<()> {
 
 /// Publishes reach the broker, but their confirms do not return. Then the link is restored, or the member dies.
 pub async fn cut_publishers_off(run: &mut Run) -> Result<()> {
-    for strike in 0..run.fault_count(4) as usize {
-        let struck = strike % run.cluster.members.len();
-        let watch = run.workload.watch(&run.cluster, &[struck]);
-        run.network.cut_one_way(Host::Member(struck), Host::Clients).await?;
-        if strike % 2 == 0 {
+    for round in 0..run.fault_count(4) as usize {
+        let target = round % run.cluster.members.len();
+        let watch = run.workload.watch(&run.cluster, &[target]);
+        run.network.cut_one_way(Host::Member(target), Host::Clients).await?;
+        if round % 2 == 0 {
             run.record_gap(&watch, CUT).await;
         } else {
             tokio::time::sleep(Duration::from_secs(2)).await;
-            run.cluster.members[struck].kill().await?;
+            run.cluster.members[target].kill().await?;
             run.record_gap(&watch, CUT).await;
         }
         heal(run, Producers::Any).await?;
@@ -141,10 +141,8 @@ pub async fn far_members(run: &mut Run) -> Result<()> {
     run.record_gap(&watch, LASTS).await;
     let confirms = run.workload.confirms_between(watch.from, Instant::now());
     let climbed = term(run.cluster.raft_group_of(LIVE).await?)? - before;
-    let (least, most) = (trips[0].as_millis(), trips[trips.len() - 1].as_millis());
-    run.note(format!(
-        "clients {least} to {most} ms there and back; {confirms} confirms; the term climbed by {climbed}"
-    ));
+    let (min, max) = (trips[0].as_millis(), trips[trips.len() - 1].as_millis());
+    run.note(format!("clients {min} to {max} ms there and back; {confirms} confirms; the term climbed by {climbed}"));
     for distance in distances {
         distance.end().await?;
     }

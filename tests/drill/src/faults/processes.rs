@@ -31,10 +31,10 @@ pub async fn kill_leaders(run: &mut Run) -> Result<()> {
 pub async fn kill_anyone(run: &mut Run) -> Result<()> {
     for _ in 0..run.fault_count(8) {
         let next = Instant::now() + Duration::from_secs(5);
-        let struck = run.rng.random_range(0..run.cluster.members.len());
-        let watch = run.workload.watch(&run.cluster, &[struck]);
-        run.cluster.members[struck].kill().await?;
-        run.cluster.members[struck].start()?;
+        let target = run.rng.random_range(0..run.cluster.members.len());
+        let watch = run.workload.watch(&run.cluster, &[target]);
+        run.cluster.members[target].kill().await?;
+        run.cluster.members[target].start()?;
         run.record_gap(&watch, Duration::from_secs(4)).await;
         run.workload.return_to_preferred();
         tokio::time::sleep_until(next.into()).await;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use futures::future::join_all;
 use holdfast_e2e::kubernetes::eventually;
-use holdfast_e2e::load::fixed_endpoints;
+use holdfast_e2e::producers_and_consumers::fixed_endpoints;
 use http::Method;
 
 use super::MILLION;
@@ -43,14 +43,14 @@ const EVEN_WITHIN: Duration = Duration::from_secs(120);
 pub async fn stall_disks(run: &mut Run) -> Result<()> {
     stall_follower(run).await?;
     for _ in 0..2 {
-        let struck = run.cluster.leader_of(LIVE).await?;
-        let watch = run.workload.watch(&run.cluster, &[struck]);
-        let stall = Injection::into(&run.cluster.members[struck], STALLED).await?;
+        let target = run.cluster.leader_of(LIVE).await?;
+        let watch = run.workload.watch(&run.cluster, &[target]);
+        let stall = Injection::into(&run.cluster.members[target], STALLED).await?;
         run.record_gap(&watch, Duration::from_secs(12)).await;
         drop(stall);
         let after = run.cluster.leader_of(LIVE).await?;
-        run.note(format!("the leader, drill-{struck}, stalled; drill-{after} leads after"));
-        if after == struck {
+        run.note(format!("the leader, drill-{target}, stalled; drill-{after} leads after"));
+        if after == target {
             run.late("a leader with a stalled disk did not hand over");
         }
         run.fully_recovered().await?;
@@ -68,8 +68,8 @@ async fn stall_follower(run: &mut Run) -> Result<()> {
     for inject in [STALLED, TRACED] {
         let leaders = [run.cluster.leader_of(LIVE).await?, run.cluster.leader_of(KEPT).await?];
         let follower = (0..run.cluster.members.len()).find(|number| !leaders.contains(number));
-        let struck = follower.context("a member that leads neither queue")?;
-        let injection = Injection::into(&run.cluster.members[struck], inject).await?;
+        let target = follower.context("a member that leads neither queue")?;
+        let injection = Injection::into(&run.cluster.members[target], inject).await?;
         latencies.push(latency(run, &everyone).await?);
         drop(injection);
     }

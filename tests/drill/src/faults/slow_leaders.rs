@@ -35,40 +35,40 @@ struct Seen {
 }
 
 pub async fn slow_leader(run: &mut Run, cause: Cause) -> Result<()> {
-    let struck = run.cluster.leader_of(LIVE).await?;
-    let spared = run.workload.watch(&run.cluster, &[struck]);
+    let target = run.cluster.leader_of(LIVE).await?;
+    let spared = run.workload.watch(&run.cluster, &[target]);
     let before = latency(run, &spared).await?;
-    let member = &run.cluster.members[struck];
+    let member = &run.cluster.members[target];
     let Seen { leading, slow, p99 } = match cause {
         Cause::Disk => {
             let _injection = Injection::into(member, SLOW_SYNCS).await?;
-            observe(run, struck, &spared).await?
+            observe(run, target, &spared).await?
         }
         Cause::Cpu => tokio::select! {
-            seen = observe(run, struck, &spared) => seen?,
+            seen = observe(run, target, &spared) => seen?,
             Err(error) = starve(member) => return Err(error),
         },
         Cause::Network => {
-            let distance = NetworkLatency::begin(&[struck], 100, 0).await?;
-            let seen = observe(run, struck, &spared).await?;
+            let distance = NetworkLatency::begin(&[target], 100, 0).await?;
+            let seen = observe(run, target, &spared).await?;
             distance.end().await?;
             seen
         }
     };
     member.resume()?;
     let healed = Instant::now();
-    run.note(format!("drill-{struck}: {}; p99 {p99:.1?}, and {before:.1?} before", slow["detail"]));
+    run.note(format!("drill-{target}: {}; p99 {p99:.1?}, and {before:.1?} before", slow["detail"]));
     if slow["cause"] != format!("{cause:?}").to_lowercase() {
-        run.broken(format!("drill-{struck} has a slow {cause:?}, and is reported as {slow}"));
+        run.broken(format!("drill-{target} has a slow {cause:?}, and is reported as {slow}"));
     }
     if leading > 0 {
-        run.late(format!("drill-{struck} still leads {leading} groups after {LEAVES_WITHIN:?}"));
+        run.late(format!("drill-{target} still leads {leading} groups after {LEAVES_WITHIN:?}"));
     }
     if p99 > (before * TIMES_WORSE).max(NOISE) {
         run.late(format!("clients of other members noticed: p99 {p99:.1?} instead of {before:.1?}"));
     }
     eventually("the recovered member leads again", RETURNS_WITHIN, || async {
-        ensure!(groups_led_by(run, struck).await? > 0, "it leads nothing");
+        ensure!(groups_led_by(run, target).await? > 0, "it leads nothing");
         Ok(())
     })
     .await?;
@@ -76,13 +76,13 @@ pub async fn slow_leader(run: &mut Run, cause: Cause) -> Result<()> {
     run.all_in_sync().await
 }
 
-async fn observe(run: &Run, struck: usize, spared: &Watch) -> Result<Seen> {
+async fn observe(run: &Run, target: usize, spared: &Watch) -> Result<Seen> {
     sleep(LEAVES_WITHIN).await;
-    let (leading, p99) = tokio::try_join!(groups_led_by(run, struck), latency(run, spared))?;
-    let healthy = (struck + 1) % run.cluster.members.len();
+    let (leading, p99) = tokio::try_join!(groups_led_by(run, target), latency(run, spared))?;
+    let healthy = (target + 1) % run.cluster.members.len();
     let health = run.cluster.call(healthy, Method::GET, "/v1/health", None).await?;
     let mut named = health["slowMembers"].as_array().into_iter().flatten();
-    let slow = named.find(|it| it["member"] == run.cluster.members[struck].name).cloned().unwrap_or_default();
+    let slow = named.find(|it| it["member"] == run.cluster.members[target].name).cloned().unwrap_or_default();
     Ok(Seen { leading, slow, p99 })
 }
 

@@ -12,7 +12,7 @@ use super::two_region_fixture::{self, Cluster, Point, Regions, STEP, WHOLE_CASE,
 use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::ledger::Ledger;
-use crate::load::declare_durable_queue;
+use crate::producers_and_consumers::declare_durable_queue;
 use crate::{pika, plugin};
 
 /// The name of the first cluster, and the prefix of its archive.

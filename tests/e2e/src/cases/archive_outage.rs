@@ -11,7 +11,7 @@ use super::two_region_fixture::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, los
 use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::kubernetes::Pod;
-use crate::load::{Producer, declare_durable_queue};
+use crate::producers_and_consumers::{Producer, declare_durable_queue};
 use crate::{clock, report};
 
 /// The name of the cluster, and the prefix of its archive.

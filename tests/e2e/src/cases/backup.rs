@@ -16,7 +16,7 @@ use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::install::{self, OPERATOR_NAMESPACE};
 use crate::kubernetes::{Kubernetes, Pod, eventually};
-use crate::load::declare_durable_queue;
+use crate::producers_and_consumers::declare_durable_queue;
 use crate::{clock, pika, report};
 
 pub(super) const CLUSTER: &str = "kept";
@@ -298,9 +298,9 @@ async fn verify(
     zone: usize,
     hold: &str,
     image: &str,
-    turn: &str,
+    round: &str,
 ) -> Result<(bool, String)> {
-    let name = format!("{claim}-{turn}");
+    let name = format!("{claim}-{round}");
     let manifest = format!("/data/data/journal/holds/{hold}/manifest.json");
     kubernetes
         .apply(&format!(

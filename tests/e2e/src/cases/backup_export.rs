@@ -10,7 +10,7 @@ use super::{Context, backup};
 use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::kubernetes::{Kubernetes, eventually, run as run_program};
-use crate::load::declare_durable_queue;
+use crate::producers_and_consumers::declare_durable_queue;
 use crate::{install, plugin};
 
 const RATE: u64 = 200;

@@ -12,8 +12,8 @@ use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::install::{OPERATOR_NAMESPACE, leading_operator};
 use crate::kubernetes::{Kubernetes, eventually};
-use crate::load::declare_durable_queue;
 use crate::pika;
+use crate::producers_and_consumers::declare_durable_queue;
 
 const RATE: u64 = 1_000;
 const MESSAGES: u32 = 2_000;
@@ -30,9 +30,9 @@ const SNAPSHOTS: &str = "volumesnapshots.snapshot.storage.k8s.io";
 /// Time limit for the load, which continues through the whole case.
 const LIMIT: Duration = Duration::from_secs(1_100);
 
-/// The steps at which the operator is killed. It may take up to `TURNS` backups to hit a step.
+/// The steps at which the operator is killed. It may take up to `ROUNDS` backups to hit a step.
 const KILLS: [Step; 6] = [Step::Barrier, Step::Manifest, Step::Cutting, Step::Waiting, Step::Release, Step::Finishing];
-const TURNS: u32 = 3;
+const ROUNDS: u32 = 3;
 /// The operator's process is stopped during each check of the backup's step. In between, it runs for this long, which
 /// is shorter than any step.
 const SLICE: Duration = Duration::from_millis(5);
@@ -102,8 +102,8 @@ async fn hung(kubernetes: &Kubernetes, brokers: &Brokers, load: &Load) -> Result
 
 /// Kills the operator while the backup is at this step. The next operator must complete the backup.
 async fn operator_dies_at(kubernetes: &Kubernetes, brokers: &Brokers, step: Step) -> Result<()> {
-    for turn in 1..=TURNS {
-        let name = format!("killed-{turn}-{step:?}").to_lowercase();
+    for round in 1..=ROUNDS {
+        let name = format!("killed-{round}-{step:?}").to_lowercase();
         let operator = Operator::find().await?;
         kubernetes.apply(&backup::backup(&name, "holdfast-torn")).await?;
         let hit = operator.kill_at(step, kubernetes, brokers, &name).await?;
@@ -129,7 +129,7 @@ async fn operator_dies_at(kubernetes: &Kubernetes, brokers: &Brokers, step: Step
         }
         println!("e2e: {name} was beyond that step before the operator could be killed");
     }
-    bail!("in {TURNS} backups the operator could not be killed at {step:?}")
+    bail!("in {ROUNDS} backups the operator could not be killed at {step:?}")
 }
 
 /// The steps of a backup, in order.

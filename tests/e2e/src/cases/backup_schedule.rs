@@ -12,8 +12,8 @@ use super::backup::{self, CLUSTER};
 use crate::failover::Load;
 use crate::install::OPERATOR_NAMESPACE;
 use crate::kubernetes::{Kubernetes, eventually};
-use crate::load::declare_durable_queue;
 use crate::pika;
+use crate::producers_and_consumers::declare_durable_queue;
 
 const RATE: u64 = 1_000;
 const MESSAGES: u32 = 2_000;

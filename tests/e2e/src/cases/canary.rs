@@ -11,7 +11,7 @@ use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::install;
 use crate::kubernetes::{Pod, eventually};
-use crate::load::declare_durable_queue;
+use crate::producers_and_consumers::declare_durable_queue;
 
 const CLUSTER: &str = "gated";
 const QUEUE: &str = "canary";

@@ -79,7 +79,7 @@ async fn accepts(example: &str, namespace: &str) -> Result<()> {
 }
 
 /// A role, a resource, and whether the role may read it and write it.
-const RIGHTS: &[(&str, &str, bool, bool)] = &[
+const PERMISSIONS: &[(&str, &str, bool, bool)] = &[
     ("view", "messagequeueclusters.holdfast.dev", true, false),
     ("view", "messagequeuerecoveries.holdfast.dev", true, false),
     ("view", "queues.holdfast.dev", true, false),
@@ -109,9 +109,9 @@ async fn aggregated_roles(kubernetes: &Kubernetes, namespace: &str) -> Result<()
     }
     kubernetes.apply(&objects).await?;
     let outcome = eventually("the roles have their rights", Duration::from_secs(60), || async {
-        for (role, resource, reads, writes) in RIGHTS {
-            let rights = kubernetes.kubectl(&["auth", "can-i", "--list", &format!("--as=e2e-{role}")]).await?;
-            let lines = || rights.lines().filter(|line| line.split(' ').next() == Some(resource));
+        for (role, resource, reads, writes) in PERMISSIONS {
+            let permissions = kubernetes.kubectl(&["auth", "can-i", "--list", &format!("--as=e2e-{role}")]).await?;
+            let lines = || permissions.lines().filter(|line| line.split(' ').next() == Some(resource));
             let may = |verb: &str| lines().any(|line| line.split([' ', '[', ']']).any(|word| word == verb));
             let found = ["get", "watch", "create", "patch", "delete"].map(may);
             ensure!(found == [*reads, *reads, *writes, *writes, *writes], "{role} has {found:?} on {resource}");

@@ -13,7 +13,7 @@ use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::kubernetes::{Kubernetes, eventually};
 use crate::ledger::Verdict;
-use crate::load::declare_durable_queue;
+use crate::producers_and_consumers::declare_durable_queue;
 use crate::{install, pika, report};
 
 /// The queue of the load. The others are `kept-0`, `kept-1` and so on.

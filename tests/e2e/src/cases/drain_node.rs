@@ -10,12 +10,12 @@ use super::{CLUSTER, Context};
 use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::kubernetes::eventually;
-use crate::load::declare_durable_queue;
+use crate::producers_and_consumers::declare_durable_queue;
 use crate::report;
 
 const RATE: u64 = 500;
 /// Target for the longest time without a confirm. Leaders move before their pod is evicted, so no election is needed.
-const GAP_FIGURE: Duration = Duration::from_secs(1);
+const GAP_TARGET: Duration = Duration::from_secs(1);
 /// The clients publish for three times this long: more than it takes to drain three nodes, and to restart their
 /// members.
 const STEP: Duration = Duration::from_secs(90);
@@ -53,7 +53,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     let (nodes, lost) = (nodes.len(), verdict.lost);
     report::write("drain", &Report { nodes, drained_after_s, longest_gap_ms: gap.as_millis(), lost })?;
     ensure!(verdict.is_clean(), "the ledger is not clean: {verdict:?}");
-    report::compare("the longest gap of any client", gap, GAP_FIGURE);
+    report::compare("the longest gap of any client", gap, GAP_TARGET);
     Ok(())
 }
 

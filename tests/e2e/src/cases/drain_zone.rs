@@ -28,46 +28,46 @@ struct Report {
 /// Empties the zone of the member that leads the busy queue. Then allows members in that zone again.
 pub(super) async fn run(context: &Context) -> Result<()> {
     let kubernetes = &context.kubernetes;
-    let busy = ClusterUnderLoad::start(kubernetes, CLUSTER, MEMBERS, "").await?;
-    let leader = busy.brokers.leader_of(QUEUE).await?.name;
-    let status = busy.status().await?;
+    let loaded = ClusterUnderLoad::start(kubernetes, CLUSTER, MEMBERS, "").await?;
+    let leader = loaded.brokers.leader_of(QUEUE).await?.name;
+    let status = loaded.status().await?;
     let zone = zone_of(&status, &leader).with_context(|| format!("the zone of {leader}"))?.to_owned();
     let former = members_in(&status, &zone);
     ensure!(former.len() == 2, "of {MEMBERS} members {former:?} are in {zone}");
 
     let began = Instant::now();
-    busy.change(&json!({ "placement": { "drainZones": [zone] } })).await?;
+    loaded.change(&json!({ "placement": { "drainZones": [zone] } })).await?;
     eventually(&format!("{zone} is empty"), LIMIT, || async {
-        let status = busy.status().await?;
+        let status = loaded.status().await?;
         ensure!(status["drainedZones"] == json!([zone]), "leaving: {}", status["leaving"]);
         Ok(())
     })
     .await?;
-    let status = busy.ready(LIMIT).await?;
+    let status = loaded.ready(LIMIT).await?;
     let emptied_s = began.elapsed().as_secs_f64();
-    let noticed = busy.client_impact("a zone is emptied", began)?;
+    let impact = loaded.client_impact("a zone is emptied", began)?;
     is_empty(kubernetes, &zone, &status).await?;
-    let replicas = busy.replicas(3, Duration::from_secs(60)).await?;
+    let replicas = loaded.replicas(3, Duration::from_secs(60)).await?;
     println!("e2e: {former:?} left {zone} in {emptied_s:.1} s; the replicas are on {replicas:?}");
 
     // Allow members in the zone again, and add a member. It must run there, because that zone has the fewest members.
     let began = Instant::now();
-    busy.change(&json!({ "placement": { "drainZones": null }, "members": MEMBERS + 1 })).await?;
-    let status = busy.ready(LIMIT).await?;
+    loaded.change(&json!({ "placement": { "drainZones": null }, "members": MEMBERS + 1 })).await?;
+    let status = loaded.ready(LIMIT).await?;
     ensure!(status["drainedZones"].is_null(), "drained zones: {}", status["drainedZones"]);
     let returned = members_in(&status, &zone);
     ensure!(returned.len() == 1, "{returned:?} are in {zone}, where one should be");
     // When a member leaves, the voters of the metadata are chosen again. They must again be spread over all zones.
-    busy.scale(MEMBERS).await?;
-    busy.ready(LIMIT).await?;
+    loaded.scale(MEMBERS).await?;
+    loaded.ready(LIMIT).await?;
     kubernetes.wait_for_condition(CLUSTER, "ZoneFaultTolerant", "True", LIMIT).await?;
     let spread_again_s = began.elapsed().as_secs_f64();
 
-    let verdict = busy.finish().await?;
+    let verdict = loaded.finish().await?;
     println!(
         "e2e: {returned:?} is in {zone}, and every queue spans the zones after {spread_again_s:.1} s; {verdict:?}"
     );
-    report::write("drain-zone", &Report { emptied_s, noticed, spread_again_s, lost: verdict.lost })
+    report::write("drain-zone", &Report { emptied_s, noticed: impact, spread_again_s, lost: verdict.lost })
 }
 
 /// Checks that all members are ready outside the zone according to the status, and that no broker pod runs in the zone.

@@ -9,8 +9,8 @@ use super::Context;
 use super::standby::{Services, refuses_clients, standby};
 use super::two_region_fixture::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing};
 use crate::failover::Load;
-use crate::load::declare_durable_queue;
 use crate::plugin;
+use crate::producers_and_consumers::declare_durable_queue;
 
 const QUEUE: &str = "orders";
 const RATE: u64 = 60;

@@ -10,12 +10,12 @@ use crate::failover::{Failover, Fault, Load};
 use crate::install::OPERATOR_NAMESPACE;
 use crate::kubernetes::{Kubernetes, eventually};
 use crate::ledger::Verdict;
-use crate::load::declare_durable_queue;
+use crate::producers_and_consumers::declare_durable_queue;
 use crate::report;
 
 /// Target for the longest time without a confirm for clients of the members that were not killed. As
 /// docs/measurements.md says, 19 of 20 failovers must meet it.
-const GAP_FIGURE_MS: u64 = 1500;
+const GAP_TARGET_MS: u64 = 1500;
 const RATE: u64 = 1_000;
 
 #[derive(Serialize)]
@@ -33,14 +33,14 @@ pub(super) async fn leader_kill(context: &Context) -> Result<()> {
     declare_durable_queue(&brokers.endpoints(), queue, Duration::from_secs(20)).await?;
     // The load must last longer than all faults. After each one, the test watches the confirms for some seconds, and
     // waits until the pod is back.
-    let seconds = 10 + 14 * u64::from(context.strikes);
+    let seconds = 10 + 14 * u64::from(context.fault_count);
     let load = Load::start(&brokers, queue, 3, RATE * seconds, RATE, Duration::from_secs(seconds * 3));
     load.wait_for_published(RATE * 3, Duration::from_secs(60)).await?;
     let mut failovers = Vec::new();
-    for number in 0..context.strikes {
+    for number in 0..context.fault_count {
         let kind = if number % 2 == 0 { Fault::Sigkill } else { Fault::ForceDelete };
         let failover = load.inject_fault(&brokers, queue, kind).await?;
-        println!("e2e: strike {} of {}: {failover:?}", number + 1, context.strikes);
+        println!("e2e: strike {} of {}: {failover:?}", number + 1, context.fault_count);
         failovers.push(failover);
     }
     let verdict = load.finish().await?;
@@ -49,7 +49,7 @@ pub(super) async fn leader_kill(context: &Context) -> Result<()> {
     let rank = (gaps.len() * 19).div_ceil(20).max(1) - 1;
     let gap = gaps.get(rank).copied().unwrap_or(0);
     println!(
-        "e2e: {} strikes, confirmed {}, lost {}, longest gap, 19th of 20: {gap} ms of {GAP_FIGURE_MS} ms",
+        "e2e: {} strikes, confirmed {}, lost {}, longest gap, 19th of 20: {gap} ms of {GAP_TARGET_MS} ms",
         failovers.len(),
         verdict.confirmed,
         verdict.lost
@@ -57,16 +57,16 @@ pub(super) async fn leader_kill(context: &Context) -> Result<()> {
     report::write(
         "leader-kill",
         &Report {
-            strikes: context.strikes,
-            gap_figure_ms: GAP_FIGURE_MS,
+            strikes: context.fault_count,
+            gap_figure_ms: GAP_TARGET_MS,
             gap_19th_of_20_ms: gap,
             failovers,
             verdict: verdict.clone(),
         },
     )?;
     ensure!(verdict.is_clean(), "the ledger is not clean: {verdict:?}");
-    let [gap, figure] = [gap, GAP_FIGURE_MS].map(Duration::from_millis);
-    report::compare("the gap after the leader was killed, in 19 of 20 times", gap, figure);
+    let [gap, target] = [gap, GAP_TARGET_MS].map(Duration::from_millis);
+    report::compare("the gap after the leader was killed, in 19 of 20 times", gap, target);
     Ok(())
 }
 

@@ -43,8 +43,8 @@ async fn commits(context: &Context, git: &mut Repository) -> Result<()> {
     git.put("Queue", "queue", json!({ "name": QUEUE, "durable": true }));
     git.put("Binding", "binding", binding(QUEUE));
     git.put("User", "user", json!({ "importCredentialsSecret": { "name": "login" } }));
-    let rights = json!({ "vhost": "/", "userReference": { "name": "user" }, "permissions": { "read": ".*" } });
-    git.put("Permission", "rights", rights);
+    let permissions = json!({ "vhost": "/", "userReference": { "name": "user" }, "permissions": { "read": ".*" } });
+    git.put("Permission", "rights", permissions);
     git.put("MessageQueueBackupSchedule", "schedule", json!({ "schedule": "0 3 29 2 *", "suspend": true }));
     let failing = json!({ "schedule": "* * * * *", "backup": { "volumeSnapshot": { "className": "typo" } } });
     git.put("MessageQueueBackupSchedule", "failing", failing);

@@ -23,23 +23,23 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 const WATERMARK: &str = "rabbitmq_resident_memory_limit_bytes";
 
 pub(super) async fn run(context: &Context) -> Result<()> {
-    let busy = ClusterUnderLoad::start(&context.kubernetes, CLUSTER, 3, SPEC).await?;
+    let loaded = ClusterUnderLoad::start(&context.kubernetes, CLUSTER, 3, SPEC).await?;
     let pods = context.kubernetes.broker_pods(CLUSTER).await?;
-    let (before, began) = (disruptions(&busy, &pods).await?, Instant::now());
-    let seconds = change_settings(&busy, &pods).await?;
-    change_memory(&busy, &pods).await?;
-    let after = disruptions(&busy, &pods).await?;
+    let (before, began) = (disruptions(&loaded, &pods).await?, Instant::now());
+    let seconds = change_settings(&loaded, &pods).await?;
+    change_memory(&loaded, &pods).await?;
+    let after = disruptions(&loaded, &pods).await?;
     ensure!(before == after, "a member has restarted or closed a connection: {before} became {after}");
-    let noticed = busy.client_impact("settings and memory change", began)?;
-    restart_and_replace(&busy, &pods).await?;
-    let verdict = busy.finish().await?;
+    let noticed = loaded.client_impact("settings and memory change", began)?;
+    restart_and_replace(&loaded, &pods).await?;
+    let verdict = loaded.finish().await?;
     println!("e2e: no live change closed a connection; {verdict:?}");
     report::write("live-changes", &json!({ "ready_after_s": seconds, "noticed": noticed, "verdict": verdict }))
 }
 
 /// Returns the seconds until `Ready` for each change.
-async fn change_settings(busy: &ClusterUnderLoad, pods: &[Pod]) -> Result<BTreeMap<String, f64>> {
-    let kubernetes = &busy.brokers.kubernetes;
+async fn change_settings(loaded: &ClusterUnderLoad, pods: &[Pod]) -> Result<BTreeMap<String, f64>> {
+    let kubernetes = &loaded.brokers.kubernetes;
     let mut seconds = BTreeMap::new();
     // Each change, and the key that the brokers log for it. They do so only with the new log level.
     for (change, key) in [
@@ -58,8 +58,8 @@ async fn change_settings(busy: &ClusterUnderLoad, pods: &[Pod]) -> Result<BTreeM
         (json!({ "inheritedMetadata": { "labels": { "former": null, "team": "shop" } } }), ""),
     ] {
         let began = Instant::now();
-        busy.change(&change).await?;
-        busy.ready(TIMEOUT).await?;
+        loaded.change(&change).await?;
+        loaded.ready(TIMEOUT).await?;
         let took = began.elapsed().as_secs_f64();
         println!("e2e: {change} is in effect after {took:.1} s (target: {} s)", TARGET.as_secs());
         seconds.insert(change.to_string(), took);
@@ -79,22 +79,22 @@ async fn change_settings(busy: &ClusterUnderLoad, pods: &[Pod]) -> Result<BTreeM
     Ok(seconds)
 }
 
-async fn change_memory(busy: &ClusterUnderLoad, pods: &[Pod]) -> Result<()> {
+async fn change_memory(loaded: &ClusterUnderLoad, pods: &[Pod]) -> Result<()> {
     for mib in [2048_u64, 1536] {
-        busy.change(&json!({ "resources": { "limits": { "memory": format!("{mib}Mi") } } })).await?;
-        busy.ready(TIMEOUT).await?;
+        loaded.change(&json!({ "resources": { "limits": { "memory": format!("{mib}Mi") } } })).await?;
+        loaded.ready(TIMEOUT).await?;
         all_report(pods, WATERMARK, (mib << 20) / 10 * 6).await?;
     }
     Ok(())
 }
 
-async fn restart_and_replace(busy: &ClusterUnderLoad, before: &[Pod]) -> Result<()> {
-    let kubernetes = &busy.brokers.kubernetes;
-    busy.change(&json!({ "maintenance": null })).await?;
-    busy.ready(TIMEOUT).await?;
+async fn restart_and_replace(loaded: &ClusterUnderLoad, before: &[Pod]) -> Result<()> {
+    let kubernetes = &loaded.brokers.kubernetes;
+    loaded.change(&json!({ "maintenance": null })).await?;
+    loaded.ready(TIMEOUT).await?;
     for (done, command) in ["restart", "replace"].into_iter().enumerate() {
         print!("{}", plugin::run(kubernetes, &[command, CLUSTER, "--member", &before[done].name]).await?);
-        busy.ready(TIMEOUT).await?;
+        loaded.ready(TIMEOUT).await?;
         let pods = eventually("only that member has a new pod", TIMEOUT, || async {
             let pods = kubernetes.broker_pods(CLUSTER).await?;
             let is_as_expected = |(at, old): (usize, &Pod)| pods.iter().any(|pod| pod.uid == old.uid) == (at > done);
@@ -105,14 +105,14 @@ async fn restart_and_replace(busy: &ClusterUnderLoad, before: &[Pod]) -> Result<
         all_report(&pods, WATERMARK, (1536 << 20) / 10 * 6).await?;
         all_report(&pods, "rabbitmq_disk_space_available_limit_bytes", 200 << 20).await?;
     }
-    busy.replicas(3, TIMEOUT).await.map(drop)
+    loaded.replicas(3, TIMEOUT).await.map(drop)
 }
 
 /// For each member, its process and how many connections that has closed.
-async fn disruptions(busy: &ClusterUnderLoad, pods: &[Pod]) -> Result<Value> {
+async fn disruptions(loaded: &ClusterUnderLoad, pods: &[Pod]) -> Result<Value> {
     let mut all = json!({});
     for pod in pods {
-        let boot = busy.brokers.admin(pod, "/v1/health").await?["bootId"].take();
+        let boot = loaded.brokers.admin(pod, "/v1/health").await?["bootId"].take();
         all[&pod.name] = json!({ "boot": boot, "closed": metric(pod, "rabbitmq_connections_closed_total").await? });
     }
     Ok(all)

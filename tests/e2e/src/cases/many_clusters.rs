@@ -93,9 +93,9 @@ pub(super) async fn requests(_: &Context) -> Result<()> {
     println!("e2e: the operator's requests a second: {rates:.3?}");
     report::write("api-load", &rates)?;
     // Nodes and storage classes have no namespace, so the reads of both clusters are charged to each.
-    for (name, most) in [("at-rest", 0.3), ("unschedulable", 1.0)] {
+    for (name, max) in [("at-rest", 0.3), ("unschedulable", 1.0)] {
         let all = rate(name) + rate("cluster-facts");
-        ensure!(rate(name) > 0.0 && all <= most, "{name}: {all:.2} requests a second, of at most {most}");
+        ensure!(rate(name) > 0.0 && all <= max, "{name}: {all:.2} requests a second, of at most {max}");
     }
     Ok(())
 }

@@ -67,7 +67,7 @@ const LONGEST_CASE: Duration = Duration::from_secs(1_000);
 
 pub struct Context {
     kubernetes: Kubernetes,
-    strikes: u32,
+    fault_count: u32,
     ready: Duration,
     images: Images,
     previous: Option<Previous>,
@@ -431,7 +431,7 @@ struct Outcome {
 ///
 /// # Errors
 /// If a case is unknown, the cluster cannot be set up, or a case fails.
-pub async fn run_cases(images: &Images, previous: Option<Previous>, only: &[String], strikes: u32) -> Result<()> {
+pub async fn run_cases(images: &Images, previous: Option<Previous>, only: &[String], fault_count: u32) -> Result<()> {
     let selected = match only {
         [] => CASES.iter().filter(|case| !case.by_name_only).collect(),
         only => named(only)?,
@@ -444,7 +444,7 @@ pub async fn run_cases(images: &Images, previous: Option<Previous>, only: &[Stri
     install::remove_cluster(&kubernetes, CLUSTER, true).await?;
     install::offer_released_volumes().await?;
     let ready = install::cluster(&kubernetes, CLUSTER, &install::three_member_cluster(CLUSTER)).await?;
-    let context = Context { kubernetes, strikes, ready, images: images.clone(), previous };
+    let context = Context { kubernetes, fault_count, ready, images: images.clone(), previous };
     let mut outcomes = Vec::new();
     for case in &selected {
         outcomes.push(run_case(case, &context).await);
@@ -468,7 +468,7 @@ pub fn named(names: &[String]) -> Result<Vec<&'static Case>> {
 async fn run_case(case: &Case, context: &Context) -> Outcome {
     println!("e2e: {} - {}", case.name, case.shows);
     let start = Instant::now();
-    let limit = LONGEST_CASE + Duration::from_secs(20) * context.strikes;
+    let limit = LONGEST_CASE + Duration::from_secs(20) * context.fault_count;
     let result = tokio::time::timeout(limit, (case.run)(context)).await;
     let result = result.with_context(|| format!("not done within {} s", limit.as_secs())).and_then(|inner| inner);
     let error = result.err().map(|error| format!("{error:#}"));

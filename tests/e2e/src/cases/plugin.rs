@@ -31,7 +31,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     drill::refusals(&brokers).await?;
     drill::whole(&brokers).await?;
     drill::interrupted(&brokers).await?;
-    steering(&brokers).await?;
+    queue_commands(&brokers).await?;
 
     remove_guarded(kubernetes).await?;
     let outcome = async {
@@ -56,7 +56,7 @@ async fn status(kubernetes: &Kubernetes) -> Result<()> {
     refused(kubernetes, &["status", "absent"], "there is no MessageQueueCluster 'absent'").await
 }
 
-async fn steering(brokers: &Brokers) -> Result<()> {
+async fn queue_commands(brokers: &Brokers) -> Result<()> {
     const QUEUE: &str = "steered a/b";
     let kubernetes = &brokers.kubernetes;
     let uri = brokers.uri(kubernetes.broker_pods(CLUSTER).await?.first().context("a pod")?);

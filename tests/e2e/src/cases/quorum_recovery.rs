@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::brokers::Brokers;
 use crate::kubernetes::{Kubernetes, Pod, eventually};
 use crate::ledger::{Ledger, MessageId};
-use crate::load::{Endpoints, Producer, declare_durable_queue, fixed_endpoints, take_all};
+use crate::producers_and_consumers::{Endpoints, Producer, declare_durable_queue, fixed_endpoints, take_all};
 use crate::{clock, install, plugin, report};
 
 use super::Context;

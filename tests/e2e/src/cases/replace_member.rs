@@ -13,7 +13,7 @@ use crate::failover::Load;
 use crate::install::{self, Release};
 use crate::kubernetes::{Kubernetes, eventually, run as program};
 use crate::ledger::Ledger;
-use crate::load::{Producer, declare_durable_queue, take_all};
+use crate::producers_and_consumers::{Producer, declare_durable_queue, take_all};
 use crate::report;
 
 const CLUSTER: &str = "outlives";

@@ -26,40 +26,40 @@ struct Report {
 /// Removes two of five members, which leaves queues three of their five replicas. Then adds the members again, which
 /// gives the queues their replicas back.
 pub(super) async fn run(context: &Context) -> Result<()> {
-    let busy = ClusterUnderLoad::start(&context.kubernetes, CLUSTER, 5, "  replication: {factor: 5}\n").await?;
-    busy.replicas(5, LIMIT).await?;
-    members_are_needed(context, &busy).await?;
+    let loaded = ClusterUnderLoad::start(&context.kubernetes, CLUSTER, 5, "  replication: {factor: 5}\n").await?;
+    loaded.replicas(5, LIMIT).await?;
+    members_are_needed(context, &loaded).await?;
 
     let began = Instant::now();
-    busy.change(&json!({ "replication": { "factor": 5 } })).await?;
-    let status = busy.ready(LIMIT).await?;
+    loaded.change(&json!({ "replication": { "factor": 5 } })).await?;
+    let status = loaded.ready(LIMIT).await?;
     has(&status, 3)?;
-    busy.replicas(3, LIMIT).await?;
+    loaded.replicas(3, LIMIT).await?;
     let fewer_s = began.elapsed().as_secs_f64();
-    let fewer = busy.client_impact("there are to be three members", began)?;
+    let fewer = loaded.client_impact("there are to be three members", began)?;
 
     let began = Instant::now();
-    busy.scale(5).await?;
-    let status = busy.ready(LIMIT).await?;
+    loaded.scale(5).await?;
+    let status = loaded.ready(LIMIT).await?;
     has(&status, 5)?;
-    busy.replicas(5, LIMIT).await?;
+    loaded.replicas(5, LIMIT).await?;
     let more_s = began.elapsed().as_secs_f64();
-    let more = busy.client_impact("there are to be five members", began)?;
+    let more = loaded.client_impact("there are to be five members", began)?;
     context.kubernetes.wait_for_condition(CLUSTER, "Degraded", "False", LIMIT).await?;
 
-    let verdict = busy.finish().await?;
+    let verdict = loaded.finish().await?;
     println!("e2e: five replicas became three in {fewer_s:.1} s, and three became five in {more_s:.1} s; {verdict:?}");
     report::write("replication-factor", &Report { fewer_s, fewer, more_s, more, lost: verdict.lost })
 }
 
 /// Checks that no member leaves while queues have five replicas and the spec has no `replication.factor`, and that the
 /// user is told what to change in the spec.
-async fn members_are_needed(context: &Context, busy: &ClusterUnderLoad) -> Result<()> {
-    busy.change(&json!({ "replication": null })).await?;
-    busy.scale(3).await?;
+async fn members_are_needed(context: &Context, loaded: &ClusterUnderLoad) -> Result<()> {
+    loaded.change(&json!({ "replication": null })).await?;
+    loaded.scale(3).await?;
     let said = wait_for_reason(context, CLUSTER, "Stalled", "MembersNotRemovable").await?;
     ensure!(said.contains("set members to 5 or more") && said.contains("replication.factor to 3"), "it says: {said}");
-    has(&busy.status().await?, 5)
+    has(&loaded.status().await?, 5)
 }
 
 /// Checks that the status names this number of replicas, and as many members.

@@ -15,22 +15,22 @@ const LIMIT: Duration = Duration::from_secs(240);
 
 pub(super) async fn run(context: &Context) -> Result<()> {
     let kubernetes = &context.kubernetes;
-    let busy = ClusterUnderLoad::start(kubernetes, CLUSTER, 3, "").await?;
+    let loaded = ClusterUnderLoad::start(kubernetes, CLUSTER, 3, "").await?;
     let (began, watch) = (Instant::now(), Watch::start(kubernetes, CLUSTER, 3));
     let restarted = rollout_restart(kubernetes).await?;
-    busy.ready(LIMIT).await?;
+    loaded.ready(LIMIT).await?;
     let max_not_ready = watch.finish().await?;
     ensure!(max_not_ready == 1, "{max_not_ready} members were not Ready at one time");
-    let noticed = busy.client_impact("members restart", began)?;
+    let noticed = loaded.client_impact("members restart", began)?;
 
     let frozen = kubernetes.pod(&format!("{CLUSTER}-2-0")).await?;
     frozen.signal("STOP").await?;
     let refused = replace_is_refused(kubernetes, &frozen.name).await;
     frozen.signal("CONT").await?;
     refused?;
-    busy.ready(LIMIT).await?;
+    loaded.ready(LIMIT).await?;
     ensure!(pod_uids(kubernetes).await? == restarted, "a member was replaced, or restarted a second time");
-    let verdict = busy.finish().await?;
+    let verdict = loaded.finish().await?;
     println!("e2e: each member was restarted once, and none was replaced; {verdict:?}");
     report::write("restart", &noticed)
 }

@@ -15,7 +15,7 @@ use crate::failover::Load;
 use crate::install;
 use crate::kubernetes::{Kubernetes, eventually};
 use crate::ledger::Ledger;
-use crate::load::{declare_durable_queue, take_all};
+use crate::producers_and_consumers::{declare_durable_queue, take_all};
 use crate::{pika, report};
 
 const CLUSTER: &str = "first";

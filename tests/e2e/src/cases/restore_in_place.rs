@@ -18,7 +18,9 @@ use crate::brokers::Brokers;
 use crate::install;
 use crate::kubernetes::{Kubernetes, eventually, run as run_program};
 use crate::ledger::Ledger;
-use crate::load::{Endpoints, Producer, ProducerConnections, connect, declare_durable_queue, take_all, within};
+use crate::producers_and_consumers::{
+    Endpoints, Producer, ProducerConnections, connect, declare_durable_queue, take_all, within,
+};
 use crate::{pika, plugin};
 
 /// Time limit for one step.

@@ -18,7 +18,7 @@ use crate::brokers::Brokers;
 use crate::install;
 use crate::kubernetes::Kubernetes;
 use crate::ledger::Ledger;
-use crate::load::{Endpoints, Producer, ProducerConnections, connect, within};
+use crate::producers_and_consumers::{Endpoints, Producer, ProducerConnections, connect, within};
 use crate::report;
 
 const AGAIN: &str = "again";
@@ -38,9 +38,9 @@ const CONNECTIONS: usize = 3;
 const CHANNELS: usize = 8;
 
 /// The targets in docs/measurements.md.
-const PAUSE_FIGURE_MS: i64 = 100;
-const GIGABYTE_FIGURE: Duration = Duration::from_secs(60);
-const MANY_FIGURE: Duration = Duration::from_secs(120);
+const PAUSE_TARGET_MS: i64 = 100;
+const GIGABYTE_TARGET: Duration = Duration::from_secs(60);
+const MANY_TARGET: Duration = Duration::from_secs(120);
 
 #[derive(Default, Serialize)]
 struct Report {
@@ -93,12 +93,12 @@ async fn measured(kubernetes: &Kubernetes) -> Result<()> {
     let mut pauses = report.pause_ms.clone();
     pauses.sort_unstable();
     let pause = *pauses.get(pauses.len() / 2).context("no barrier")?;
-    ensure!(pause <= PAUSE_FIGURE_MS, "the pauses were {pauses:?} ms");
-    for (what, seconds, figure) in [
-        ("a gigabyte", report.gigabyte_restored_s, GIGABYTE_FIGURE.as_secs_f64()),
-        ("10,000 queues", report.many_restored_s, MANY_FIGURE.as_secs_f64()),
+    ensure!(pause <= PAUSE_TARGET_MS, "the pauses were {pauses:?} ms");
+    for (what, seconds, target) in [
+        ("a gigabyte", report.gigabyte_restored_s, GIGABYTE_TARGET.as_secs_f64()),
+        ("10,000 queues", report.many_restored_s, MANY_TARGET.as_secs_f64()),
     ] {
-        ensure!(seconds <= figure, "the restore of {what} took {seconds:.1} s, and should take {figure} s at most");
+        ensure!(seconds <= target, "the restore of {what} took {seconds:.1} s, and should take {target} s at most");
     }
     Ok(())
 }
@@ -167,9 +167,9 @@ fn number(value: &Value) -> i64 {
 /// Publishes `each` messages to every queue, and waits for all confirms.
 async fn publish(brokers: &Brokers, queues: &[String], each: u64, rate: u64, body_bytes: usize) -> Result<()> {
     let uris = (brokers.endpoints())().await;
-    let endpoints = crate::load::fixed_endpoints(uris);
+    let endpoints = crate::producers_and_consumers::fixed_endpoints(uris);
     let ledger = Arc::new(Ledger::default());
-    let (published, whereabouts) = (Arc::new(AtomicU64::new(0)), Arc::new(ProducerConnections::default()));
+    let (published, connections) = (Arc::new(AtomicU64::new(0)), Arc::new(ProducerConnections::default()));
     let deadline = Instant::now() + STEP;
     let producers = queues.iter().zip(0..).map(|(queue, id)| {
         let producer = Producer {
@@ -180,7 +180,7 @@ async fn publish(brokers: &Brokers, queues: &[String], each: u64, rate: u64, bod
             rate,
             body_bytes,
             published: published.clone(),
-            connections: whereabouts.clone(),
+            connections: connections.clone(),
         };
         tokio::spawn(producer.run(endpoints.clone(), ledger.clone(), deadline))
     });

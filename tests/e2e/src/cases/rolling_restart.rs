@@ -15,7 +15,7 @@ use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::kubernetes::{Kubernetes, eventually};
 use crate::ledger::Verdict;
-use crate::load::{Endpoints, declare_durable_queue};
+use crate::producers_and_consumers::{Endpoints, declare_durable_queue};
 use crate::report;
 
 const RATE: u64 = 1_000;
@@ -25,7 +25,7 @@ const ROLLED_WITHIN: Duration = Duration::from_secs(180);
 /// Messages a second while members are restarted for many minutes.
 const LONG_RATE: u64 = 150;
 /// Target for the longest time that a client waits for a confirm or a connection while members are restarted.
-const GAP_FIGURE: Duration = Duration::from_secs(1);
+const GAP_TARGET: Duration = Duration::from_secs(1);
 
 #[derive(Serialize)]
 struct RestartReport {
@@ -46,15 +46,15 @@ impl Watch {
         let stop = Arc::new(AtomicBool::new(false));
         let (kubernetes, stopped) = (kubernetes.clone(), stop.clone());
         let task = tokio::spawn(async move {
-            let mut most = 0;
+            let mut max = 0;
             while !stopped.load(Ordering::Relaxed) {
                 if let Ok(pods) = kubernetes.broker_pods(cluster).await {
                     let ready = pods.iter().filter(|pod| pod.ready && !pod.terminating).count();
-                    most = most.max(members.saturating_sub(ready));
+                    max = max.max(members.saturating_sub(ready));
                 }
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
-            most
+            max
         });
         Self { stop, task }
     }
@@ -97,8 +97,8 @@ pub(super) async fn once(context: &Context) -> Result<()> {
 }
 
 /// A change of the spec that only affects the pod template.
-fn annotated(turn: &str) -> String {
-    format!(r#"{{"pod":{{"metadata":{{"annotations":{{"example.com/turn":"{turn}"}}}}}}}}"#)
+fn annotated(round: &str) -> String {
+    format!(r#"{{"pod":{{"metadata":{{"annotations":{{"example.com/turn":"{round}"}}}}}}}}"#)
 }
 
 /// Merges `change` into the spec, and waits until every member was restarted for it and is Ready.
@@ -171,26 +171,26 @@ pub(super) async fn again_and_again(context: &Context) -> Result<()> {
     declare_durable_queue(&brokers.endpoints(), queue, Duration::from_secs(20)).await?;
     let load = Load::start(&brokers, queue, 6, u64::MAX / 2, LONG_RATE, super::LONGEST_CASE);
     load.wait_for_published(LONG_RATE, Duration::from_secs(60)).await?;
-    let visitors = ShortLivedClients::start(brokers.endpoints());
+    let short_lived_clients = ShortLivedClients::start(brokers.endpoints());
     let mut longest = Duration::ZERO;
-    for turn in 1..=context.strikes {
+    for round in 1..=context.fault_count {
         let began = Instant::now();
-        restart_all(context, &brokers, &annotated(&turn.to_string())).await?;
+        restart_all(context, &brokers, &annotated(&round.to_string())).await?;
         let took = began.elapsed();
         let gap = load.ledger.longest_confirm_gap(began, took, &[0, 1, 2, 3, 4, 5]);
-        println!("e2e: roll {turn} in {:.1} s; longest gap of any client {} ms", took.as_secs_f64(), gap.as_millis());
+        println!("e2e: roll {round} in {:.1} s; longest gap of any client {} ms", took.as_secs_f64(), gap.as_millis());
         longest = longest.max(gap);
     }
-    let (connections, connecting) = visitors.finish().await?;
+    let (connections, connecting) = short_lived_clients.finish().await?;
     let verdict = load.finish_early().await?;
     println!(
         "e2e: {} rolls; longest gap {} ms; {connections} new connections, the slowest in {} ms; {verdict:?}",
-        context.strikes,
+        context.fault_count,
         longest.as_millis(),
         connecting.as_millis()
     );
     let report = GapsReport {
-        rolls: context.strikes,
+        rolls: context.fault_count,
         longest_gap_ms: longest.as_millis(),
         longest_connecting_ms: connecting.as_millis(),
         connections,
@@ -200,7 +200,7 @@ pub(super) async fn again_and_again(context: &Context) -> Result<()> {
     ensure!(verdict.is_clean(), "the ledger is not clean: {verdict:?}");
     for (what, time) in [("the longest wait for a confirm", longest), ("the longest wait for a connection", connecting)]
     {
-        report::compare(what, time, GAP_FIGURE);
+        report::compare(what, time, GAP_TARGET);
     }
     Ok(())
 }

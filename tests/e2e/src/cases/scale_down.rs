@@ -24,12 +24,12 @@ struct Report {
 /// Scales from five members to three through the scale subresource, as `kubectl scale` does.
 pub(super) async fn run(context: &Context) -> Result<()> {
     let kubernetes = &context.kubernetes;
-    let busy = ClusterUnderLoad::start(kubernetes, CLUSTER, 5, "").await?;
+    let loaded = ClusterUnderLoad::start(kubernetes, CLUSTER, 5, "").await?;
     let began = Instant::now();
-    busy.scale(3).await?;
-    busy.ready(LIMIT).await?;
+    loaded.scale(3).await?;
+    loaded.ready(LIMIT).await?;
     let shrunk_s = began.elapsed().as_secs_f64();
-    let noticed = busy.client_impact("members leave", began)?;
+    let impact = loaded.client_impact("members leave", began)?;
 
     let pods = kubernetes.broker_pods(CLUSTER).await?;
     let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
@@ -41,7 +41,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
         Ok(())
     })
     .await?;
-    let verdict = busy.finish().await?;
+    let verdict = loaded.finish().await?;
     println!("e2e: five members became three in {shrunk_s:.1} s; {verdict:?}");
-    report::write("scale-down", &Report { shrunk_s, noticed, lost: verdict.lost })
+    report::write("scale-down", &Report { shrunk_s, noticed: impact, lost: verdict.lost })
 }

@@ -36,39 +36,39 @@ struct Scaled {
 pub(super) async fn run(context: &Context) -> Result<()> {
     let storage = format!("size: {VOLUME_MIB}Mi, storageClassName: small");
     let spec = "  replication: {factor: 3}\n  limits: {journalSegmentMib: 8}\n";
-    let busy = ClusterUnderLoad::start_on(&context.kubernetes, CLUSTER, 3, &storage, spec).await?;
-    let uri = busy.brokers.uri(&first_pod(&busy).await?);
+    let loaded = ClusterUnderLoad::start_on(&context.kubernetes, CLUSTER, 3, &storage, spec).await?;
+    let uri = loaded.brokers.uri(&first_pod(&loaded).await?);
     for (number, mib) in STREAM_MIB.into_iter().enumerate() {
         pika::fill_stream(&uri, &format!("stream-{number}"), mib).await?;
     }
-    let steps = [scale(&busy, 9).await?, scale(&busy, 3).await?];
-    let uri = busy.brokers.uri(&first_pod(&busy).await?);
+    let steps = [scale(&loaded, 9).await?, scale(&loaded, 3).await?];
+    let uri = loaded.brokers.uri(&first_pod(&loaded).await?);
     for (number, mib) in STREAM_MIB.into_iter().enumerate() {
         pika::check_stream(&uri, &format!("stream-{number}"), mib).await?;
     }
-    println!("e2e: {:?}", busy.finish().await?);
+    println!("e2e: {:?}", loaded.finish().await?);
     report::write("scale-data", &steps)
 }
 
-async fn first_pod(busy: &ClusterUnderLoad) -> Result<Pod> {
-    busy.brokers.kubernetes.broker_pods(CLUSTER).await?.into_iter().next().context("no pod runs")
+async fn first_pod(loaded: &ClusterUnderLoad) -> Result<Pod> {
+    loaded.brokers.kubernetes.broker_pods(CLUSTER).await?.into_iter().next().context("no pod runs")
 }
 
-async fn scale(busy: &ClusterUnderLoad, members: u32) -> Result<Scaled> {
+async fn scale(loaded: &ClusterUnderLoad, members: u32) -> Result<Scaled> {
     let began = Instant::now();
-    busy.scale(members).await?;
-    busy.ready(LIMIT).await?;
-    let held_mib = eventually("the members of each zone hold equal bytes", LIMIT, || balanced(busy, members)).await?;
+    loaded.scale(members).await?;
+    loaded.ready(LIMIT).await?;
+    let held_mib = eventually("the members of each zone hold equal bytes", LIMIT, || balanced(loaded, members)).await?;
     let balanced_s = began.elapsed().as_secs_f64();
     println!("e2e: after {balanced_s:.1} s, {members} members hold {held_mib:?} MiB");
-    let noticed = busy.client_impact(&format!("the data moves to {members} members"), began)?;
-    Ok(Scaled { members, balanced_s, held_mib, noticed })
+    let impact = loaded.client_impact(&format!("the data moves to {members} members"), began)?;
+    Ok(Scaled { members, balanced_s, held_mib, noticed: impact })
 }
 
 /// Judges by what `kubectl holdfast status` shows.
-async fn balanced(busy: &ClusterUnderLoad, count: u32) -> Result<Held> {
+async fn balanced(loaded: &ClusterUnderLoad, count: u32) -> Result<Held> {
     tokio::time::sleep(POLL_EVERY).await;
-    let status = plugin::json(&busy.brokers.kubernetes, &["status", CLUSTER]).await?;
+    let status = plugin::json(&loaded.brokers.kubernetes, &["status", CLUSTER]).await?;
     ensure!(status["bytesToMove"] == 0, "{} bytes are left to move", status["bytesToMove"]);
     let mut held = Held::new();
     for member in status["members"].as_array().context("no members")? {

@@ -11,7 +11,7 @@ use super::restore::ended;
 use super::two_region_fixture::{self, Cluster, STEP, WHOLE_CASE, gets_on, loses_nothing, slowly};
 use crate::failover::{Fault, Load};
 use crate::kubernetes::Kubernetes;
-use crate::load::declare_durable_queue;
+use crate::producers_and_consumers::declare_durable_queue;
 use crate::{install, pika};
 
 const FAR: &str = "far";

@@ -9,8 +9,8 @@ use crate::brokers::Brokers;
 use crate::failover::Load;
 use crate::install;
 use crate::kubernetes::{Pod, eventually};
-use crate::load::declare_durable_queue;
 use crate::pika;
+use crate::producers_and_consumers::declare_durable_queue;
 
 const RATE: u64 = 1_000;
 /// Messages in the queue while no broker runs.

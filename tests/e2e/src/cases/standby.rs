@@ -13,8 +13,8 @@ use super::Context;
 use super::two_region_fixture::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing_with_late};
 use crate::failover::Load;
 use crate::kubernetes::Kubernetes;
-use crate::load::{Endpoints, connect, declare_durable_queue};
 use crate::plugin;
+use crate::producers_and_consumers::{Endpoints, connect, declare_durable_queue};
 
 const QUEUE: &str = "orders";
 const RATE: u64 = 300;

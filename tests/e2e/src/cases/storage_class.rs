@@ -32,17 +32,17 @@ pub(super) async fn run(context: &Context) -> Result<()> {
 
 /// The members begin with the default class, whose volumes cannot grow. They get another class and a larger size.
 async fn moves(kubernetes: &Kubernetes, members: u32) -> Result<Report> {
-    let busy = ClusterUnderLoad::start(kubernetes, CLUSTER, members, "").await?;
-    let before = zones(&busy.status().await?);
-    busy.change(&json!({ "storage": { "storageClassName": "not-there" } })).await?;
+    let loaded = ClusterUnderLoad::start(kubernetes, CLUSTER, members, "").await?;
+    let before = zones(&loaded.status().await?);
+    loaded.change(&json!({ "storage": { "storageClassName": "not-there" } })).await?;
     let refused = kubernetes.wait_for_condition(CLUSTER, "Stalled", "True", Duration::from_secs(60)).await?;
     ensure!(refused["status"]["leaving"].is_null(), "a member leaves for a class that does not exist");
 
     let began = Instant::now();
-    busy.change(&json!({ "storage": { "storageClassName": CLASS, "size": "2Gi" } })).await?;
-    let status = busy.ready(LIMIT).await?;
+    loaded.change(&json!({ "storage": { "storageClassName": CLASS, "size": "2Gi" } })).await?;
+    let status = loaded.ready(LIMIT).await?;
     let moved_s = began.elapsed().as_secs_f64();
-    let noticed = busy.client_impact("members move to another class", began)?;
+    let impact = loaded.client_impact("members move to another class", began)?;
     ensure!(zones(&status) == before, "the members are in {:?}, and were in {before:?}", zones(&status));
     eventually("only volumes of the new class are left", Duration::from_secs(60), || async {
         let claims = kubernetes.get(&["pvc", &format!("--selector=app.kubernetes.io/instance={CLUSTER}")]).await?;
@@ -52,10 +52,10 @@ async fn moves(kubernetes: &Kubernetes, members: u32) -> Result<Report> {
         Ok(())
     })
     .await?;
-    let replicas = busy.replicas(members as usize, Duration::from_secs(60)).await?;
-    let verdict = busy.finish().await?;
+    let replicas = loaded.replicas(members as usize, Duration::from_secs(60)).await?;
+    let verdict = loaded.finish().await?;
     println!("e2e: {members} of {members} moved in {moved_s:.1} s; the replicas are on {replicas:?}; {verdict:?}");
-    Ok(Report { members, moved_s, noticed, lost: verdict.lost })
+    Ok(Report { members, moved_s, noticed: impact, lost: verdict.lost })
 }
 
 fn zones(status: &Value) -> Vec<String> {

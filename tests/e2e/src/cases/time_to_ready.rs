@@ -46,8 +46,8 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     );
     report::write("ready", &Report { ready_s, broker_mib: broker_mib.clone(), operator_mib })?;
     report::compare("a new cluster is Ready", context.ready, READY_WITHIN);
-    let most = broker_mib.iter().copied().fold(operator_mib, f64::max);
-    ensure!(most <= IDLE_MEMORY_MIB, "{most:.1} MiB of {MEASURED} is over {IDLE_MEMORY_MIB} MiB");
+    let max = broker_mib.iter().copied().fold(operator_mib, f64::max);
+    ensure!(max <= IDLE_MEMORY_MIB, "{max:.1} MiB of {MEASURED} is over {IDLE_MEMORY_MIB} MiB");
     Ok(())
 }
 

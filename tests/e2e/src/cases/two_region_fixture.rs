@@ -15,7 +15,7 @@ use crate::failover::Load;
 use crate::install::{self, OPERATOR_NAMESPACE};
 use crate::kubernetes::{Kubernetes, eventually, run};
 use crate::ledger::Ledger;
-use crate::load::take_all;
+use crate::producers_and_consumers::take_all;
 use crate::s3::S3Server;
 
 /// Time limit for one step.

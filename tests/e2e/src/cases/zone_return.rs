@@ -18,22 +18,22 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     let spec =
         format!("  placement: {{whenUnsatisfiable: ScheduleAnyway, rebalanceAfterSeconds: {}}}\n", AFTER.as_secs());
     kubernetes.kubectl(&["cordon", NODE]).await?;
-    let busy = ClusterUnderLoad::start(kubernetes, CLUSTER, 3, &spec).await;
+    let loaded = ClusterUnderLoad::start(kubernetes, CLUSTER, 3, &spec).await;
     let began = Instant::now();
     kubernetes.kubectl(&["uncordon", NODE]).await?;
-    let busy = busy?;
+    let loaded = loaded?;
     kubernetes.wait_for_condition(CLUSTER, "ZoneFaultTolerant", "False", LIMIT).await?;
 
     kubernetes.wait_for_condition(CLUSTER, "Ready", "False", LIMIT).await?;
     kubernetes.wait_for_condition(CLUSTER, "ZoneFaultTolerant", "True", LIMIT).await?;
-    let status = busy.ready(LIMIT).await?;
+    let status = loaded.ready(LIMIT).await?;
     let took = began.elapsed();
-    busy.client_impact("a member moves to a zone that has returned", began)?;
+    loaded.client_impact("a member moves to a zone that has returned", began)?;
     let mut nodes: Vec<String> = kubernetes.broker_pods(CLUSTER).await?.into_iter().map(|pod| pod.node).collect();
     nodes.sort();
     ensure!(nodes == ["n1", "n2", NODE] && took >= AFTER, "after {took:?}, members run on {nodes:?}: {status}");
-    busy.replicas(3, LIMIT).await?;
-    let verdict = busy.finish().await?;
+    loaded.replicas(3, LIMIT).await?;
+    let verdict = loaded.finish().await?;
     println!("e2e: each zone has a member {:.1} s after the third has returned; {verdict:?}", took.as_secs_f64());
     Ok(())
 }

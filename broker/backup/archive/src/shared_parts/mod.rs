@@ -7,13 +7,13 @@
 //! | file | holds |
 //! |---|---|
 //! | `fingerprint` | recognises a part by its content, or by its stream's index |
-//! | `inventory` | finds the parts that a new state can refer to |
+//! | `find_reusable` | finds the parts that a new state can refer to |
 //! | `writer` | cuts a state into parts, and seals those that are new |
 //! | `garbage_collection` | deletes the parts that no kept page lists |
 
+mod find_reusable;
 mod fingerprint;
 mod garbage_collection;
-mod inventory;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,8 +22,8 @@ use holdfast_machines::ids::{Incarnation, RaftGroupId};
 
 use crate::encoding::codec_struct;
 use crate::{Digest, Head, Page, Part, object_names};
+pub use find_reusable::{EarlierParts, Inventory};
 pub use garbage_collection::Sweep;
-pub use inventory::{EarlierParts, Inventory};
 pub(crate) use writer::SharedPartWriter;
 
 /// The payloads that come before the records of a whole state's own range.

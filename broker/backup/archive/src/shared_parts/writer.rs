@@ -8,8 +8,8 @@ use holdfast_machines::queue::QueueMachine;
 
 use super::fingerprint::{Hash, index_hashes, key_prefix};
 use super::{EarlierParts, PartId, SharedPart, SharedState, ends_of};
+use crate::data_object_writer::append;
 use crate::encryption::seal_as;
-use crate::part_writer::append;
 use crate::{Digest, Error, FORMAT, Keys, Part, Salt, Sealed};
 
 /// A new part has about this fraction of what precedes it. Retention changes a stream's oldest part and packing its
@@ -93,11 +93,11 @@ impl SharedPartWriter {
         self.add_unchanged_before(index)?;
         let passed = self.earlier.ends.partition_point(|end| *end < index);
         self.earlier.ends.drain(..passed);
-        let most = match self.earlier.ends.is_empty() {
+        let max = match self.earlier.ends.is_empty() {
             true => (self.bytes / GROWTH_FRACTION).clamp(self.part_bytes / FIRST_FRACTION, self.part_bytes),
             false => self.part_bytes,
         };
-        if passed > 0 || self.content.len() + header.len() + payload.len() > most {
+        if passed > 0 || self.content.len() + header.len() + payload.len() > max {
             self.cut(self.last)?;
         }
         for mut bytes in [header, payload] {

@@ -155,7 +155,7 @@ fn a_reader_of_one_group_needs_no_part_of_the_others() {
 }
 
 #[test]
-fn a_new_epoch_begins_anew_and_keeps_the_points_before_it() {
+fn a_new_epoch_begins_again_and_keeps_the_points_before_it() {
     let mut source = Source::new(keys());
     let mut standby = Standby::default();
     source.run(2);

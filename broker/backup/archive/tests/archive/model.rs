@@ -101,19 +101,19 @@ impl Source {
     /// The initial states and entries that the waiting cuts lack.
     pub fn entries(&self) -> Vec<(Kind, MissingRange)> {
         let lacks = self.cuts.iter().flat_map(|cut| self.head.missing_ranges(cut));
-        let lacks: BTreeMap<_, _> = lacks.map(|lack| ((lack.group, lack.incarnation), lack)).collect();
-        let orders = lacks.into_values().flat_map(|lack| {
-            let birth = (lack.after == 0).then_some((Kind::State, MissingRange { to: 1, ..lack }));
-            birth.into_iter().chain([(Kind::Entries, MissingRange { after: lack.after.max(1), ..lack })])
+        let lacks: BTreeMap<_, _> = lacks.map(|missing| ((missing.group, missing.incarnation), missing)).collect();
+        let orders = lacks.into_values().flat_map(|missing| {
+            let initial_state = (missing.after == 0).then_some((Kind::State, MissingRange { to: 1, ..missing }));
+            initial_state.into_iter().chain([(Kind::Entries, MissingRange { after: missing.after.max(1), ..missing })])
         });
         orders.collect()
     }
 
     /// The states that the base lacks, each as new as possible.
     pub fn states(&self) -> Vec<(Kind, MissingRange)> {
-        let newest = |lack: MissingRange| {
-            let place = self.groups.get(&lack.group).filter(|place| place.incarnation == lack.incarnation)?;
-            Some((Kind::BaseState, MissingRange { to: place.index, ..lack }))
+        let newest = |missing: MissingRange| {
+            let place = self.groups.get(&missing.group).filter(|place| place.incarnation == missing.incarnation)?;
+            Some((Kind::BaseState, MissingRange { to: place.index, ..missing }))
         };
         self.head.missing_base_states().filter_map(newest).collect()
     }

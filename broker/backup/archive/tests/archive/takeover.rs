@@ -10,8 +10,8 @@ fn claim(source: &mut Source, head: &mut Head, name: &str, promotion: Promotion)
     source.archive.claim(head, claim, salt)
 }
 
-fn turn(turn: OwnershipTransition) -> PageDraft<'static> {
-    PageDraft { transition: turn, ..PageDraft::default() }
+fn transition_draft(transition: OwnershipTransition) -> PageDraft<'static> {
+    PageDraft { transition, ..PageDraft::default() }
 }
 
 #[test]
@@ -22,18 +22,18 @@ fn a_switchover_needs_a_hand_over_that_was_not_taken_back() {
     assert!(matches!(claim(&mut source, &mut head, "b", Promotion::Switchover), Err(Error::NotAllowed(_))));
     source.second(1);
     assert!(
-        source.draft(PageDraft { overdue_ms: u64::MAX, ..turn(OwnershipTransition::HandOver) }).is_err(),
+        source.draft(PageDraft { overdue_ms: u64::MAX, ..transition_draft(OwnershipTransition::HandOver) }).is_err(),
         "it is not exact"
     );
-    source.flush(turn(OwnershipTransition::HandOver));
+    source.flush(transition_draft(OwnershipTransition::HandOver));
     assert!(source.draft(PageDraft::default()).is_err());
     source.archive.follow(&mut head).unwrap();
-    source.page(turn(OwnershipTransition::TakeBack));
+    source.page(transition_draft(OwnershipTransition::TakeBack));
     assert_eq!(claim(&mut source, &mut head, "b", Promotion::Switchover), Ok(Commit::Lost));
-    source.page(turn(OwnershipTransition::HandOver));
+    source.page(transition_draft(OwnershipTransition::HandOver));
     source.archive.follow(&mut head).unwrap();
     assert_eq!(claim(&mut source, &mut head, "b", Promotion::Switchover), Ok(Commit::Stored));
-    let (back, salt) = (source.draft(turn(OwnershipTransition::TakeBack)).unwrap(), source.salt());
+    let (back, salt) = (source.draft(transition_draft(OwnershipTransition::TakeBack)).unwrap(), source.salt());
     assert_eq!(source.archive.commit(&back.page, salt), Ok(Commit::Lost));
 }
 
@@ -53,7 +53,7 @@ fn a_failover_fences_the_writer_which_then_archives_its_tail() {
     source.archive.follow(&mut source.head).unwrap();
     assert!(source.draft(PageDraft::default()).is_err());
     source.second(4);
-    source.flush(turn(OwnershipTransition::Tail { is_last: true }));
+    source.flush(transition_draft(OwnershipTransition::Tail { is_last: true }));
     assert!(matches!(source.head.ownership, ArchiveOwnership::Claimed { tail_archived: true, .. }));
     for target in [Target::Latest, Target::Time(source.now_ms)] {
         assert_eq!(restore(&source.archive, &target, false).unwrap().point.point, 4);
@@ -70,7 +70,7 @@ fn the_time_until_the_tail_is_no_gap() {
     source.head = head;
     source.now_ms += 10_000;
     source.second(4);
-    source.flush(turn(OwnershipTransition::Tail { is_last: true }));
+    source.flush(transition_draft(OwnershipTransition::Tail { is_last: true }));
     assert_eq!(source.head.catalogue().gaps, []);
 }
 

@@ -7,8 +7,8 @@ use holdfast_journal::{EntryReader, Inspection, RecoveredGroup};
 use holdfast_machines::AnyMachine;
 use holdfast_machines::ids::{RaftGroupId, ReplicaId};
 use holdfast_machines::meta::{MetaMachine, Placement};
-use holdfast_manifests::identity::{Identity, IdentityError};
-use holdfast_manifests::inventory::{DeclaredSettings, GroupIncarnation, QueueInventory, is_zero};
+use holdfast_manifests::forced_recovery_types::{DeclaredSettings, GroupIncarnation, QueueInventory, is_zero};
+use holdfast_manifests::member_identity::{Identity, IdentityError};
 use holdfast_replica::{Loss, RaftGroupCopy, Tail};
 use serde::{Deserialize, Serialize};
 
@@ -144,7 +144,7 @@ pub enum InventoryError {
 pub fn take_inventory<R: EntryReader>(found: &Inspection, reader: &R) -> Result<DiskInventory, InventoryError> {
     let identity = Identity::decode(found.identity.as_ref().ok_or(InventoryError::Blank)?)?;
     let own = identity.membership.ok_or(InventoryError::Blank)?;
-    let mut survey = DiskInventory {
+    let mut inventory = DiskInventory {
         uuid: identity.uuid.to_string(),
         cluster_id: own.cluster_id,
         epoch: own.cluster_epoch,
@@ -156,11 +156,11 @@ pub fn take_inventory<R: EntryReader>(found: &Inspection, reader: &R) -> Result<
     for group in &found.groups {
         let (mut copy, metadata) = copy_inventory(group, reader);
         copy.is_diverged = identity.diverged.iter().any(|it| (it.key, it.generation) == (group.key, copy.generation));
-        let of_this_epoch = copy.group == RaftGroupId::META.0 && copy.incarnation == survey.incarnation;
-        survey.metadata = if of_this_epoch { metadata } else { survey.metadata };
-        survey.copies.push(copy);
+        let of_this_epoch = copy.group == RaftGroupId::META.0 && copy.incarnation == inventory.incarnation;
+        inventory.metadata = if of_this_epoch { metadata } else { inventory.metadata };
+        inventory.copies.push(copy);
     }
-    Ok(survey)
+    Ok(inventory)
 }
 
 fn copy_inventory<R: EntryReader>(group: &RecoveredGroup, reader: &R) -> (CopyInventory, Option<MetadataInventory>) {
@@ -179,10 +179,10 @@ fn copy_inventory<R: EntryReader>(group: &RecoveredGroup, reader: &R) -> (CopyIn
             return (damaged, None);
         }
     };
-    let halves = |halves: &Vec<Vec<ReplicaId>>| -> Vec<Vec<Replica>> {
-        halves.iter().map(|half| half.iter().map(|replica| Replica::from(*replica)).collect()).collect()
+    let voter_sets = |voter_sets: &Vec<Vec<ReplicaId>>| -> Vec<Vec<Replica>> {
+        voter_sets.iter().map(|half| half.iter().map(|replica| Replica::from(*replica)).collect()).collect()
     };
-    let surveyed = CopyInventory {
+    let inventoried = CopyInventory {
         group: number,
         incarnation,
         generation: copy.generation,
@@ -193,7 +193,7 @@ fn copy_inventory<R: EntryReader>(group: &RecoveredGroup, reader: &R) -> (CopyIn
             AnyMachine::Meta(machine) => machine.time_ms(),
             AnyMachine::Queue(machine) => machine.time_ms(),
         },
-        memberships: copy.memberships.iter().map(halves).collect(),
+        memberships: copy.memberships.iter().map(voter_sets).collect(),
         changed_at: copy.changed_at,
         queues: queues_in(&copy.machine, loss.as_ref()),
         unreadable_entries: loss.as_ref().map_or(0, |loss| loss.entries),
@@ -202,7 +202,7 @@ fn copy_inventory<R: EntryReader>(group: &RecoveredGroup, reader: &R) -> (CopyIn
         damage: loss.map(|loss| loss.why),
         terms: terms_in(group, copy.last_index),
     };
-    (surveyed, copy.machine.meta().map(metadata_inventory))
+    (inventoried, copy.machine.meta().map(metadata_inventory))
 }
 
 fn terms_in(group: &RecoveredGroup, last_index: u64) -> BTreeMap<u64, u64> {

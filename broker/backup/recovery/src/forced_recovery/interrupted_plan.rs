@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::disk_inventory::{CopyInventory, DiskInventory, Replica};
 use super::plan::{GroupPlan, Plan, Role, copies_of};
 use super::replica_selection::{intact_replicas, intersects_every_quorum};
-use holdfast_manifests::inventory::{GroupIncarnation, Outcome, QueueInventory};
+use holdfast_manifests::forced_recovery_types::{GroupIncarnation, Outcome, QueueInventory};
 
 /// The end of a copy. Incarnations are compared first, because a later one continues an earlier one.
 fn end_of(copy: &CopyInventory) -> (GroupIncarnation, u64, u64) {
@@ -38,11 +38,11 @@ impl Plan {
                 && !is_old_copy(&it.uuid)
         };
         let waiting: Vec<&DiskInventory> = found.iter().filter(waits).copied().collect();
-        if !waiting.iter().any(|survey| self.parts().any(|part| part == survey.uuid)) {
+        if !waiting.iter().any(|inventory| self.parts().any(|part| part == inventory.uuid)) {
             return false;
         }
         let is_done = |uuid: &str| found.iter().any(|now| now.uuid == uuid && now.epoch > self.epoch);
-        let done = made_from.iter().filter(|survey| is_done(&survey.uuid)).collect();
+        let done = made_from.iter().filter(|inventory| is_done(&inventory.uuid)).collect();
         let since = Since { made_from, done, waiting };
         let mut loses_more = false;
         for group in self.groups.iter_mut().filter(|group| group.outcome != Outcome::Deleted) {
@@ -113,25 +113,25 @@ struct Since<'a> {
 
 impl<'a> Since<'a> {
     fn copies(&self) -> impl Iterator<Item = (&'a DiskInventory, &'a CopyInventory)> {
-        self.waiting.iter().flat_map(|survey| survey.copies.iter().map(|copy| (*survey, copy)))
+        self.waiting.iter().flat_map(|inventory| inventory.copies.iter().map(|copy| (*inventory, copy)))
     }
 
     /// The copy that the group continues from, if the plan is not applied to its disk yet. Nothing in this copy is
     /// lost.
     fn own_copy(&self, group: &GroupPlan) -> Option<&'a CopyInventory> {
-        let is_it = |(survey, copy): &(&DiskInventory, &CopyInventory)| {
-            survey.member == group.source && (copy.group, copy.incarnation) == (group.group, group.incarnation)
+        let is_it = |(inventory, copy): &(&DiskInventory, &CopyInventory)| {
+            inventory.member == group.source && (copy.group, copy.incarnation) == (group.group, group.incarnation)
         };
         self.copies().find(is_it).map(|(_, copy)| copy)
     }
 
     fn is_waiting(&self, member: u64) -> bool {
-        self.waiting.iter().any(|survey| survey.member == member)
+        self.waiting.iter().any(|inventory| inventory.member == member)
     }
 
     /// Tells whether the group was deleted, according to a disk to which the plan is not applied yet.
     fn is_deleted(&self, group: u64) -> bool {
-        let mut metadata = self.waiting.iter().filter_map(|survey| survey.metadata.as_ref());
+        let mut metadata = self.waiting.iter().filter_map(|inventory| inventory.metadata.as_ref());
         metadata.any(|it| it.last_group >= group && !it.groups.contains_key(&group))
     }
 
@@ -143,20 +143,20 @@ impl<'a> Since<'a> {
         let goes_on_from = self.own_copy(group).map_or(planned, |own| end_of(own).max(planned));
         // These replicas have acknowledged nothing since the inventories from which the plan was made.
         let done: BTreeSet<Replica> = intact_replicas(&copies_of(&self.done, group.group, group.incarnation));
-        let is_beyond = |(survey, copy): &(&DiskInventory, &CopyInventory)| {
+        let is_beyond = |(inventory, copy): &(&DiskInventory, &CopyInventory)| {
             let counts = copy.incarnation == group.incarnation || copy.incarnation.counter > group.incarnation.counter;
             let is_confirmed = copy.commit > goes_on_from.2;
             let may_be = end_of(copy) > goes_on_from && !intersects_every_quorum(&copy.memberships, &done);
-            counts && (is_confirmed || may_be) && self.has_gone_on(survey, copy)
+            counts && (is_confirmed || may_be) && self.has_gone_on(inventory, copy)
         };
         let furthest = of_group().filter(is_beyond).max_by_key(|(_, copy)| (end_of(copy), copy.commit));
-        furthest.map(|(survey, copy)| (survey.member, copy.last_index.max(copy.commit)))
+        furthest.map(|(inventory, copy)| (inventory.member, copy.last_index.max(copy.commit)))
     }
 
     /// Tells whether the copy has changed since the plan was made. The plan already accounts for its earlier contents.
-    fn has_gone_on(&self, survey: &DiskInventory, copy: &CopyInventory) -> bool {
+    fn has_gone_on(&self, inventory: &DiskInventory, copy: &CopyInventory) -> bool {
         let before =
-            self.made_from.iter().filter(|before| before.uuid == survey.uuid).flat_map(|before| &before.copies);
+            self.made_from.iter().filter(|before| before.uuid == inventory.uuid).flat_map(|before| &before.copies);
         let mut same = before.filter(|before| (before.group, before.incarnation) == (copy.group, copy.incarnation));
         !same.any(|before| end_of(before) >= end_of(copy) && before.commit >= copy.commit)
     }
@@ -164,7 +164,7 @@ impl<'a> Since<'a> {
     /// Groups that were created since the plan was made start again empty. The finished parts of the recovery do not
     /// have them.
     fn newer_groups(&self, known: &BTreeSet<u64>, source: u64) -> Vec<GroupPlan> {
-        let metadata = || self.waiting.iter().filter_map(|survey| survey.metadata.as_ref());
+        let metadata = || self.waiting.iter().filter_map(|inventory| inventory.metadata.as_ref());
         let placed = metadata().flat_map(|it| &it.groups).map(|(id, placed)| (*id, placed.incarnation, &placed.queues));
         let held = self.copies().map(|(_, copy)| (copy.group, copy.incarnation, &copy.queues));
         let mut newer: BTreeMap<u64, (GroupIncarnation, Vec<QueueInventory>)> = BTreeMap::new();
@@ -180,7 +180,7 @@ impl<'a> Since<'a> {
         let plan = |(id, (incarnation, queues)): (u64, (GroupIncarnation, Vec<QueueInventory>))| {
             let copies = self.copies().filter(|(_, copy)| copy.group == id);
             let furthest = copies.max_by_key(|(_, copy)| end_of(copy));
-            let (by, index) = furthest.map_or((source, 0), |(survey, copy)| (survey.member, copy.last_index));
+            let (by, index) = furthest.map_or((source, 0), |(inventory, copy)| (inventory.member, copy.last_index));
             GroupPlan::begins_empty(id, incarnation, queues, source, Outcome::Overtaken { by, index })
         };
         newer.into_iter().map(plan).collect()

@@ -52,7 +52,7 @@ mod replica_selection;
 pub use disk_inventory::{
     CopyInventory, DiskInventory, InventoryError, MetadataInventory, PlacedGroup, Replica, take_inventory,
 };
-pub use holdfast_manifests::inventory::{GroupIncarnation, Outcome, Position, QueueInventory};
+pub use holdfast_manifests::forced_recovery_types::{GroupIncarnation, Outcome, Position, QueueInventory};
 pub use interrupted_plan::has_rejoined;
 pub use plan::{DiskPart, FoundCopy, GroupPlan, Plan, Role, name_of, plan};
 pub use plan_error::PlanError;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_machines::ids::{Incarnation, MemberId, QueueId, RaftGroupId};
 use holdfast_machines::meta::{AdoptedQueue, RecoveredIncarnation, Recovery};
-use holdfast_manifests::inventory::{GroupIncarnation, Outcome, Position, QueueInventory, is_zero};
+use holdfast_manifests::forced_recovery_types::{GroupIncarnation, Outcome, Position, QueueInventory, is_zero};
 use serde::{Deserialize, Serialize};
 
 use super::disk_inventory::{CopyInventory, DiskInventory, MetadataInventory, PlacedGroup, Replica};
@@ -219,43 +219,47 @@ fn named(queue: &QueueInventory) -> String {
 }
 
 /// The member's name in the metadata on one of the disks, or else its number.
-pub fn name_of<'a>(member: u64, surveys: impl IntoIterator<Item = &'a DiskInventory>) -> String {
-    let mut known = surveys.into_iter().filter_map(|survey| survey.metadata.as_ref()?.members.get(&member));
+pub fn name_of<'a>(member: u64, disk_inventories: impl IntoIterator<Item = &'a DiskInventory>) -> String {
+    let mut known =
+        disk_inventories.into_iter().filter_map(|inventory| inventory.metadata.as_ref()?.members.get(&member));
     known.next().map_or_else(|| format!("member {member}"), |(name, _)| name.clone())
 }
 
 /// # Errors
 /// Fails if the disks do not belong together, or if none of them has the metadata.
-pub fn plan(surveys: &[DiskInventory]) -> Result<Plan, PlanError> {
-    let newest = check_together(surveys)?;
-    let current: Vec<&DiskInventory> = surveys.iter().filter(|survey| survey.epoch == newest.epoch).collect();
+pub fn plan(disk_inventories: &[DiskInventory]) -> Result<Plan, PlanError> {
+    let newest = check_together(disk_inventories)?;
+    let current: Vec<&DiskInventory> =
+        disk_inventories.iter().filter(|inventory| inventory.epoch == newest.epoch).collect();
     let meta_copies = copies_of(&current, RaftGroupId::META.0, newest.incarnation);
     let Some(best) = best_copy(&meta_copies, 0, None) else { return Err(no_metadata(&meta_copies)) };
-    let metadata = current.iter().find(|survey| survey.member == best.0).and_then(|survey| survey.metadata.as_ref());
+    let metadata =
+        current.iter().find(|inventory| inventory.member == best.0).and_then(|inventory| inventory.metadata.as_ref());
     let metadata = metadata.ok_or_else(|| no_metadata(&meta_copies))?;
-    let known =
-        |survey: &&&DiskInventory| metadata.members.get(&survey.member).is_some_and(|(_, uuid)| *uuid == survey.uuid);
+    let known = |inventory: &&&DiskInventory| {
+        metadata.members.get(&inventory.member).is_some_and(|(_, uuid)| *uuid == inventory.uuid)
+    };
     let usable: Vec<&DiskInventory> = current.iter().filter(known).copied().collect();
-    if !usable.iter().any(|survey| survey.member == best.0) {
+    if !usable.iter().any(|inventory| inventory.member == best.0) {
         return Err(no_metadata(&meta_copies));
     }
     let planner = Planner { inventories: &usable, here: &current, metadata, metadata_from: best.0 };
     let groups = planner.groups(newest.incarnation);
-    let disk = |survey: &DiskInventory| DiskPart {
-        member: survey.member,
-        name: metadata.members.get(&survey.member).map(|(name, _)| name.clone()),
-        uuid: survey.uuid.clone(),
-        epoch: survey.epoch,
-        role: match survey {
-            _ if survey.epoch < newest.epoch => Role::Stale,
-            _ if usable.iter().any(|other| other.member == survey.member) => Role::GoesOn,
+    let disk = |inventory: &DiskInventory| DiskPart {
+        member: inventory.member,
+        name: metadata.members.get(&inventory.member).map(|(name, _)| name.clone()),
+        uuid: inventory.uuid.clone(),
+        epoch: inventory.epoch,
+        role: match inventory {
+            _ if inventory.epoch < newest.epoch => Role::Stale,
+            _ if usable.iter().any(|other| other.member == inventory.member) => Role::GoesOn,
             _ => Role::Unknown,
         },
     };
-    let mut disks: Vec<DiskPart> = surveys.iter().map(disk).collect();
+    let mut disks: Vec<DiskPart> = disk_inventories.iter().map(disk).collect();
     disks.sort_by_key(|disk| (disk.member, disk.epoch));
-    let absent = metadata.members.iter().filter(|(id, _)| usable.iter().all(|survey| survey.member != **id));
-    let copies = || current.iter().flat_map(|survey| &survey.copies);
+    let absent = metadata.members.iter().filter(|(id, _)| usable.iter().all(|inventory| inventory.member != **id));
+    let copies = || current.iter().flat_map(|inventory| &inventory.copies);
     let highest = |of: u64, seen: Option<u64>| of.max(seen.unwrap_or(0));
     let queues = copies().flat_map(|copy| &copy.queues).map(|queue| queue.id).max();
     Ok(Plan {
@@ -266,7 +270,7 @@ pub fn plan(surveys: &[DiskInventory]) -> Result<Plan, PlanError> {
         absent: absent.map(|(_, (name, _))| name.clone()).collect(),
         names: metadata.members.iter().map(|(id, (name, _))| (*id, name.clone())).collect(),
         groups,
-        last_member: highest(metadata.last_member, current.iter().map(|survey| survey.member).max()),
+        last_member: highest(metadata.last_member, current.iter().map(|inventory| inventory.member).max()),
         last_group: highest(metadata.last_group, copies().map(|copy| copy.group).max()),
         last_queue: highest(metadata.last_queue, queues),
     })
@@ -289,19 +293,19 @@ impl Plan {
             settings: it.declared.unwrap_or_default().into(),
             is_stream: it.is_stream,
         };
-        let reborn = |group: &GroupPlan| {
-            let reborn = RecoveredIncarnation {
+        let recovered = |group: &GroupPlan| {
+            let recovered = RecoveredIncarnation {
                 incarnation: group.next_incarnation(nonce),
                 member: MemberId(group.source),
                 index: group.position.map_or(0, |position| position.index),
                 adopted: group.adopted.iter().map(adopted).collect(),
             };
-            (RaftGroupId(group.group), reborn)
+            (RaftGroupId(group.group), recovered)
         };
         Recovery {
             epoch: self.next_epoch(),
             members: goes_on.map(|disk| MemberId(disk.member)).collect(),
-            groups: self.groups.iter().filter(|group| group.outcome != Outcome::Deleted).map(reborn).collect(),
+            groups: self.groups.iter().filter(|group| group.outcome != Outcome::Deleted).map(recovered).collect(),
             last_group: RaftGroupId(self.last_group),
             last_queue: QueueId(self.last_queue),
             last_member: MemberId(self.last_member),
@@ -338,29 +342,39 @@ impl Plan {
 }
 
 /// Checks that the inventories can belong to one cluster with one history. Returns one of the newest epoch.
-fn check_together(surveys: &[DiskInventory]) -> Result<&DiskInventory, PlanError> {
-    let newest = surveys.iter().max_by_key(|survey| (survey.epoch, Reverse(survey.member))).ok_or(PlanError::NoDisk)?;
+fn check_together(disk_inventories: &[DiskInventory]) -> Result<&DiskInventory, PlanError> {
+    let newest = disk_inventories
+        .iter()
+        .max_by_key(|inventory| (inventory.epoch, Reverse(inventory.member)))
+        .ok_or(PlanError::NoDisk)?;
     let mut members = BTreeSet::new();
-    for survey in surveys {
-        if survey.cluster_id != newest.cluster_id {
-            return Err(PlanError::OtherCluster(newest.cluster_id.clone(), survey.cluster_id.clone()));
+    for inventory in disk_inventories {
+        if inventory.cluster_id != newest.cluster_id {
+            return Err(PlanError::OtherCluster(newest.cluster_id.clone(), inventory.cluster_id.clone()));
         }
-        if survey.epoch == newest.epoch && survey.incarnation != newest.incarnation {
-            return Err(PlanError::TwoRecoveries(name_of(newest.member, surveys), name_of(survey.member, surveys)));
+        if inventory.epoch == newest.epoch && inventory.incarnation != newest.incarnation {
+            return Err(PlanError::TwoRecoveries(
+                name_of(newest.member, disk_inventories),
+                name_of(inventory.member, disk_inventories),
+            ));
         }
-        if !members.insert(&survey.uuid) {
-            return Err(PlanError::SameMember(name_of(survey.member, surveys)));
+        if !members.insert(&inventory.uuid) {
+            return Err(PlanError::SameMember(name_of(inventory.member, disk_inventories)));
         }
     }
     Ok(newest)
 }
 
-pub(super) fn copies_of<'a>(surveys: &[&'a DiskInventory], group: u64, incarnation: GroupIncarnation) -> Copies<'a> {
-    let of = |survey: &&'a DiskInventory| {
-        let copy = survey.copies.iter().find(|copy| copy.group == group && copy.incarnation == incarnation)?;
-        Some((survey.member, copy))
+pub(super) fn copies_of<'a>(
+    disk_inventories: &[&'a DiskInventory],
+    group: u64,
+    incarnation: GroupIncarnation,
+) -> Copies<'a> {
+    let of = |inventory: &&'a DiskInventory| {
+        let copy = inventory.copies.iter().find(|copy| copy.group == group && copy.incarnation == incarnation)?;
+        Some((inventory.member, copy))
     };
-    surveys.iter().filter_map(of).collect()
+    disk_inventories.iter().filter_map(of).collect()
 }
 
 fn no_metadata(copies: &Copies) -> PlanError {
@@ -373,7 +387,8 @@ fn no_metadata(copies: &Copies) -> PlanError {
 /// Tells whether `here` has a majority of the voters in each membership, so that the group can continue.
 fn is_majority(memberships: &[Vec<Vec<Replica>>], here: &BTreeSet<Replica>) -> bool {
     let majority = |half: &Vec<Replica>| half.iter().filter(|replica| here.contains(replica)).count() > half.len() / 2;
-    !memberships.is_empty() && memberships.iter().all(|halves| !halves.is_empty() && halves.iter().all(majority))
+    !memberships.is_empty()
+        && memberships.iter().all(|voter_sets| !voter_sets.is_empty() && voter_sets.iter().all(majority))
 }
 
 struct Planner<'a> {
@@ -420,9 +435,9 @@ impl Planner<'_> {
         if never_made {
             // An initial voter without a replica of the group has not created it yet, and has acknowledged nothing. It
             // counts as if its replica were intact.
-            let surveyed =
+            let inventoried =
                 |replica: &&Replica| self.inventories.iter().any(|it| it.member == replica.member && !it.forgetful);
-            here.extend(placed.voters.iter().filter(surveyed));
+            here.extend(placed.voters.iter().filter(inventoried));
         }
         // If a disk shows a later incarnation, no copy of that incarnation can be used. Otherwise, `copies` would have
         // returned it.
@@ -475,7 +490,7 @@ impl Planner<'_> {
     /// copy. It may also be later, if the remaining metadata are old.
     fn copies(&self, id: u64, present: GroupIncarnation) -> (GroupIncarnation, Copies<'_>) {
         let counts = |incarnation: GroupIncarnation| incarnation == present || incarnation.counter != present.counter;
-        let of_group = self.inventories.iter().flat_map(|survey| &survey.copies).filter(|copy| copy.group == id);
+        let of_group = self.inventories.iter().flat_map(|inventory| &inventory.copies).filter(|copy| copy.group == id);
         let usable = of_group.filter(|copy| copy.last_index > 0 && counts(copy.incarnation));
         let incarnation = match usable.map(|copy| copy.incarnation).max() {
             Some(latest) if id != RaftGroupId::META.0 => latest,
@@ -486,7 +501,7 @@ impl Planner<'_> {
 
     /// All copies of a group, usable or not.
     fn shown(&self, id: u64) -> impl Iterator<Item = &CopyInventory> {
-        self.here.iter().flat_map(|survey| &survey.copies).filter(move |copy| copy.group == id)
+        self.here.iter().flat_map(|inventory| &inventory.copies).filter(move |copy| copy.group == id)
     }
 
     /// The plan for a group that is newer than the metadata, or has a newer incarnation. The metadata do not show its
@@ -503,10 +518,10 @@ impl Planner<'_> {
 
     /// A member on which a group without a copy can start again.
     fn beginner(&self, placed: &PlacedGroup) -> u64 {
-        let here = |member: u64| self.inventories.iter().any(|survey| survey.member == member);
+        let here = |member: u64| self.inventories.iter().any(|inventory| inventory.member == member);
         let voters = placed.voters.iter().map(|replica| replica.member);
         let mut first = std::iter::once(placed.preferred_leader).chain(voters).filter(|member| here(*member));
-        first.next().or_else(|| self.inventories.iter().map(|survey| survey.member).min()).unwrap_or_default()
+        first.next().or_else(|| self.inventories.iter().map(|inventory| inventory.member).min()).unwrap_or_default()
     }
 
     /// Returns the queues in the metadata, with their messages in the copy, and the queues that the metadata do not
@@ -527,7 +542,7 @@ impl Planner<'_> {
 
     /// The plans for groups that the metadata do not know, because they are newer or were deleted.
     fn unplaced(&self) -> Vec<GroupPlan> {
-        let copies = self.here.iter().flat_map(|survey| &survey.copies);
+        let copies = self.here.iter().flat_map(|inventory| &inventory.copies);
         let mut incarnations: BTreeMap<u64, GroupIncarnation> = BTreeMap::new();
         for copy in copies.filter(|copy| !self.metadata.groups.contains_key(&copy.group)) {
             let incarnation = incarnations.entry(copy.group).or_insert(copy.incarnation);

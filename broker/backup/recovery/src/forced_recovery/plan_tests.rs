@@ -19,14 +19,14 @@ fn queue(id: u64, messages: u64) -> QueueInventory {
 
 /// A copy of a queue's group, or of the metadata, that ends at (term, index).
 fn copy(group: u64, (last_term, last_index): (u64, u64), memberships: &[&[&[u64]]]) -> CopyInventory {
-    let halves = |halves: &&[&[u64]]| halves.iter().map(|half| voters(half)).collect();
+    let voter_sets = |voter_sets: &&[&[u64]]| voter_sets.iter().map(|half| voters(half)).collect();
     CopyInventory {
         group,
         incarnation: if group == 0 { META } else { FIRST },
         last_term,
         last_index,
         commit: last_index,
-        memberships: memberships.iter().map(halves).collect(),
+        memberships: memberships.iter().map(voter_sets).collect(),
         queues: if group == 0 { Vec::new() } else { vec![queue(group, last_index)] },
         ..CopyInventory::default()
     }
@@ -343,10 +343,10 @@ fn a_disk_of_an_earlier_epoch_is_ignored() {
 
 /// The plan for the only remaining one of three disks, with these policies for its queue.
 fn lonely(on_failure: bool, on_shutdown: bool, copies: Vec<CopyInventory>) -> Plan {
-    let mut survey = disk(1, copies);
-    let queues = &mut survey.metadata.as_mut().unwrap().groups.get_mut(&1).unwrap().queues;
+    let mut inventory = disk(1, copies);
+    let queues = &mut inventory.metadata.as_mut().unwrap().groups.get_mut(&1).unwrap().queues;
     (queues[0].promote_on_failure, queues[0].promote_on_shutdown) = (on_failure, on_shutdown);
-    plan(&[survey]).unwrap()
+    plan(&[inventory]).unwrap()
 }
 
 /// Guards against this bug: the operator could recover a cluster by force, and lose bindings, although no policy had

@@ -7,8 +7,8 @@ use holdfast_journal::{Batch, EntryReader, FileSystem, Inspection, Journal, Jour
 use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
 use holdfast_machines::meta::{SEEDED_GENERATION, SOURCE_GENERATION};
 use holdfast_machines::{AnyMachine, Machine};
-use holdfast_manifests::identity::{Identity, IdentityError};
-use holdfast_manifests::inventory::{GroupIncarnation, Outcome, Position};
+use holdfast_manifests::forced_recovery_types::{GroupIncarnation, Outcome, Position};
+use holdfast_manifests::member_identity::{Identity, IdentityError};
 use holdfast_replica::{Loss, RaftGroupCopy, Tail, group_key};
 
 use super::plan::{FoundCopy, GroupPlan, Plan};

@@ -25,7 +25,7 @@ pub(super) fn intersects_every_quorum(memberships: &[Vec<Vec<Replica>>], here: &
         let away = half.iter().filter(|replica| !here.contains(replica)).count();
         away < half.len() / 2 + 1
     };
-    memberships.iter().all(|halves| halves.iter().any(party))
+    memberships.iter().all(|voter_sets| voter_sets.iter().any(party))
 }
 
 /// Returns the copy to continue from. Among equal copies, that of `preferred` is taken, or else that of the lowest

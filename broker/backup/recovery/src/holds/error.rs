@@ -6,8 +6,8 @@ use holdfast_journal::{JournalError, ReadError};
 use holdfast_machines::codec::DecodeError;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::queue::StreamDamage;
-use holdfast_manifests::identity::IdentityError;
 use holdfast_manifests::manifest::InvalidNonce;
+use holdfast_manifests::member_identity::IdentityError;
 use holdfast_replica::CopyError;
 
 #[derive(Debug, thiserror::Error)]

@@ -15,11 +15,11 @@ use holdfast_journal::{
 use holdfast_machines::codec::{Codec, Message, message_at};
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::{AnyMachine, Machine};
-use holdfast_manifests::identity::Identity;
 use holdfast_manifests::manifest::{
     FileEntry, IncompleteGroup, Manifest, MemberEntry, MemberPart, PlaceEntry, QueueEntry, RaftGroupCut, StateEntry,
     hex,
 };
+use holdfast_manifests::member_identity::Identity;
 use holdfast_replica::{RaftGroupCopy, group_key};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -59,15 +59,15 @@ impl HoldRecord {
 /// # Errors
 /// Fails if the disk reports an error.
 pub fn write_file<F: FileSystem>(hold: &F, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let aside = format!("{name}.tmp");
-    match hold.remove(&aside) {
+    let temporary_name = format!("{name}.tmp");
+    match hold.remove(&temporary_name) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let file = hold.create(&aside, 0)?;
+    let file = hold.create(&temporary_name, 0)?;
     file.write_at(0, bytes)?;
     file.sync_data()?;
-    hold.rename(&aside, name)?;
+    hold.rename(&temporary_name, name)?;
     hold.sync_dir()
 }
 

@@ -10,8 +10,8 @@ use holdfast_journal::{
 use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
 use holdfast_machines::meta::{NewMember, Restoration, SOURCE_GENERATION, restored_incarnation};
 use holdfast_machines::{AnyMachine, Machine};
-use holdfast_manifests::identity::{Identity, Membership};
 use holdfast_manifests::manifest::{FileEntry, GroupEntry, Manifest, MemberEntry};
+use holdfast_manifests::member_identity::{Identity, Membership};
 use holdfast_replica::{RaftGroupCopy, group_key};
 
 use super::backup_coverage::damages;

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `backup_coverage` | which members' copies have which groups, and what is wrong with a copy |
 //! | `build_journal` | the bootstrap member's journal, with each group at its place, from intact copies |
-//! | `in_place` | what a restore into a running cluster reads: the metadata, and one queue at a time |
+//! | `in_place_reader` | what a restore into a running cluster reads: the metadata, and one queue at a time |
 //! | `from_archive` | the same from an archive: a restore to a point, a standby, some groups for a restore in place, and a failover's lost messages |
 //! | `verify_journal` | reads the new journal again, and compares it with the manifest |
 //!
@@ -27,13 +27,13 @@
 mod backup_coverage;
 mod build_journal;
 mod from_archive;
-mod in_place;
+mod in_place_reader;
 mod verify_journal;
 
 use holdfast_machines::meta::{ExpectedMember, NewUser};
-use holdfast_manifests::identity::MemberUuid;
 use holdfast_manifests::manifest::InvalidNonce;
 use holdfast_manifests::manifest::Manifest;
+use holdfast_manifests::member_identity::MemberUuid;
 
 pub use backup_coverage::{Coverage, HoldCopy};
 pub use build_journal::{Restored, build};
@@ -41,7 +41,7 @@ pub use from_archive::{
     ArchiveRestore, ArchivedGroup, ClaimOutcome, Contents, Failover, LostKind, LostQueue, Selection, SourceError,
     Standby, check_bootstrap_member, is_finished, metadata_at, queue_names, read_groups,
 };
-pub use in_place::{OpenCopy, OpenQueue, some_queues};
+pub use in_place_reader::{OpenCopy, OpenQueue, some_queues};
 pub use verify_journal::check;
 
 #[derive(Clone, Debug)]

@@ -6,8 +6,8 @@ use holdfast_journal::{FileSystem, InspectionDepth, RecoveredGroup, inspect_with
 use holdfast_machines::AnyMachine;
 use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId, ReplicaId};
 use holdfast_machines::meta::{MetaMachine, Placement, SOURCE_GENERATION, restored_incarnation};
-use holdfast_manifests::identity::Identity;
 use holdfast_manifests::manifest::{GroupEntry, Manifest};
+use holdfast_manifests::member_identity::Identity;
 use holdfast_replica::{RaftGroupCopy, group_key};
 
 use super::{NewCluster, RestoreError};

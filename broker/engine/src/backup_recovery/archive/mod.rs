@@ -30,12 +30,12 @@ pub(crate) struct Archiver {
 }
 
 impl Archiver {
-    pub(crate) fn handle_result(&mut self, news: ArchiveJobResult, cluster: &mut Cluster, cx: &mut Cx) {
-        match news {
-            ArchiveJobResult::Ship(news) => self.shipping.handle_result(news, cluster, cx),
-            ArchiveJobResult::Page(news) => {
+    pub(crate) fn handle_result(&mut self, result: ArchiveJobResult, cluster: &mut Cluster, cx: &mut Cx) {
+        match result {
+            ArchiveJobResult::Ship(result) => self.shipping.handle_result(result, cluster, cx),
+            ArchiveJobResult::Page(result) => {
                 let (coordinator, mut parts) = self.split(cluster, cx);
-                coordinator.handle_result(news, &mut parts);
+                coordinator.handle_result(result, &mut parts);
             }
         }
     }
@@ -47,12 +47,12 @@ impl Archiver {
     pub(crate) fn handle_broadcast(
         &mut self,
         from: MemberId,
-        bulletin: StatusBroadcast,
+        broadcast: StatusBroadcast,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         let (coordinator, mut parts) = self.split(cluster, cx);
-        coordinator.handle_broadcast(from, bulletin, &mut parts);
+        coordinator.handle_broadcast(from, broadcast, &mut parts);
     }
 
     /// `None` without an archive.

@@ -10,7 +10,7 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_manifests::manifest::{Cut, Manifest, MemberPart, MissingRaftGroup};
 
 use super::attempt::{Attempt, Step, View};
-use super::journal_hold::HoldRequest;
+use super::pin_journal_files::HoldRequest;
 use super::{Backup, BarrierReport};
 use crate::api::backup_barrier::BarrierRequest;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
@@ -95,8 +95,8 @@ pub fn is_hold_name(name: &str) -> bool {
 }
 
 /// Describes the groups by their queues. At most [`NAMED`] groups are named.
-fn groups_in_words(groups: &[RaftGroupId], roster: MemberView<'_>) -> String {
-    let word = |group: &RaftGroupId| match roster.queue_names(*group).as_slice() {
+fn groups_in_words(groups: &[RaftGroupId], member_view: MemberView<'_>) -> String {
+    let word = |group: &RaftGroupId| match member_view.queue_names(*group).as_slice() {
         [] if *group == RaftGroupId::META => "group 0 (the metadata)".to_owned(),
         [] => format!("group {group}"),
         names => format!("group {group} ({})", names.join(", ")),

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `attempt` | one attempt at a cut: which members to ask, and when the places are valid |
 //! | `coordinator` | runs a barrier from the request to the answer: attempts, the members' files, the manifest |
-//! | `journal_hold` | a member's part: makes a hold of the files that the cut needs |
+//! | `pin_journal_files` | a member's part: makes a hold of the files that the cut needs |
 //!
 //! The cut is one place in the log of each group: the leader's commit index after the effect barrier was closed. The
 //! effect barrier ([`crate::cluster::effect_barrier`]) is closed on all members together, and holds back confirms,
@@ -16,10 +16,10 @@
 
 mod attempt;
 mod coordinator;
-mod journal_hold;
+mod pin_journal_files;
 
 pub use crate::api::backup_barrier::{BarrierReport, BarrierRequest};
-pub use crate::io::backup_holds::{HoldCommand, HoldResult};
+pub use crate::io::backup_file_pinning::{HoldCommand, HoldResult};
 pub use crate::peer_protocol::backup_barrier::RaftGroupCut;
 pub(crate) use coordinator::Coordination;
 pub use coordinator::is_hold_name;
@@ -27,7 +27,7 @@ pub use holdfast_manifests::manifest::{
     FORMAT, FileEntry, GroupEntry, IncompleteGroup, Manifest, MemberEntry, MemberPart, MissingRaftGroup, PlaceEntry,
     QueueEntry, StateEntry, StreamEntry, Totals,
 };
-pub(crate) use journal_hold::Sealing;
+pub(crate) use pin_journal_files::Sealing;
 
 #[derive(Default)]
 pub(crate) struct Backup {

@@ -20,7 +20,7 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::ProposeError;
 
 use super::{Purpose, QueueRecovery, ReplicaInventory};
-use crate::api::queue_recovery_plan::{QueuePlan, QueueScope};
+use crate::api::queue_recovery_types::{QueuePlan, QueueScope};
 use crate::backup_recovery::queue_recovery::silent_in;
 use crate::cluster::Cluster;
 use crate::cluster::metadata::leases::RUN_OUT_AFTER;
@@ -86,25 +86,25 @@ impl QueueRecovery {
     }
 
     /// Adds a request to the decisions about its groups.
-    fn ask_too(&mut self, term: u64, asker: &RecoveryRequester) {
+    fn ask_too(&mut self, term: u64, requester: &RecoveryRequester) {
         for decision in self.decisions.values_mut().filter(|it| it.term == term) {
             let is_about = |group: &RaftGroupId| decision.incarnations.iter().any(|it| it.group == *group);
-            let groups: Vec<RaftGroupId> = asker.groups.iter().copied().filter(is_about).collect();
-            let is_new = decision.requesters.iter().all(|known| known.nonce != asker.nonce);
+            let groups: Vec<RaftGroupId> = requester.groups.iter().copied().filter(is_about).collect();
+            let is_new = decision.requesters.iter().all(|known| known.nonce != requester.nonce);
             if is_new && !groups.is_empty() {
-                decision.requesters.push(RecoveryRequester { groups, ..*asker });
+                decision.requesters.push(RecoveryRequester { groups, ..*requester });
             }
         }
     }
 }
 
-fn decline(askers: &[RecoveryRequester], groups: &[RaftGroupId], network: &mut Network, cx: &mut Cx) {
+fn decline(requesters: &[RecoveryRequester], groups: &[RaftGroupId], network: &mut Network, cx: &mut Cx) {
     let text = format!(
         "{} queues are not recovered from one copy: they have changed, or a member has not reported its copies",
         groups.len()
     );
     cx.event(Severity::Info, text);
-    for RecoveryRequester { member, nonce, groups: asked } in askers {
+    for RecoveryRequester { member, nonce, groups: asked } in requesters {
         let groups: Vec<RaftGroupId> = asked.iter().copied().filter(|group| groups.contains(group)).collect();
         // Older builds do not know this message. Their request waits until it times out.
         let knows_it = network.peers.get(*member).is_none_or(|peer| peer.knows_fences == Some(true));
@@ -130,8 +130,8 @@ impl QueueRecovery {
             if incarnations.is_empty() {
                 continue;
             }
-            let askers = vec![RecoveryRequester::new(asked_by, nonce, &incarnations)];
-            let decision = Decision { incarnations, requesters: askers, term, fenced_at: cx.now, step: Step::Fenced };
+            let requesters = vec![RecoveryRequester::new(asked_by, nonce, &incarnations)];
+            let decision = Decision { incarnations, requesters, term, fenced_at: cx.now, step: Step::Fenced };
             self.decisions.insert(nonce, decision);
         }
     }
@@ -157,8 +157,8 @@ impl QueueRecovery {
     }
 
     /// Decides, after all members have reported their copies while the groups were fenced.
-    pub(super) fn decide(&mut self, nonce: u64, survey: &ReplicaInventory, cluster: &mut Cluster, cx: &mut Cx) {
-        let silent = silent_in(survey, cluster.member_view()).is_some();
+    pub(super) fn decide(&mut self, nonce: u64, inventory: &ReplicaInventory, cluster: &mut Cluster, cx: &mut Cx) {
+        let silent = silent_in(inventory, cluster.member_view()).is_some();
         let Some(mut decision) = self.decisions.remove(&nonce) else { return };
         if silent && cx.now.since(decision.fenced_at) < ASK_FOR {
             decision.step = Step::Fenced;
@@ -169,11 +169,11 @@ impl QueueRecovery {
             return decline(&decision.requesters, &groups_of(&decision.incarnations), &mut cluster.network, cx);
         }
         let Some(meta) = cluster.metadata() else { return };
-        let plan = QueuePlan::make(meta, &survey.found, &QueueScope { even_if_away: true, queue: None });
+        let plan = QueuePlan::make(meta, &inventory.found, &QueueScope { even_if_away: true, queue: None });
         let planned: BTreeMap<u64, NextIncarnation> =
             plan.groups.iter().map(|group| (group.group, group.next_incarnation(nonce))).collect();
         let is_as_planned = |incarnation: &NextIncarnation| {
-            !survey.led.contains(&incarnation.group) && planned.get(&incarnation.group.0) == Some(incarnation)
+            !inventory.led.contains(&incarnation.group) && planned.get(&incarnation.group.0) == Some(incarnation)
         };
         let (incarnations, changed): (Vec<NextIncarnation>, Vec<NextIncarnation>) =
             decision.incarnations.into_iter().partition(is_as_planned);

@@ -41,12 +41,12 @@ use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::pending_admin_requests::need_metadata;
 use crate::cx::Cx;
 use crate::io::{AdminRequestId, Severity};
+use crate::peer_protocol::quorum_loss_report::CopyReport;
 use crate::peer_protocol::raft_group_ids::GroupIncarnation;
-use crate::peer_protocol::replica_report::CopyReport;
 use crate::placement::Placer;
 use crate::placement::replica_lifecycle::is_given_up;
 
-pub use crate::api::queue_recovery_plan::{
+pub use crate::api::queue_recovery_types::{
     BlockedQueue, DamagedQueue, KnownCopy, QueuePlan, QueueScope, RaftGroupRecoveryPlan,
 };
 
@@ -98,8 +98,8 @@ impl QueueRecovery {
     /// Called when the group has a leader that serves clients.
     pub(crate) fn led(&mut self, group: RaftGroupId) {
         self.since.remove(&group);
-        for survey in self.inventories.values_mut() {
-            survey.led.insert(group);
+        for inventory in self.inventories.values_mut() {
+            inventory.led.insert(group);
         }
     }
 }
@@ -113,9 +113,9 @@ impl Cx {
 
 /// Returns a member that is up and has not reported, perhaps because it has just started. It may give queues their
 /// majority back.
-fn silent_in(survey: &ReplicaInventory, roster: MemberView<'_>) -> Option<MemberId> {
-    let came = || roster.others_up().find(|member| !survey.found.contains_key(member));
-    survey.waiting.first().copied().or_else(came)
+fn silent_in(inventory: &ReplicaInventory, member_view: MemberView<'_>) -> Option<MemberId> {
+    let came = || member_view.others_up().find(|member| !inventory.found.contains_key(member));
+    inventory.waiting.first().copied().or_else(came)
 }
 
 impl QueueRecovery {
@@ -149,8 +149,8 @@ impl QueueRecovery {
             cluster.network.send(*member, PeerMessage::AskCopies { round }, cx);
         }
         let found = BTreeMap::from([(me, Self::copies_standing_still(placement, cluster))]);
-        let survey = ReplicaInventory { purpose, due: cx.now + ANSWER_WITHIN, waiting, found, led: BTreeSet::new() };
-        self.inventories.insert(round, survey);
+        let inventory = ReplicaInventory { purpose, due: cx.now + ANSWER_WITHIN, waiting, found, led: BTreeSet::new() };
+        self.inventories.insert(round, inventory);
         self.end_inventories(cluster, cx);
     }
 
@@ -167,9 +167,9 @@ impl QueueRecovery {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let Some(survey) = self.inventories.get_mut(&round) else { return };
-        if survey.waiting.remove(&from) {
-            survey.found.insert(from, copies);
+        let Some(inventory) = self.inventories.get_mut(&round) else { return };
+        if inventory.waiting.remove(&from) {
+            inventory.found.insert(from, copies);
             self.end_inventories(cluster, cx);
         }
     }
@@ -225,22 +225,22 @@ impl QueueRecovery {
     /// Ends the inventories for which all members have reported, or whose time is up.
     fn end_inventories(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
-        let done = |(round, survey): (&u64, &ReplicaInventory)| {
-            (survey.waiting.is_empty() || now >= survey.due).then_some(*round)
+        let done = |(round, inventory): (&u64, &ReplicaInventory)| {
+            (inventory.waiting.is_empty() || now >= inventory.due).then_some(*round)
         };
         let done: Vec<u64> = self.inventories.iter().filter_map(done).collect();
         for round in done {
-            let Some(survey) = self.inventories.remove(&round) else { continue };
-            match survey.purpose.clone() {
+            let Some(inventory) = self.inventories.remove(&round) else { continue };
+            match inventory.purpose.clone() {
                 Purpose::Asked { request, scope, plan_hash } => {
                     if let Err(error) =
-                        self.inventory_finished(request, &scope, plan_hash.as_deref(), &survey, cluster, cx)
+                        self.inventory_finished(request, &scope, plan_hash.as_deref(), &inventory, cluster, cx)
                     {
                         cluster.admin_requests.reply(request, Err(error), cx);
                     }
                 }
-                Purpose::Policies => self.recover_by_policy(&survey, cluster, cx),
-                Purpose::Decision(nonce) => self.decide(nonce, &survey, cluster, cx),
+                Purpose::Policies => self.recover_by_policy(&inventory, cluster, cx),
+                Purpose::Decision(nonce) => self.decide(nonce, &inventory, cluster, cx),
             }
         }
     }
@@ -250,18 +250,18 @@ impl QueueRecovery {
         request: AdminRequestId,
         scope: &QueueScope,
         plan_hash: Option<&str>,
-        survey: &ReplicaInventory,
+        inventory: &ReplicaInventory,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<(), AdminError> {
-        if let Some(silent) = silent_in(survey, cluster.member_view()) {
+        if let Some(silent) = silent_in(inventory, cluster.member_view()) {
             let name = cluster.member_view().name_or_number(silent);
             let error = format!("member '{name}' is up and has not said what it has");
             return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon"));
         }
         let Some(meta) = cluster.metadata() else { return need_metadata(cluster.metadata()) };
-        let plan = QueuePlan::make(meta, &survey.found, scope);
-        if plan.groups.iter().any(|group| survey.led.contains(&RaftGroupId(group.group))) {
+        let plan = QueuePlan::make(meta, &inventory.found, scope);
+        if plan.groups.iter().any(|group| inventory.led.contains(&RaftGroupId(group.group))) {
             let error = "a queue that stood still has found a leader meanwhile";
             return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon"));
         }
@@ -313,7 +313,7 @@ impl QueueRecovery {
             self.since.clear();
             return;
         }
-        if self.inventories.values().all(|survey| survey.purpose != Purpose::Policies) {
+        if self.inventories.values().all(|inventory| inventory.purpose != Purpose::Policies) {
             self.begin_inventory(Purpose::Policies, placement, cluster, cx);
         }
     }
@@ -328,18 +328,18 @@ impl QueueRecovery {
         meta.unsettled().any(waits)
     }
 
-    fn recover_by_policy(&mut self, survey: &ReplicaInventory, cluster: &mut Cluster, cx: &mut Cx) {
+    fn recover_by_policy(&mut self, inventory: &ReplicaInventory, cluster: &mut Cluster, cx: &mut Cx) {
         let (now, by_policy) = (cx.now, cx.config.recover_after);
-        let Some(meta) = cluster.metadata().filter(|_| silent_in(survey, cluster.member_view()).is_none()) else {
+        let Some(meta) = cluster.metadata().filter(|_| silent_in(inventory, cluster.member_view()).is_none()) else {
             return;
         };
         let scope = QueueScope { even_if_away: true, queue: None };
-        let plan = QueuePlan::make(meta, &survey.found, &scope);
+        let plan = QueuePlan::make(meta, &inventory.found, &scope);
         let timeout = |group: &RaftGroupRecoveryPlan| match group.heals {
             true => Some(HEALS_AFTER),
             false => by_policy.filter(|_| group.blocker().is_none()),
         };
-        let stands_still = |group: &&RaftGroupRecoveryPlan| !survey.led.contains(&RaftGroupId(group.group));
+        let stands_still = |group: &&RaftGroupRecoveryPlan| !inventory.led.contains(&RaftGroupId(group.group));
         let willing = plan.groups.iter().filter(stands_still);
         let willing: BTreeMap<RaftGroupId, Duration> =
             willing.filter_map(|group| Some((RaftGroupId(group.group), timeout(group)?))).collect();

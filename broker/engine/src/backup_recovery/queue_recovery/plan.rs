@@ -9,12 +9,12 @@ use holdfast_machines::meta::{MemberLifecycle, MetaMachine, NextIncarnation, Raf
 use sha2::{Digest, Sha256};
 
 use super::quorum_checks::Memberships;
-use crate::api::queue_recovery_plan::{
+use crate::api::queue_recovery_types::{
     BlockedQueue, DamagedQueue, KnownCopy, Outcome, Position, QueueInventory, QueuePlan, QueueScope,
     RaftGroupRecoveryPlan,
 };
+use crate::peer_protocol::quorum_loss_report::CopyReport;
 use crate::peer_protocol::raft_group_ids::GroupIncarnation;
-use crate::peer_protocol::replica_report::CopyReport;
 use crate::placement::replica_lifecycle::is_given_up;
 
 type ReportedCopies = BTreeMap<MemberId, Vec<CopyReport>>;
@@ -189,9 +189,9 @@ impl Planner<'_> {
             return None;
         }
         let may_come = |member: MemberId| {
-            let standing = self.meta.member(member).map(|info| info.lifecycle);
+            let lifecycle = self.meta.member(member).map(|info| info.lifecycle);
             !self.found.contains_key(&member)
-                && matches!(standing, Some(MemberLifecycle::Present | MemberLifecycle::Leaving))
+                && matches!(lifecycle, Some(MemberLifecycle::Present | MemberLifecycle::Leaving))
         };
         let (away, lost): (BTreeSet<ReplicaId>, BTreeSet<ReplicaId>) =
             missing.iter().partition(|voter| may_come(voter.member));
@@ -273,8 +273,8 @@ impl Planner<'_> {
     /// A member on which a group without a copy can start again.
     fn beginner(&self) -> Option<MemberId> {
         let stays = |member: &MemberId| {
-            let standing = self.meta.member(*member).map(|info| info.lifecycle);
-            self.found.contains_key(member) && standing == Some(MemberLifecycle::Present)
+            let lifecycle = self.meta.member(*member).map(|info| info.lifecycle);
+            self.found.contains_key(member) && lifecycle == Some(MemberLifecycle::Present)
         };
         let wanted = self.info.target.voters.iter().map(|voter| voter.member);
         let mut first = std::iter::once(self.info.target.preferred_leader).chain(wanted).filter(stays);
@@ -284,7 +284,7 @@ impl Planner<'_> {
     fn queues(&self, best: Option<&CopyReport>) -> Vec<QueueInventory> {
         let (messages, unreadable) = best.map_or((0, 0), |copy| (copy.readable(), copy.lacks));
         let known = self.info.queues.iter().filter_map(|id| Some((*id, self.meta.queue(*id)?)));
-        let survey = |(id, info): (holdfast_machines::ids::QueueId, &holdfast_machines::meta::QueueInfo)| {
+        let inventory = |(id, info): (holdfast_machines::ids::QueueId, &holdfast_machines::meta::QueueInfo)| {
             let promote = self.meta.promote(id);
             QueueInventory {
                 id: id.0,
@@ -297,7 +297,7 @@ impl Planner<'_> {
                 ..QueueInventory::default()
             }
         };
-        known.map(survey).collect()
+        known.map(inventory).collect()
     }
 
     fn name(&self, member: MemberId) -> String {

@@ -1,7 +1,7 @@
 //! Tests of the plan for a forced recovery of queues.
 
-use holdfast_machines::arguments::{Arguments, Value};
 use holdfast_machines::codec::{Batch, EntryBuilder};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, SessionId};
 use holdfast_machines::meta::{ApplyTo, ExpectedMember, MetaCommand, NewMember, NewPolicy, PolicyKind};
 use holdfast_machines::{ApplyMeta, Machine};
@@ -73,7 +73,7 @@ fn copy(meta: &MetaMachine, last_term: u64, last_index: u64) -> CopyReport {
         last_index,
         commit: last_index,
         messages: 3,
-        memberships: vec![Membership { since: info.changed_at, halves: vec![info.voters.clone()] }],
+        memberships: vec![Membership { since: info.changed_at, voter_sets: vec![info.voters.clone()] }],
         ..CopyReport::default()
     }
 }
@@ -183,8 +183,8 @@ fn a_damaged_replica_stops_a_queue_from_starting_empty() {
     let mut meta = cluster(3, 2);
     replace(&mut meta, 1);
     let gone = CopyReport { group: GROUP, damage: Some("the disk has lost it".into()), ..CopyReport::default() };
-    let anew = plan(&meta, &found(&[(2, Some(gone)), (3, None), (4, None)]), false);
-    assert!(anew.groups[0].next_incarnation(1).is_empty && anew.damaged.is_empty());
+    let recreated = plan(&meta, &found(&[(2, Some(gone)), (3, None), (4, None)]), false);
+    assert!(recreated.groups[0].next_incarnation(1).is_empty && recreated.damaged.is_empty());
     let damaged = CopyReport { damage: Some("a rotten block".into()), ..copy(&meta, 0, 0) };
     let kept = plan(&meta, &found(&[(2, Some(damaged)), (3, None), (4, None)]), false);
     assert!(kept.groups.is_empty(), "{kept:?}");
@@ -212,7 +212,7 @@ fn a_queue_is_recovered_automatically_only_if_its_policy_says_so() {
 fn exchanging(meta: &MetaMachine) -> Vec<Membership> {
     let before = meta.group(GROUP).expect("a group").voters.clone();
     let after = vec![before[0], ReplicaId { member: MemberId(3), generation: 1 }];
-    vec![Membership { since: 7, halves: vec![after, before] }]
+    vec![Membership { since: 7, voter_sets: vec![after, before] }]
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn a_new_voter_not_yet_recorded_cannot_rule_out_a_loss() {
     let meta = cluster(3, 1);
     let first = meta.group(GROUP).expect("a group").voters[0];
     let second = ReplicaId { member: MemberId(first.member.0 % 3 + 1), generation: 1 };
-    let both = vec![Membership { since: 7, halves: vec![vec![first, second]] }];
+    let both = vec![Membership { since: 7, voter_sets: vec![vec![first, second]] }];
     let of = |replica: ReplicaId| {
         let copy = CopyReport { generation: Some(replica.generation), memberships: both.clone(), ..copy(&meta, 1, 9) };
         plan(&meta, &found(&[(replica.member.0, Some(copy))]), true).groups.remove(0).outcome
@@ -245,12 +245,12 @@ fn a_new_voter_not_yet_recorded_cannot_rule_out_a_loss() {
 fn a_replica_that_its_log_removes_cannot_rule_out_a_loss() {
     let meta = cluster(3, 2);
     let mut left = copy(&meta, 1, 9);
-    let voters = left.memberships[0].halves[0].clone();
+    let voters = left.memberships[0].voter_sets[0].clone();
     let outcome = |copy: &CopyReport| {
         plan(&meta, &found(&[(voters[1].member.0, Some(copy.clone()))]), true).groups.remove(0).outcome
     };
     assert_eq!(outcome(&left), Outcome::Whole);
-    left.memberships.push(Membership { since: 9, halves: vec![voters[..1].to_vec()] });
+    left.memberships.push(Membership { since: 9, voter_sets: vec![voters[..1].to_vec()] });
     assert_eq!(outcome(&left), Outcome::Unknown, "the other one may have gone on alone");
 }
 
@@ -258,7 +258,7 @@ fn a_replica_that_its_log_removes_cannot_rule_out_a_loss() {
 fn a_replica_behind_the_recorded_change_cannot_rule_out_a_loss() {
     let mut meta = cluster(3, 2);
     let old = copy(&meta, 1, 9);
-    let voters = old.memberships[0].halves[0].clone();
+    let voters = old.memberships[0].voter_sets[0].clone();
     apply(&mut meta, MetaCommand::SetReplicas { group: GROUP, voters, learners: Vec::new(), changed_at: 12 });
     assert_eq!(plan(&meta, &found(&[(2, Some(old))]), true).groups[0].outcome, Outcome::Unknown);
 }

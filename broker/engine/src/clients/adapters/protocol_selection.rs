@@ -3,14 +3,14 @@
 use holdfast_amqp1::Amqp1;
 use holdfast_machines::MachineVersion;
 use holdfast_mqtt::Mqtt;
-use holdfast_session::mqtt::TAKEN_OVER;
+use holdfast_session::mqtt_engine_calls::TAKEN_OVER;
 use holdfast_stomp::Stomp;
 
 use crate::clients::Connections;
 use crate::clients::connections::session_state::Client;
 use crate::cx::Cx;
 use crate::io::ConnId;
-use crate::io::protocol_adapters::{AdapterKind, ListenerSettings};
+use crate::io::protocol_adapter_kind::{AdapterKind, ListenerSettings};
 
 /// The machine version that a protocol needs.
 #[derive(Debug)]
@@ -36,19 +36,19 @@ impl Client {
             return;
         }
         self.requirement = Some(&OF_AMQP_1);
-        let entrance =
+        let listener =
             ListenerSettings { anonymous_user: cx.config.anonymous_user.clone(), ..ListenerSettings::default() };
-        self.session.set_adapter(Box::new(Amqp1::new(&cx.config.name, cx.wall_ms, cx.now.0)), entrance);
+        self.session.set_adapter(Box::new(Amqp1::new(&cx.config.name, cx.wall_ms, cx.now.0)), listener);
     }
 }
 
 impl Connections {
-    pub(crate) fn attach_adapter(&mut self, conn: ConnId, adapter: AdapterKind, entrance: ListenerSettings, cx: &Cx) {
+    pub(crate) fn attach_adapter(&mut self, conn: ConnId, adapter: AdapterKind, listener: ListenerSettings, cx: &Cx) {
         let Some(client) = self.connected.get_mut(&conn) else { return };
         match adapter {
-            AdapterKind::Stomp => client.session.set_adapter(Box::<Stomp>::default(), entrance),
+            AdapterKind::Stomp => client.session.set_adapter(Box::<Stomp>::default(), listener),
             AdapterKind::Mqtt(limits) => {
-                client.session.set_adapter(Box::new(Mqtt::new(limits, cx.wall_ms, cx.now.0)), entrance);
+                client.session.set_adapter(Box::new(Mqtt::new(limits, cx.wall_ms, cx.now.0)), listener);
             }
         }
     }

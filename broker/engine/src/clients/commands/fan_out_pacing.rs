@@ -96,8 +96,8 @@ impl Commands {
     }
 
     pub(in crate::clients) fn wants_round(&self, cx: &Cx) -> bool {
-        let has_turn = !self.pacing.round_robin.is_empty() && self.pacing.has_budget_next_round(&cx.config.budgets);
-        has_turn || self.pacing.is_put_off
+        let has_slot = !self.pacing.round_robin.is_empty() && self.pacing.has_budget_next_round(&cx.config.budgets);
+        has_slot || self.pacing.is_put_off
     }
 
     /// Frees the budget of sequences that have ended or must attach again.

@@ -12,7 +12,7 @@ use holdfast_machines::meta::TRACE_EXCHANGE;
 use holdfast_machines::queue::{Delivery, QueueCommand};
 
 use crate::amqp::arguments::arguments_of;
-use crate::amqp::messages::{CcRoutingKeys, OVERHEAD_BYTES, detached};
+use crate::amqp::routing_headers::{CcRoutingKeys, OVERHEAD_BYTES, detached};
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::flow_control::is_full_transient;
 use crate::clients::publishers::COPIED_BYTES;
@@ -134,9 +134,9 @@ impl Commands {
         let Some(meta) = cluster.metadata() else { return };
         let (may_refuse, Some(group)) = (meta.refuses_publishes(queue), group_of(meta, queue)) else { return };
         let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
-        let most = IN_FLIGHT_BYTES.min(cx.config.budgets.unconfirmed_bytes / 4);
+        let max = IN_FLIGHT_BYTES.min(cx.config.budgets.unconfirmed_bytes / 4);
         let is_full = is_full_transient(group, cluster) || cluster.full_disks().block(Destination::Queue(queue));
-        if self.traces_bytes + size > most || is_full {
+        if self.traces_bytes + size > max || is_full {
             return;
         }
         self.traces_bytes += size;

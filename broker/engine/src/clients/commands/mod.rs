@@ -5,13 +5,13 @@
 //! |---|---|
 //! | `sequence_table`, `orphan_cleanup` | the sequence to each group; what ended sessions leave in it |
 //! | `fan_out_pacing` | the budget under which the copies of a message leave |
-//! | `background_sends` | sequences for which no client waits share a few slots |
+//! | `background_throttle` | sequences for which no client waits share a few slots |
 //! | `congestion_control` | slows publishers to the pace of their queues |
 //! | `min_in_sync_replicas` | refuses publishes that would have too few copies |
 //! | `firehose` | copies of messages, for message tracing |
 //! | `client_drain` | closes all clients of a cluster that is handed over or superseded |
 
-mod background_sends;
+mod background_throttle;
 pub(super) mod client_drain;
 mod congestion_control;
 pub(crate) mod fan_out_pacing;
@@ -48,7 +48,7 @@ pub(crate) struct Commands {
     /// report arrived.
     pub(super) in_sync: BTreeMap<RaftGroupId, (u64, u32, Instant)>,
     pub(super) pacing: FanOutPacing,
-    pub(super) background: background_sends::BackgroundSends,
+    pub(super) background: background_throttle::BackgroundSends,
     congestion: congestion_control::Congestion,
     /// The bytes of copies for message tracing that are under way.
     pub(super) traces_bytes: usize,
@@ -234,8 +234,8 @@ impl Commands {
         // Read the metadata only if needed, because this check is done for every message.
         let begun = cluster.replicas.has_new_incarnation(group);
         let info = cluster.metadata().filter(|_| begun).and_then(|meta| meta.group(group));
-        let least = info.map_or(0, |info| first_term_of(info.incarnation.counter));
-        leader.is_some_and(|(leader, term)| term < least || (term >= FIRST_LATER_TERM && leader != from))
+        let min = info.map_or(0, |info| first_term_of(info.incarnation.counter));
+        leader.is_some_and(|(leader, term)| term < min || (term >= FIRST_LATER_TERM && leader != from))
     }
 
     /// Called when the group's leader accepts commands of this gateway.
@@ -276,11 +276,11 @@ impl Commands {
         any
     }
 
-    /// With `has_turn`, the first batch leaves without asking for the budget.
+    /// With `has_slot`, the first batch leaves without asking for the budget.
     fn send_sequence(
         &mut self,
         group: RaftGroupId,
-        mut has_turn: bool,
+        mut has_slot: bool,
         has_consumers: &dyn Fn(RaftGroupId) -> bool,
         cluster: &mut Cluster,
         cx: &mut Cx,
@@ -294,10 +294,10 @@ impl Commands {
         if sequence.begin_attach(has_consumers(group), now) {
             return cluster.network.send_or_take(leader, PeerMessage::Attach { group, boot }, cx);
         }
-        if !has_turn && group == cluster.local.transient_group() && self.pacing.defers(sequence) {
+        if !has_slot && group == cluster.local.transient_group() && self.pacing.defers(sequence) {
             return;
         }
-        while std::mem::take(&mut has_turn) || self.pacing.admits(group, sequence, &cx.config.budgets) {
+        while std::mem::take(&mut has_slot) || self.pacing.admits(group, sequence, &cx.config.budgets) {
             let Some(batch) = sequence.next_batch(boot, now) else { return };
             self.pacing.count(group, sequence);
             cx.metrics.commands += batch.commands.len() as u64;

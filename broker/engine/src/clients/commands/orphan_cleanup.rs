@@ -33,7 +33,7 @@ impl Commands {
                     (
                         None,
                         Some(Waiter::Call {
-                            then: Continuation::Delete { .. } | Continuation::DeleteOnceStored(_),
+                            continuation: Continuation::Delete { .. } | Continuation::DeleteOnceStored(_),
                             ..
                         }),
                     ) => false,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_machines::meta::MetaMachine;
 
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::stats::ConnectionCounts;
 
 #[derive(Default)]

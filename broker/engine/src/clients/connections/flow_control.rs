@@ -13,7 +13,7 @@ use holdfast_machines::queue::QueueMachine;
 use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::{Call, Refusal, Request};
 
-use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::amqp::routing_headers::OVERHEAD_BYTES;
 use crate::clients::connections::in_process_sessions::route_output;
 use crate::clients::connections::memory_accounting::largest_holders;
 use crate::clients::connections::session_state::Client;
@@ -177,19 +177,19 @@ impl Connections {
     /// Adds up the input of all connections.
     /// Closes connections of those who have most in incomplete messages and open transactions, until the rest fits.
     pub(in crate::clients) fn close_largest_uploads(&mut self, cx: &mut Cx) {
-        let most = cx.config.budgets.assembling_bytes;
+        let max = cx.config.budgets.assembling_bytes;
         self.flow.arrived_bytes = 0;
         self.flow.assembling_bytes =
             self.connected.awake().values().map(|client| client.session.assembling_bytes()).sum();
         self.flow.waiting_bytes = self.connected.awake().values().map(|client| client.session.waiting_bytes()).sum();
-        let enough = if self.flow.is_waiting_over_budget { most / 4 } else { most / 2 };
+        let enough = if self.flow.is_waiting_over_budget { max / 4 } else { max / 2 };
         self.flow.is_waiting_over_budget = self.flow.waiting_bytes > enough;
-        if self.flow.assembling_bytes <= most {
+        if self.flow.assembling_bytes <= max {
             return;
         }
         let sizes =
             self.connected.awake().iter().map(|(conn, it)| (*conn, &it.endpoint, it.session.assembling_bytes() as u64));
-        for conn in largest_holders(sizes, (self.flow.assembling_bytes - most) as u64) {
+        for conn in largest_holders(sizes, (self.flow.assembling_bytes - max) as u64) {
             let Some(client) = self.connected.get_mut(&conn) else { continue };
             let held = client.session.assembling_bytes();
             self.flow.assembling_bytes -= held;
@@ -203,7 +203,7 @@ impl Connections {
             let text = format!(
                 "too much memory is taken by messages that are not complete or not committed: this member keeps {} MiB for \
                  all connections; commit more often, send smaller ones, or fewer at a time",
-                most >> 20
+                max >> 20
             );
             client.session.close(Refusal::new(ReplyCode::ResourceError, text), cx.now.0);
             self.touched.insert(conn);
@@ -238,7 +238,7 @@ impl Connections {
     /// Stops or resumes reading from the client's socket. The client is told if an alarm or full queues are the reason.
     pub(crate) fn apply_backpressure(&mut self, conn: ConnId, cluster: &Cluster, cx: &mut Cx) {
         let now = cx.now.0;
-        let (over, crowded) = (self.flow.over, self.flow.is_waiting_over_budget);
+        let (over, was_waiting) = (self.flow.over, self.flow.is_waiting_over_budget);
         let Some(client) = self.connected.get_mut(&conn) else { return };
         if client.waits_for.is_some_and(|group| client.is_needed_by(group)) {
             client.waits_for = None;
@@ -256,7 +256,7 @@ impl Connections {
             || client.has_too_many_copies()
             || (answers > 0 && self.charges.has_too_much_output(&client.endpoint))
             || (over && unconfirmed > 0)
-            || (crowded && client.session.waiting_bytes() > 0);
+            || (was_waiting && client.session.waiting_bytes() > 0);
         let much = waits || unconfirmed >= PAUSE_AT_BYTES || answers >= RESPONSE_BACKLOG_BYTES;
         let little = !waits && unconfirmed <= RESUME_AT_BYTES && answers <= RESPONSE_BACKLOG_BYTES / 2;
         if (much && !client.paused) || (little && client.paused) {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use holdfast_access::Identity;
 
 use crate::clients::Connections;
-use crate::clients::connections::caller_kind::Caller;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
+use crate::clients::connections::origin::Caller;
 use crate::clients::connections::session_state::Client;
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -10,7 +10,7 @@ use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::Connections;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::session_state::Client;
 use crate::cx::Cx;
 use crate::io::{ConnId, Memory, Severity};

@@ -2,30 +2,30 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `endpoint`, `caller_kind` | what each connection has, whatever its protocol; where it comes from |
+//! | `connection_info`, `origin` | what each connection has, whatever its protocol; where it comes from |
 //! | `session_state`, `session_table` | a connection with a session; all of them, and those that ticks visit |
-//! | `raw_connections`, `in_process_sessions` | connections without a session; those without a socket |
+//! | `non_amqp_connections`, `in_process_sessions` | connections without a session; those without a socket |
 //! | `in_flight` | a channel's publishes and settlements that have not ended |
 //! | `close` | ends that the broker causes |
 //! | `deadline_queue` | the deadlines of idle sessions and of consumers |
 //! | `flow_control` | byte budgets that all connections share |
 //! | `memory_accounting` | what the connections of each user and virtual host hold |
 //! | `connection_counts` | the connections and channels of each user and virtual host |
-//! | `traffic_stats`, `top_counters` | counts of the messages and bytes of clients, exchanges and queues, for reports |
+//! | `traffic_stats`, `top_k_counters` | counts of the messages and bytes of clients, exchanges and queues, for reports |
 
-pub(crate) mod caller_kind;
 mod close;
 mod connection_counts;
+pub(crate) mod connection_info;
 pub(super) mod deadline_queue;
-pub(crate) mod endpoint;
 pub(super) mod flow_control;
 pub(super) mod in_flight;
 pub(crate) mod in_process_sessions;
 pub(crate) mod memory_accounting;
-pub(crate) mod raw_connections;
+pub(crate) mod non_amqp_connections;
+pub(crate) mod origin;
 pub(crate) mod session_state;
 mod session_table;
-mod top_counters;
+mod top_k_counters;
 pub(crate) mod traffic_stats;
 
 use std::collections::BTreeSet;
@@ -34,9 +34,9 @@ use holdfast_session::ChannelId;
 
 use crate::clients::commands::client_drain::ClientDrain;
 use crate::clients::connections::connection_counts::ConnectionCounters;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::flow_control::FlowControl;
-use crate::clients::connections::raw_connections::RawConnections;
+use crate::clients::connections::non_amqp_connections::RawConnections;
 use crate::clients::connections::session_state::{Channel, Client};
 use crate::clients::connections::session_table::SessionTable;
 use crate::clients::gate::audit::Audit;

@@ -9,10 +9,10 @@ use holdfast_machines::time::Instant;
 use holdfast_session::{Call, ChannelId, Config, Connection, Mechanism, Refusal, Reply, Request, Settle};
 
 use crate::clients::Connections;
-use crate::clients::adapters::link_deduplication::{Forwarder, version_for_links};
 use crate::clients::adapters::protocol_selection::VersionRequirement;
+use crate::clients::adapters::shovel_deduplication::{Forwarder, version_for_links};
 use crate::clients::connections::ClientChannel;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::flow_control::{FanOut, ResponseBacklog};
 use crate::clients::connections::in_flight::InFlight;
 use crate::clients::connections::in_process_sessions::Principal;
@@ -143,7 +143,7 @@ pub(crate) struct Client {
     pub(in crate::clients) requirement: Option<&'static VersionRequirement>,
     /// Present if the client is a link that publishes marks.
     pub(in crate::clients) forwarder: Option<Box<Forwarder>>,
-    pub(in crate::clients) short_lived: crate::clients::topology::short_lived_limits::ShortLivedObjects,
+    pub(in crate::clients) short_lived: crate::clients::topology::per_connection_limits::ShortLivedObjects,
     /// The client's close is answered by this time, even if its exclusive queues still exist. `None` while the answer
     /// waits for anything else.
     pub(crate) answer_close_by: Option<Instant>,

@@ -67,10 +67,10 @@ impl SessionTable {
 
     /// In the order of their ids.
     pub(in crate::clients) fn iter(&self) -> impl Iterator<Item = (&ConnId, &Client)> {
-        let (mut awake, mut resting) = (self.awake.iter().peekable(), self.idle.iter().peekable());
+        let (mut awake, mut idle) = (self.awake.iter().peekable(), self.idle.iter().peekable());
         std::iter::from_fn(move || {
-            let next = awake.next_if(|(conn, _)| resting.peek().is_none_or(|(other, _)| conn < other));
-            next.or_else(|| resting.next()).map(|(conn, client)| (conn, &**client))
+            let next = awake.next_if(|(conn, _)| idle.peek().is_none_or(|(other, _)| conn < other));
+            next.or_else(|| idle.next()).map(|(conn, client)| (conn, &**client))
         })
     }
 

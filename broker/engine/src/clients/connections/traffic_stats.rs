@@ -7,7 +7,7 @@ use holdfast_machines::queue::{Delivery, Meter};
 use holdfast_session::ChannelId;
 
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
-use crate::clients::connections::top_counters::TopCounters;
+use crate::clients::connections::top_k_counters::TopCounters;
 use crate::clients::{Connections, Publishers};
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -94,7 +94,7 @@ pub(super) fn continue_drain(
     }
     (grant.drain, grant.was_lowered) = (Some(Drain::Asked), false);
     let (conn, channel) = place_of(&id);
-    let waiter = Waiter::Call { conn, channel, then: Continuation::Drain { consumer: id.number } };
+    let waiter = Waiter::Call { conn, channel, continuation: Continuation::Drain { consumer: id.number } };
     commands.ask(consumer.group, QueueCommand::Drain { queue: consumer.queue, consumer: id, up_to }, waiter, cluster);
 }
 

@@ -3,7 +3,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `consume_calls`, `acknowledgements`, `cancellation` | the life of a consumer |
+//! | `consume_cancel_get`, `acknowledgements`, `cancellation` | the life of a consumer |
 //! | `unacked_deliveries` | how much each channel holds |
 //! | `queue_browser` | pages of messages that stay in their queue |
 //! | `link_credit` | credit from the client, and drains |
@@ -14,7 +14,7 @@
 pub(crate) mod ack_timeouts;
 mod acknowledgements;
 mod cancellation;
-mod consume_calls;
+mod consume_cancel_get;
 pub(super) mod link_credit;
 pub(crate) mod local_replica_reads;
 #[cfg(feature = "mutants")]
@@ -34,9 +34,9 @@ use holdfast_machines::queue::{Delivery, QueueCommand, QueueEffect, Span, with_o
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::{ChannelId, QueuePosition};
 
-use crate::amqp::messages::detached;
+use crate::amqp::routing_headers::detached;
 use crate::clients::adapters::amqp1_text_bodies::with_plain_text;
-use crate::clients::adapters::link_deduplication::ConsumerMarks;
+use crate::clients::adapters::shovel_deduplication::ConsumerMarks;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::deadline_queue::DeadlineQueue;
 use crate::clients::connections::session_state::{Channel, Client};
@@ -150,14 +150,14 @@ impl Consumer {
     ///
     /// `capacity` is the free part of a prefetch that the channel's consumers share (`basic.qos` with global=true). It
     /// limits the credit, because surplus messages would be kept from other consumers.
-    pub(crate) fn next_credit(&self, room: Option<u64>) -> Option<u64> {
-        planted_bug!(CreditForgotten => let room = Some(0));
+    pub(crate) fn next_credit(&self, capacity: Option<u64>) -> Option<u64> {
+        planted_bug!(CreditForgotten => let capacity = Some(0));
         if self.credit_to == u64::MAX || self.is_draining() {
             return None;
         }
-        let window = match room {
+        let window = match capacity {
             Some(0) => 0,
-            Some(room) if !self.no_ack => room.min(self.window()),
+            Some(capacity) if !self.no_ack => capacity.min(self.window()),
             _ => self.window(),
         };
         let (left, up_to) = (self.credit_to.saturating_sub(self.last), self.last + window);
@@ -177,9 +177,9 @@ impl Consumer {
 
 /// The credit with which a consumer begins. `capacity` is the free part of a prefetch that the channel's consumers
 /// share.
-pub(crate) fn initial_credit(prefetch: u16, no_ack: bool, room: Option<u64>) -> u64 {
+pub(crate) fn initial_credit(prefetch: u16, no_ack: bool, capacity: Option<u64>) -> u64 {
     let credit = if no_ack || prefetch == 0 || prefetch > SMALL_PREFETCH { FIRST_CREDIT } else { u64::MAX };
-    room.filter(|_| !no_ack).map_or(credit, |room| credit.min(room))
+    capacity.filter(|_| !no_ack).map_or(credit, |capacity| credit.min(capacity))
 }
 
 /// The consumers of this member's clients, by queue and by group.
@@ -360,19 +360,19 @@ impl Consumers {
         let (session, now) = (client.id, cx.now);
         let mut credits = Vec::new();
         for (channel, open) in client.channels.iter_mut().filter(|(_, open)| !open.closing) {
-            let room = client.session.channel_capacity(*channel);
+            let capacity = client.session.channel_capacity(*channel);
             for (number, consumer) in &mut open.consumers {
                 if !consumer.no_ack && !open.sharing.is_next_for_credit(*number, now) {
                     continue;
                 }
-                if let Some(credit_to) = consumer.next_credit(room) {
+                if let Some(credit_to) = consumer.next_credit(capacity) {
                     consumer.credit_to = credit_to;
                     let channel = ChannelRef { session, channel: channel.number, generation: channel.generation };
                     let id = ConsumerId { channel, number: *number };
                     credits.push((consumer.group, consumer.queue, id, consumer.credit_to));
                 }
             }
-            if room != Some(0) {
+            if capacity != Some(0) {
                 open.sharing.advance_round_robin(now);
             }
         }

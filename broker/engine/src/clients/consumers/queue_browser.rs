@@ -39,7 +39,7 @@ impl ConsumerContext<'_> {
             at: MessageRef { index, sub },
         };
         let wanted = WantedPage { queue, after: browse.after.map(bookmark), count: browse.count };
-        let waiter = Waiter::Call { conn, channel, then: Continuation::Get { name: name.to_owned(), group } };
+        let waiter = Waiter::Call { conn, channel, continuation: Continuation::Get { name: name.to_owned(), group } };
         self.commands.ask(group, QueueCommand::Browse { wanted }, waiter, cluster);
         Ok(())
     }

@@ -72,8 +72,8 @@ impl Consumers {
         let takes_deliveries = client.session.takes_deliveries(channel);
         let Some(open) = client.channels.get_mut(&channel).filter(|_| takes_deliveries) else { return };
         open.sharing.full_since = None;
-        let room = client.session.channel_capacity(channel);
-        if open.consumers.values().any(|consumer| consumer.next_credit(room).is_some()) {
+        let capacity = client.session.channel_capacity(channel);
+        if open.consumers.values().any(|consumer| consumer.next_credit(capacity).is_some()) {
             client.wants_credit = true;
             self.raise_credits(conn, connections, commands, cluster, cx);
         }

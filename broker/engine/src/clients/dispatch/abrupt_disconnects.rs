@@ -8,7 +8,7 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::{Call, Request};
 
 use crate::clients::Clients;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::session_state::Client;
 use crate::cluster::Cluster;
 use crate::cx::Cx;

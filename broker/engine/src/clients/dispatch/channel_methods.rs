@@ -11,13 +11,13 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::arguments::refusal_of;
 use crate::clients::Clients;
-use crate::clients::adapters::amqp1_link_calls;
+use crate::clients::adapters::amqp1_metadata_requests;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::flow_control::next_get;
 use crate::clients::consumers::{link_credit, queue_browser, session_delivery};
+use crate::clients::topology::queue_declare_and_purge::{ask_to_declare, declared};
 use crate::clients::topology::queue_deletion::delete_from_metadata;
-use crate::clients::topology::queues::{ask_to_declare, declared};
-use crate::clients::topology::{exchanges, queues};
+use crate::clients::topology::{exchanges, queue_declare_and_purge};
 use crate::cluster::Cluster;
 use crate::command_waiters::{Continuation, PendingDelete, Waiter};
 use crate::cx::Cx;
@@ -35,7 +35,7 @@ impl Clients {
             return;
         }
         let Some(client) = self.connections.connected.get(&conn) else { return };
-        let call = amqp1_link_calls::declare_if_missing(call, &client.endpoint.vhost, cluster);
+        let call = amqp1_metadata_requests::declare_if_missing(call, &client.endpoint.vhost, cluster);
         self.connections.audit.call_began(ClientChannel { conn, channel }, &call, &client.endpoint, cluster, cx);
         if let Err(refusal) = self.execute_call(conn, channel, call, cluster, cx) {
             self.connections.reply(conn, channel, Reply::Failed(refusal), cx);
@@ -99,11 +99,19 @@ impl Clients {
                 if self.publishers.declare_replies(conn, channel, name.as_str(), &mut self.connections, cluster, cx) {
                     return Ok(());
                 }
-                queues::declare(conn, channel, call, &mut self.connections, &mut self.commands, cluster, cx)
+                queue_declare_and_purge::declare(
+                    conn,
+                    channel,
+                    call,
+                    &mut self.connections,
+                    &mut self.commands,
+                    cluster,
+                    cx,
+                )
             }
             Call::PurgeQueue { .. } => {
                 let queue = gate?.queue_of(&call)?;
-                queues::purge(conn, channel, queue, &mut self.commands, cluster)
+                queue_declare_and_purge::purge(conn, channel, queue, &mut self.commands, cluster)
             }
             Call::DeleteQueue { if_unused, if_empty, .. } => {
                 match gate?.queue_of(&call) {
@@ -140,7 +148,7 @@ impl Clients {
                 let queue = gate?.queue_of(&call)?;
                 self.consumer_context().browse(conn, channel, queue, browse, cluster)
             }
-            Call::Link(call) => amqp1_link_calls::reply_to(call, gate?, cluster)
+            Call::Link(call) => amqp1_metadata_requests::reply_to(call, gate?, cluster)
                 .map(|reply| self.connections.reply(conn, channel, reply, cx)),
             Call::Sync => {
                 // A `basic.qos` may have changed the channel's prefetch.
@@ -170,58 +178,66 @@ impl Clients {
     pub(crate) fn call_answered(
         &mut self,
         from: ClientChannel,
-        then: Continuation,
+        continuation: Continuation,
         reply: QueueReply,
         content: Option<Message>,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         let ClientChannel { conn, channel } = from;
-        if let Continuation::Mqtt(then) = then {
-            return self.mqtt.answered(from, then, reply, content, &mut self.connections, cx);
+        if let Continuation::Mqtt(continuation) = continuation {
+            return self.mqtt.answered(from, continuation, reply, content, &mut self.connections, cx);
         }
-        if let Continuation::Drain { consumer } = then {
+        if let Continuation::Drain { consumer } = continuation {
             let Some(client) = self.connections.connected.get(&conn) else { return };
             let id = client.consumer_id(channel, consumer);
             return link_credit::drain_answered(self.consumer_context(), id, &reply, cluster, cx);
         }
-        if let Continuation::Get { group, .. } = &then {
+        if let Continuation::Get { group, .. } = &continuation {
             self.connections.get_ended(conn, *group);
         }
-        if let Continuation::DeleteOnceStored(pending) = then {
+        if let Continuation::DeleteOnceStored(pending) = continuation {
             return self.deleter().queue_counted(from, pending, reply, content, cluster, cx);
         }
         let vhost =
             self.connections.connected.get(&conn).map(|client| client.endpoint.vhost.clone()).unwrap_or_default();
         if let (Continuation::Delete { queue, .. }, QueueReply::Deleted { .. } | QueueReply::NoSuchQueue) =
-            (&then, &reply)
+            (&continuation, &reply)
         {
             let messages = if let QueueReply::Deleted { messages } = reply { messages } else { 0 };
             return delete_from_metadata(conn, channel, *queue, messages, cluster);
         }
-        if let Continuation::Consume { consumer, .. } = &then {
+        if let Continuation::Consume { consumer, .. } = &continuation {
             match reply {
                 QueueReply::Subscribed => self.connections.consumer_subscribed(conn, channel, *consumer),
                 _ => self.consumer_context().remove_consumer(conn, channel, *consumer, cx),
             }
         }
         if let (Continuation::Present { declaration, queue }, QueueReply::Gone | QueueReply::NoSuchQueue) =
-            (&then, &reply)
+            (&continuation, &reply)
         {
             let gone = (reply == QueueReply::Gone).then_some(*queue);
-            return queues::declare_again(conn, channel, declaration.clone(), gone, &mut self.connections, cluster, cx);
+            return queue_declare_and_purge::declare_again(
+                conn,
+                channel,
+                declaration.clone(),
+                gone,
+                &mut self.connections,
+                cluster,
+                cx,
+            );
         }
-        if let Continuation::Cancel { consumer } = &then {
+        if let Continuation::Cancel { consumer } = &continuation {
             if let QueueReply::Cancelled { last } = reply {
                 self.commands.requeue_missed(conn, channel, *consumer, last, &self.connections, cluster);
             }
             self.consumer_context().remove_consumer(conn, channel, *consumer, cx);
             return self.connections.reply(conn, channel, Reply::Done, cx);
         }
-        if let Some(refusal) = reply.refusal(&vhost, then.queue_name()) {
+        if let Some(refusal) = reply.refusal(&vhost, continuation.queue_name()) {
             return self.connections.reply(conn, channel, Reply::Failed(refusal_of(refusal)), cx);
         }
-        let answer = match (then, reply) {
+        let answer = match (continuation, reply) {
             (Continuation::Consume { .. }, _) => return self.connections.reply_now(conn, channel, Reply::Done, cx),
             (Continuation::Counts { name }, QueueReply::Stats { stats }) => {
                 let unread = self.streams.unread_by_link(conn, &name, &self.connections, cluster).unwrap_or(u64::MAX);
@@ -263,7 +279,7 @@ impl Clients {
         &mut self,
         conn: ConnId,
         channel: ChannelId,
-        then: Continuation,
+        continuation: Continuation,
         reply: MetaReply,
         cluster: &mut Cluster,
         cx: &mut Cx,
@@ -271,7 +287,7 @@ impl Clients {
         if let Some(client) = self.connections.connected.get_mut(&conn) {
             client.short_lived.answered(channel);
         }
-        let answer = match (then, reply) {
+        let answer = match (continuation, reply) {
             (Continuation::Again(declaration), _) => return ask_to_declare(conn, channel, declaration, cluster),
             (_, MetaReply::Refused { refusal }) => Reply::Failed(refusal_of(refusal)),
             (Continuation::Declare(declaration), MetaReply::QueueDeclared { queue, created }) => {
@@ -290,7 +306,7 @@ impl Clients {
                 }
                 if !created {
                     let Some(group) = cluster.metadata().and_then(|meta| group_of(meta, queue)) else {
-                        return queues::declare_again(
+                        return queue_declare_and_purge::declare_again(
                             conn,
                             channel,
                             declaration,
@@ -300,7 +316,8 @@ impl Clients {
                             cx,
                         );
                     };
-                    let waiter = Waiter::Call { conn, channel, then: Continuation::Present { declaration, queue } };
+                    let waiter =
+                        Waiter::Call { conn, channel, continuation: Continuation::Present { declaration, queue } };
                     return self.commands.ask(group, QueueCommand::Stat { queue }, waiter, cluster);
                 }
                 declared(&declaration.name, 0, 0)

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use holdfast_machines::planted_bug;
 use holdfast_session::{Outcome, Request};
 
-use super::preflight;
+use super::authorization_preflight;
 use crate::clients::connections::session_state::Client;
 use crate::clients::gate::http_authorization;
 use crate::clients::{Clients, Connections};
@@ -46,7 +46,8 @@ impl Clients {
             client.held.push_back(request);
             return;
         }
-        if client.endpoint.identity.delegation().is_some() && !preflight::is_decided(conn, &request, self, cluster, cx)
+        if client.endpoint.identity.delegation().is_some()
+            && !authorization_preflight::is_decided(conn, &request, self, cluster, cx)
         {
             return hold_first(conn, request, &mut self.connections);
         }
@@ -64,7 +65,7 @@ impl Clients {
         // Take the requests one by one, because a publish that fails removes the later requests of its channel from
         // `held`.
         while let Some(request) = self.connections.held(conn).and_then(VecDeque::pop_front) {
-            if !preflight::is_decided(conn, &request, self, cluster, cx) {
+            if !authorization_preflight::is_decided(conn, &request, self, cluster, cx) {
                 hold_first(conn, request, &mut self.connections);
                 break;
             }

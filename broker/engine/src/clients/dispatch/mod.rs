@@ -4,19 +4,19 @@
 //! | file | holds |
 //! |---|---|
 //! | `request_loop`, `deferred_requests` | the requests of sessions; those that wait for fresh metadata |
-//! | `preflight` | what the HTTP back end must decide before a request is served |
+//! | `authorization_preflight` | what the HTTP back end must decide before a request is served |
 //! | `quota_scheduler` | the requests that wait for quotas |
 //! | `channel_methods` | synchronous methods, and their replies |
-//! | `queue_effects` | confirms, replies and deliveries from groups |
+//! | `queue_responses` | confirms, replies and deliveries from groups |
 //! | `pending_work` | work that takes several rounds |
 //! | `teardown`, `abrupt_disconnects` | ends of sessions; the last requests of clients that have closed their socket |
 
 pub(super) mod abrupt_disconnects;
+mod authorization_preflight;
 mod channel_methods;
 mod deferred_requests;
 mod pending_work;
-mod preflight;
-mod queue_effects;
+mod queue_responses;
 pub(crate) mod quota_scheduler;
 mod request_loop;
 mod teardown;

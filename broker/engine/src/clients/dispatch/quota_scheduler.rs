@@ -24,12 +24,12 @@ pub(crate) fn tick_quotas(clients: &mut Clients, transient: &QueueMachine, clust
     while taken < MAX_SLOTS
         && let Some(conn) = clients.publishers.quotas.waiting.pop_front()
     {
-        let turn = match clients.publishers.quotas.serve_ticket_slot(conn) {
-            Some(turn) => turn,
+        let slot = match clients.publishers.quotas.serve_ticket_slot(conn) {
+            Some(slot) => slot,
             None if is_fresh => serve_session_slot(conn, clients, cluster, cx),
             None => SlotOutcome::Last,
         };
-        match turn {
+        match slot {
             SlotOutcome::Taken => {
                 taken += 1;
                 clients.publishers.quotas.waiting.push_back(conn);
@@ -57,7 +57,7 @@ fn serve_session_slot(conn: ConnId, clients: &mut Clients, cluster: &mut Cluster
             clients.connections.touch(conn);
             SlotOutcome::Taken
         }
-        Err(turn) => turn,
+        Err(slot) => slot,
     }
 }
 

@@ -7,13 +7,13 @@ use holdfast_amqp_codec::{FieldTable, ReplyCode, ShortStr};
 use holdfast_machines::meta::mqtt_sessions::ClientId;
 use holdfast_machines::meta::{Binding, CANARY_VHOST, Destination, MetaMachine};
 use holdfast_session::adapter::amqp1_links::LinkCall;
-use holdfast_session::mqtt::{Connect, MqttCall};
+use holdfast_session::mqtt_engine_calls::{Connect, MqttCall};
 use holdfast_session::{Call, Refusal, Reply};
 
 use crate::amqp::arguments::arguments_of;
 use crate::clients::Connections;
 use crate::clients::connections::ClientChannel;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::topology::declare_limits::leads_to_lasting;
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -5,11 +5,11 @@
 //! |---|---|
 //! | `audit` | the records of the audit log |
 //! | `http_authorization` | asks the HTTP back end what the gate will need |
-//! | `permissions` | which permissions each call needs |
+//! | `required_permissions` | which permissions each call needs |
 
 pub(super) mod audit;
 pub(crate) mod http_authorization;
-pub(super) mod permissions;
+pub(super) mod required_permissions;
 
 use holdfast_access::{AuditLog, Denial, Gate, Operation, Permit, Resource};
 use holdfast_amqp_codec::ReplyCode;
@@ -22,10 +22,10 @@ use crate::amqp::arguments::refusal_of;
 use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::Connections;
 use crate::clients::adapters::mqtt::offline_qos0::skip_absent;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::session_state::Client;
 use crate::clients::gate::audit::Audit;
-use crate::clients::gate::permissions::PermissionCheck;
+use crate::clients::gate::required_permissions::PermissionCheck;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::ConnId;

@@ -36,9 +36,9 @@ impl Connections {
         let not_allowed = |text: String| Refusal::new(ReplyCode::NotAllowed, text);
         if self.is_logged_in(conn) {
             let channels = sum(uses, of_user, |uses| uses.channels);
-            if let Some(most) = limits.channels.filter(|most| channels > *most) {
+            if let Some(max) = limits.channels.filter(|max| channels > *max) {
                 let text = format!(
-                    "number of channels opened for user '{user}' has reached the maximum allowed user limit of ({most})"
+                    "number of channels opened for user '{user}' has reached the maximum allowed user limit of ({max})"
                 );
                 if let Some(it) = self.connected.get_mut(&conn) {
                     it.session.close(not_allowed(text), cx.now.0);
@@ -47,12 +47,10 @@ impl Connections {
         } else {
             let there = sum(uses, |uses| uses.vhost == vhost, |uses| uses.connections);
             let own = sum(uses, of_user, |uses| uses.connections);
-            let result = if let Some(most) = in_vhost.filter(|most| there >= *most) {
-                Err(format!(
-                    "access to vhost '{vhost}' refused for user '{user}': connection limit ({most}) is reached"
-                ))
-            } else if let Some(most) = limits.connections.filter(|most| own >= *most) {
-                Err(format!("connection refused for user '{user}': user connection limit ({most}) is reached"))
+            let result = if let Some(max) = in_vhost.filter(|max| there >= *max) {
+                Err(format!("access to vhost '{vhost}' refused for user '{user}': connection limit ({max}) is reached"))
+            } else if let Some(max) = limits.connections.filter(|max| own >= *max) {
+                Err(format!("connection refused for user '{user}': user connection limit ({max}) is reached"))
             } else {
                 Ok(())
             };

@@ -33,12 +33,12 @@ pub(super) enum CredentialCheck {
 
 impl From<Credentials> for PresentedLogin {
     fn from(Credentials { mechanism, user, password }: Credentials) -> Self {
-        let proof = match mechanism {
+        let credential = match mechanism {
             Mechanism::Plain | Mechanism::AmqPlain => LoginCredential::Password(password),
             Mechanism::External => LoginCredential::Certificate,
             Mechanism::Anonymous => LoginCredential::Anonymous,
         };
-        Self { name: user.as_str().to_owned(), credential: proof }
+        Self { name: user.as_str().to_owned(), credential }
     }
 }
 

@@ -29,9 +29,9 @@ use holdfast_machines::time::Instant;
 use holdfast_session::Refusal;
 
 use crate::clients::Connections;
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::memory_accounting;
-use crate::clients::connections::raw_connections::RawConnectionEvent;
+use crate::clients::connections::non_amqp_connections::RawConnectionEvent;
 use crate::clients::connections::session_state::Client;
 use crate::clients::logins::credentials::{CredentialCheck, LoginCredential, PresentedLogin};
 use crate::clients::logins::refusal_log::RefusedLogins;
@@ -70,7 +70,7 @@ impl Logins {
     pub(crate) fn authenticate(
         &mut self,
         conn: ConnId,
-        PresentedLogin { mut name, credential: proof }: PresentedLogin,
+        PresentedLogin { mut name, credential }: PresentedLogin,
         connections: &mut Connections,
         cluster: &Cluster,
         cx: &mut Cx,
@@ -85,15 +85,15 @@ impl Logins {
         }
         let session = connections.connected.get_mut(&conn).zip(cluster.metadata());
         let client_id =
-            session.and_then(|(client, meta)| mqtt_login::resolve_mqtt_login(client, &mut name, &proof, meta, cx));
+            session.and_then(|(client, meta)| mqtt_login::resolve_mqtt_login(client, &mut name, &credential, meta, cx));
         let vhost = connections.connected.get(&conn).and_then(|it| it.session.vhost()).map(|it| it.as_str().to_owned());
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
         let origin = Origin { address: endpoint.peer.parse().ok().as_ref().map(SocketAddr::ip), vhost, client_id };
         let stored = cluster.metadata().and_then(|meta| meta.user(&name));
-        let is_restricted = !endpoint.caller.is_link() && !matches!(proof, LoginCredential::Anonymous);
+        let is_restricted = !endpoint.caller.is_link() && !matches!(credential, LoginCredential::Anonymous);
         let restricted = cluster.metadata().and_then(LoopbackUsers::of).filter(|_| is_restricted);
         let wrong_host = restricted.and_then(|users| users.refusal(&name, origin.address));
-        let mut finding = proof.check_credential(&name, stored, endpoint.plain_port, cx);
+        let mut finding = credential.check_credential(&name, stored, endpoint.plain_port, cx);
         if let (CredentialCheck::Proven, Some(user), None) = (&finding, stored, &wrong_host) {
             match check_owner(endpoint, Identity::stored(&name, &user.tags)) {
                 Ok(identity) => {
@@ -178,9 +178,9 @@ impl Logins {
             let refusal = Refusal::new(ReplyCode::ConnectionForced, required.refusal);
             return connections.vhost_opened(conn, Err(refusal), cx);
         }
-        let most = cx.config.budgets.connections;
+        let max = cx.config.budgets.connections;
         // Connections that have not logged in do not count. The node closes them when it needs their capacity.
-        let is_full = connections.len() > most && connections.entered >= most;
+        let is_full = connections.len() > max && connections.entered >= max;
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
         let is_full = is_full && !endpoint.caller.is_link();
         let objection = cluster.metadata().and_then(|meta| mqtt_login::client_id_refusal(endpoint, meta));
@@ -188,7 +188,8 @@ impl Logins {
         let result = match cluster.metadata() {
             Some(meta) if meta.vhost(vhost).is_none() => Err(format!("vhost '{vhost}' not found")),
             Some(meta) if endpoint.has_lost_user(meta) => {
-                Err(Denial { user: user.name.clone(), vhost: vhost.to_owned(), lack: DenialReason::Vhost }.to_string())
+                Err(Denial { user: user.name.clone(), vhost: vhost.to_owned(), reason: DenialReason::Vhost }
+                    .to_string())
             }
             Some(meta) => match Gate::new(meta, user, vhost).enter() {
                 Err(denial) => Err(denial.to_string()),
@@ -216,7 +217,7 @@ impl Logins {
         }
         let result = result.and_then(|()| memory_accounting::lack_of_memory(connections, conn, cx).map_or(Ok(()), Err));
         let result = match is_full && !(result.is_ok() && memory_accounting::evict_for(connections, conn, cx)) {
-            true => Err(format!("connection refused: node connection limit ({most}) is reached")),
+            true => Err(format!("connection refused: node connection limit ({max}) is reached")),
             false => result,
         };
         if result.is_err() || !self.counts_before_open(conn, connections, cluster) {

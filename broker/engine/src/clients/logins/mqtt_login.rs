@@ -5,14 +5,14 @@ use std::sync::Arc;
 use holdfast_access::{Candidates, LoginName, MQTT_ONLY_TAG, Source, Token};
 use holdfast_amqp_codec::ShortStr;
 use holdfast_machines::meta::MetaMachine;
-use holdfast_session::mqtt::FOREIGN_CLIENT_ID;
+use holdfast_session::mqtt_engine_calls::FOREIGN_CLIENT_ID;
 
-use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::session_state::Client;
 use crate::clients::logins::credentials::LoginCredential;
 use crate::cx::Cx;
 use crate::io::certificate_login::CertifiedUser;
-use crate::io::listeners::{ClientIdRule, Listener};
+use crate::io::listener_settings::{ClientIdRule, Listener};
 
 /// How a client has come in.
 #[derive(Debug)]
@@ -33,8 +33,8 @@ impl LoginOrigin {
 }
 
 /// Whom a password can be for.
-pub(crate) fn candidates(proof: &LoginCredential, cx: &Cx) -> Candidates {
-    let resembles_token = matches!(proof, LoginCredential::Password(it) if Token::resembles(it.strip_prefix("\u{feff}".as_bytes()).unwrap_or(it)));
+pub(crate) fn candidates(credential: &LoginCredential, cx: &Cx) -> Candidates {
+    let resembles_token = matches!(credential, LoginCredential::Password(it) if Token::resembles(it.strip_prefix("\u{feff}".as_bytes()).unwrap_or(it)));
     match (cx.config.accepts_tokens, cx.config.has_password_provider) {
         (true, true) if resembles_token => Candidates::AlsoExternal,
         (_, true) => Candidates::AnyName,
@@ -47,7 +47,7 @@ pub(crate) fn candidates(proof: &LoginCredential, cx: &Cx) -> Candidates {
 pub(super) fn resolve_mqtt_login(
     client: &mut Client,
     user: &mut String,
-    proof: &LoginCredential,
+    credential: &LoginCredential,
     meta: &MetaMachine,
     cx: &Cx,
 ) -> Option<String> {
@@ -55,7 +55,7 @@ pub(super) fn resolve_mqtt_login(
     let mut name = LoginName { vhost: client.session.vhost()?.as_str(), user };
     // `VHOST:` leaves the user to the certificate or the listener.
     if device.login_name.contains(':') && !device.login_name.ends_with(':') {
-        name = name.or_other(&device.login_name, &doorway.listener.default_vhost, candidates(proof, cx), meta);
+        name = name.or_other(&device.login_name, &doorway.listener.default_vhost, candidates(credential, cx), meta);
     }
     let vhost = name.vhost.to_owned();
     *user = name.user.to_owned();

@@ -13,8 +13,8 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion, planted_bug};
 use holdfast_session::{ChannelId, Delivery, Publish, Refusal, Reply};
 
-use crate::amqp::messages::CcRoutingKeys;
 use crate::amqp::reply_address::{MAX_REPLY_NAMES, REPLY_QUEUE, ReplyAddress, reply_key};
+use crate::amqp::routing_headers::CcRoutingKeys;
 use crate::clients::publishers::RoutedPublish;
 use crate::clients::{Connections, Publishers};
 use crate::cluster::Cluster;

@@ -6,12 +6,12 @@
 //! | `transactions` | commits |
 //! | `closed_queues` | rejects publishes to queues that the operator is about to delete |
 //! | `direct_reply_to` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
-//! | `message_moves` | the messages that the management API moves |
+//! | `message_move_target` | the messages that the management API moves |
 //! | `planted_bugs` | bugs for the simulator to find |
 
 mod closed_queues;
 pub(crate) mod direct_reply_to;
-mod message_moves;
+mod message_move_target;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
 pub(super) mod transactions;
@@ -25,13 +25,13 @@ use holdfast_amqp_codec::{Properties, ReplyCode};
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::InternalQueue;
-use holdfast_machines::queue::mqtt::Qos2Mark;
+use holdfast_machines::queue::mqtt_state::Qos2Mark;
 use holdfast_machines::queue::{Provenance, QueueCommand};
 use holdfast_machines::{Machine, MachineVersion, Publication, RouteError, planted_bug};
 use holdfast_session::{ChannelId, Publish, Refusal};
 
 use crate::amqp::arguments::arguments_of;
-use crate::amqp::messages::{CcRoutingKeys, OVERHEAD_BYTES, detached, property_of};
+use crate::amqp::routing_headers::{CcRoutingKeys, OVERHEAD_BYTES, detached, property_of};
 use crate::clients::adapters::mqtt::stored_mark;
 use crate::clients::commands::firehose::Event;
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
@@ -42,7 +42,7 @@ use crate::clients::publishers::closed_queues::QueueClosures;
 use crate::clients::publishers::direct_reply_to::{
     DirectReplyResult, OfferedReplies, PendingReplyDeclare, check_reply_names,
 };
-use crate::clients::publishers::message_moves::target_of_move;
+use crate::clients::publishers::message_move_target::target_of_move;
 use crate::clients::publishers::transactions::PendingCommit;
 use crate::clients::quotas::Quotas;
 use crate::clients::quotas::wait_queue::bytes_of;

@@ -19,7 +19,7 @@ use holdfast_machines::planted_bug;
 use holdfast_machines::queue::QueueCommand;
 use holdfast_session::{ChannelId, Publish, Refusal, Reply, Settle};
 
-use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::amqp::routing_headers::OVERHEAD_BYTES;
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
 use crate::clients::consumers::ConsumerContext;
 use crate::clients::publishers::{AcceptedPublish, RoutedPublish};
@@ -297,10 +297,10 @@ impl Publishers {
         let routed = gate.and_then(|gate| self.route(gate, &publish, None, &mut targets, connections, cluster));
         let count = targets.len();
         commit.copies += count;
-        let most = cx.config.budgets.assembling_bytes / OVERHEAD_BYTES;
+        let max = cx.config.budgets.assembling_bytes / OVERHEAD_BYTES;
         let too_many = || {
             let text = "copies of its messages, one for each message and queue; commit more often";
-            (commit.copies > most).then(|| format!("a commit may make {most} {text}"))
+            (commit.copies > max).then(|| format!("a commit may make {max} {text}"))
         };
         let why_not = too_many().or_else(|| commands.too_few_replicas(&targets, cluster, cx));
         let why_not = why_not.or_else(|| self.closed_target(&targets, cluster, cx));

@@ -4,7 +4,7 @@
 //! on. Other publishes are blocked, unless they are in the way of what could free capacity.
 
 use holdfast_machines::memory_accounts::Owner;
-use holdfast_session::mqtt::{MqttCall, Retain};
+use holdfast_session::mqtt_engine_calls::{MqttCall, Retain};
 use holdfast_session::{Call, Request};
 
 use super::shutdown_flush::MAX_FLUSHED_BYTES;
@@ -67,27 +67,27 @@ impl QuotaAdmission<'_> {
             self.connections.connected.get(&self.conn).filter(|it| !it.has_ended()).ok_or(SlotOutcome::Last)?;
         let first = client.wait_queue.first().ok_or(SlotOutcome::Last)?;
         let decision = if client.has_too_many_copies() { Decision::Wait } else { self.decide(first, client) };
-        let Client { wait_queue: line, endpoint, .. } =
+        let Client { wait_queue, endpoint, .. } =
             self.connections.connected.get_mut(&self.conn).ok_or(SlotOutcome::Last)?;
-        let was_blocked = std::mem::replace(&mut line.is_blocked, matches!(decision, Decision::Block));
-        if was_blocked != line.is_blocked {
+        let was_blocked = std::mem::replace(&mut wait_queue.is_blocked, matches!(decision, Decision::Block));
+        if was_blocked != wait_queue.is_blocked {
             self.publishers.quotas.storage.warn(&endpoint.vhost, self.cx);
             self.connections.touched.insert(self.conn);
         }
         if self.publishers.quotas.flushing.is_on() {
-            line.flushed_at = Some(self.cx.now);
+            wait_queue.flushed_at = Some(self.cx.now);
         }
         match decision {
             Decision::Wait => Err(SlotOutcome::Missed),
             Decision::Block => {
-                line.blocked_since.get_or_insert(self.cx.now);
+                wait_queue.blocked_since.get_or_insert(self.cx.now);
                 Err(SlotOutcome::Missed)
             }
             Decision::Pass(budget) => {
-                line.pop().and_then(|request| self.pass(request, budget)).ok_or(SlotOutcome::Last)
+                wait_queue.pop().and_then(|request| self.pass(request, budget)).ok_or(SlotOutcome::Last)
             }
             Decision::Reject => {
-                line.pop().into_iter().for_each(|request| self.reject(request));
+                wait_queue.pop().into_iter().for_each(|request| self.reject(request));
                 Err(SlotOutcome::Taken)
             }
         }
@@ -162,17 +162,18 @@ impl QuotaAdmission<'_> {
         if message_bytes(&request) == 0 {
             return Some(request);
         }
-        let Client { wait_queue: line, endpoint, .. } = self.connections.connected.get_mut(&self.conn)?;
-        line.blocked_since = None;
-        line.flushed_at = line.flushed_at.filter(|_| self.publishers.quotas.flushing.is_on()).and(Some(self.cx.now));
+        let Client { wait_queue, endpoint, .. } = self.connections.connected.get_mut(&self.conn)?;
+        wait_queue.blocked_since = None;
+        wait_queue.flushed_at =
+            wait_queue.flushed_at.filter(|_| self.publishers.quotas.flushing.is_on()).and(Some(self.cx.now));
         match budget {
             Budget::Quota => {}
-            Budget::Headroom { bytes } => line.advanced_bytes += bytes,
-            Budget::Flush { bytes } => line.flushed_bytes += bytes,
+            Budget::Headroom { bytes } => wait_queue.advanced_bytes += bytes,
+            Budget::Flush { bytes } => wait_queue.flushed_bytes += bytes,
         }
         let Request::Call { call, .. } = &mut request else { return Some(request) };
         if let Call::CommitTx { publishes, .. } = call {
-            line.spared_bytes = line.spared_bytes.saturating_sub(publishes.iter().map(bytes_of).sum());
+            wait_queue.spared_bytes = wait_queue.spared_bytes.saturating_sub(publishes.iter().map(bytes_of).sum());
         } else if let Call::Mqtt(call) = call
             && let MqttCall::Retain(batch) = &mut **call
         {

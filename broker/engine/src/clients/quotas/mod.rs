@@ -8,15 +8,15 @@
 //! | `admission`, `wait_queue` | what happens to a session's request; the requests that wait |
 //! | `rejection` | how a client is told of a full virtual host |
 //! | `shutdown_flush` | what waits when all clients must leave |
-//! | `throttle_tickets` | waiting for connections without a session |
+//! | `non_amqp_throttling` | waiting for connections without a session |
 
 pub(super) mod admission;
+mod non_amqp_throttling;
 mod rate_limits;
 mod rejection;
 mod shutdown_flush;
 mod storage;
 mod storage_headroom;
-mod throttle_tickets;
 mod token_bucket;
 pub(super) mod wait_queue;
 
@@ -34,10 +34,10 @@ use crate::cx::Cx;
 use crate::io::{ConnId, Severity};
 use crate::peer_protocol::quotas::{Amount, QuotaMessage};
 use crate::stats::QuotaUse;
+use non_amqp_throttling::ThrottleTicket;
 use rate_limits::RateLimits;
 use shutdown_flush::ShutdownFlush;
 use storage::StorageQuotas;
-use throttle_tickets::ThrottleTicket;
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
 const UNLIMITED: Amount = Amount { messages: u64::MAX, bytes: u64::MAX };
@@ -111,12 +111,12 @@ impl Quotas {
     }
 
     fn verdict(&self, owner: Owner<'_>) -> Verdict {
-        self.storage.allowance(owner.vhost).map_or(Verdict::Full, |room| self.verdict_with(room, owner))
+        self.storage.allowance(owner.vhost).map_or(Verdict::Full, |capacity| self.verdict_with(capacity, owner))
     }
 
-    fn verdict_with(&self, room: u64, owner: Owner<'_>) -> Verdict {
+    fn verdict_with(&self, capacity: u64, owner: Owner<'_>) -> Verdict {
         let Amount { messages, bytes } = if self.flushing.is_on() { UNLIMITED } else { self.rates.allowance(owner) };
-        let bytes = bytes.min(room);
+        let bytes = bytes.min(capacity);
         if messages == 0 || bytes == 0 { Verdict::Wait } else { Verdict::Allowed(Amount { messages, bytes }) }
     }
 

@@ -68,7 +68,7 @@ impl Gossip {
         self.heard.retain(|member, (at, _)| is_up(*member) && now.since(*at) < HEARD_FOR);
     }
 
-    fn is_news(&mut self, own: &Amounts) -> bool {
+    fn has_changed(&mut self, own: &Amounts) -> bool {
         std::mem::replace(&mut self.has_told, !own.is_empty()) || self.has_told
     }
 }
@@ -108,9 +108,9 @@ impl RateLimits {
     /// What the owner may publish now. It is `u64::MAX` where there is no quota.
     pub(super) fn allowance(&self, owner: Owner<'_>) -> Amount {
         let tokens = |bucket: &Option<TokenBucket>| bucket.as_ref().map_or(u64::MAX, TokenBucket::tokens);
-        self.accounts(owner).fold(Amount { messages: u64::MAX, bytes: u64::MAX }, |least, account| Amount {
-            messages: least.messages.min(tokens(&account.messages)),
-            bytes: least.bytes.min(tokens(&account.bytes)),
+        self.accounts(owner).fold(Amount { messages: u64::MAX, bytes: u64::MAX }, |min, account| Amount {
+            messages: min.messages.min(tokens(&account.messages)),
+            bytes: min.bytes.min(tokens(&account.bytes)),
         })
     }
 
@@ -155,7 +155,7 @@ impl RateLimits {
                 per_second.insert(tenant.clone(), wanted);
             }
         }
-        if self.wanted.is_news(&per_second) {
+        if self.wanted.has_changed(&per_second) {
             broadcast(&QuotaMessage::Wanted { per_second }, cluster, cx);
         }
     }
@@ -169,7 +169,7 @@ impl RateLimits {
                 lately.insert(account.tenant.clone(), account.published_lately());
             }
         }
-        if self.published.is_news(&lately) {
+        if self.published.has_changed(&lately) {
             broadcast(&QuotaMessage::Published { lately }, cluster, cx);
         }
     }

@@ -4,7 +4,7 @@
 //! deliveries, its connection is closed. They then return to their queues, without counting towards a delivery limit.
 
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_session::mqtt::{MqttCall, MqttReply};
+use holdfast_session::mqtt_engine_calls::{MqttCall, MqttReply};
 use holdfast_session::{Call, Publish, Refusal, Reply, Request};
 
 use super::admission::{QuotaAdmission, is_deletion};

@@ -137,7 +137,7 @@ impl StorageQuotas {
             return filled;
         };
         self.counts += 1;
-        let (before, mut news) = (std::mem::take(&mut self.sizes), BTreeMap::new());
+        let (before, mut updates) = (std::mem::take(&mut self.sizes), BTreeMap::new());
         let (unconfirmed, members) = (unconfirmed_bytes(commands, meta), meta.members().count().max(1) as u64);
         self.members = members;
         for (vhost, store) in &mut self.stores {
@@ -152,7 +152,7 @@ impl StorageQuotas {
                 let as_leader = if cluster.leaders.leads(group) { of_replica() } else { transient.stored_bytes(queue) };
                 let told = before.get(&queue).copied();
                 if as_leader != told || self.counts.is_multiple_of(RESEND_EVERY) {
-                    news.extend(as_leader.map(|bytes| (queue, bytes)));
+                    updates.extend(as_leader.map(|bytes| (queue, bytes)));
                 }
                 self.sizes.extend(as_leader.or(told).map(|bytes| (queue, bytes)));
                 let bytes = as_leader.or(told).or_else(of_replica).unwrap_or(0);
@@ -175,8 +175,8 @@ impl StorageQuotas {
             }
         }
         self.next_count = cx.now + COUNT_EVERY.max(PAUSE_FOR_EACH_QUEUE * self.sizes.len() as u32);
-        if !news.is_empty() {
-            broadcast(&QuotaMessage::Stored { bytes: news }, cluster, cx);
+        if !updates.is_empty() {
+            broadcast(&QuotaMessage::Stored { bytes: updates }, cluster, cx);
         }
         filled
     }

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use holdfast_machines::planted_bug;
 use holdfast_machines::time::{Duration, Instant};
-use holdfast_session::mqtt::MqttCall;
+use holdfast_session::mqtt_engine_calls::MqttCall;
 use holdfast_session::{Call, ChannelId, Outcome, Publish, Request, Settle};
 
 use crate::clients::connections::session_state::Client;

@@ -110,7 +110,7 @@ pub(super) struct StreamSource {
     pub readings: PendingReads,
     pub cache: Cache,
     pub unpacking: UnpackedBatches,
-    pub wakes: ReadyReaders,
+    pub ready_readers: ReadyReaders,
     /// What this round has done of [`super::ROUND_WORK`].
     pub work: usize,
 }
@@ -122,7 +122,7 @@ impl StreamSource {
         &mut self,
         who: StreamReaderId,
         cursor: &mut Cursor,
-        room: ReadBudget,
+        budget: ReadBudget,
         mut convert: impl FnMut(&mut CachedRecord) -> T,
         cluster: &mut Cluster,
         cx: &mut Cx,
@@ -154,7 +154,7 @@ impl StreamSource {
         let (mut taken, mut bytes, mut seen) = (Vec::new(), 0, 0);
         // Returns false if the step ends before this message.
         let mut pass = |cached: &mut CachedRecord, cursor: &mut Cursor| {
-            let goes_on = seen < STEP_MESSAGES && (taken.len() as u64) < room.messages && bytes < room.bytes;
+            let goes_on = seen < STEP_MESSAGES && (taken.len() as u64) < budget.messages && bytes < budget.bytes;
             if goes_on && cursor.wants(cached) {
                 bytes += bytes_of(&cached.record.message);
                 taken.push(convert(cached));

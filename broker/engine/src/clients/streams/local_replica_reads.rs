@@ -10,11 +10,11 @@ use holdfast_machines::queue::{HiddenBatches, Payload, Stream};
 
 use super::cursors::StreamSource;
 use super::read_cache::{MAX_READ_BYTES, bytes_of};
-use crate::amqp::messages::detached;
+use crate::amqp::routing_headers::detached;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::io::kafka_jobs::Content;
+use crate::io::kafka_background_jobs::Content;
 use crate::io::payload_reads::{PayloadReadJob, PayloadsRead, STREAM_LANE};
 use crate::io::{Output, Severity};
 use crate::peer_protocol::stream_reads::{
@@ -128,8 +128,8 @@ impl ReadPlan {
 impl StreamSource {
     /// Puts the messages into the cache, unless that needs the disk. Returns true if it did.
     pub(super) fn read_at_once(&mut self, wanted: &RangeRequest, cluster: &Cluster, cx: &mut Cx) -> bool {
-        let stretch = ReadPlan::at_hand(wanted, cluster).and_then(|plan| self.decode(wanted, plan, cx));
-        stretch.map(|stretch| self.cache.insert(stretch, cx)).is_some()
+        let range = ReadPlan::at_hand(wanted, cluster).and_then(|plan| self.decode(wanted, plan, cx));
+        range.map(|range| self.cache.insert(range, cx)).is_some()
     }
 
     /// Answers a gateway, which may be this member.
@@ -137,8 +137,8 @@ impl StreamSource {
         if let Some(plan) = ReadPlan::at_hand(&wanted, cluster) {
             return self.answer(from, wanted, Some(plan), cluster, cx);
         }
-        let has_room = self.readings.in_flight.len() < MAX_READS;
-        let Some(plan) = has_room.then(|| ReadPlan::of(&wanted, MAX_PAYLOADS, cluster)).flatten() else {
+        let has_capacity = self.readings.in_flight.len() < MAX_READS;
+        let Some(plan) = has_capacity.then(|| ReadPlan::of(&wanted, MAX_PAYLOADS, cluster)).flatten() else {
             return self.answer(from, wanted, None, cluster, cx);
         };
         let on_disk = |(payload, content): &(Payload, Content)| match content {
@@ -172,8 +172,8 @@ impl StreamSource {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let stretch = plan.and_then(|plan| self.decode(&wanted, plan, cx));
-        let answer = stretch.map_or(ReaderMessage::Unreadable(wanted.place), ReaderMessage::Messages);
+        let range = plan.and_then(|plan| self.decode(&wanted, plan, cx));
+        let answer = range.map_or(ReaderMessage::Unreadable(wanted.place), ReaderMessage::Messages);
         cluster.network.send_or_take(to, PeerMessage::Stream(answer), cx);
     }
 

@@ -62,10 +62,10 @@ impl ReaderMemory {
         let (owner, bytes) = (owner_of(stream.queue, cluster), STORED_OFFSET_BYTES as u64);
         // The alarm protects the members whose replicas are not counted here.
         let is_alarmed = cluster.alarms.waits_for_memory(owner.vhost);
-        let has_room =
+        let has_capacity =
             !is_alarmed && self.offsets.admits(owner, bytes, cx.config.budgets.stored_offsets as u64 * bytes);
-        self.offsets.charge(owner, if has_room { bytes } else { 0 });
-        has_room
+        self.offsets.charge(owner, if has_capacity { bytes } else { 0 });
+        has_capacity
     }
 }
 

@@ -4,36 +4,36 @@
 //! | file | holds |
 //! |---|---|
 //! | `consume_arguments` | what `basic.consume` may ask of a stream; the calls that streams refuse |
-//! | `readers` | a consumer from its start to its end: prefetch, deliveries, settlements |
+//! | `consumer_lifecycle` | a consumer from its start to its end: prefetch, deliveries, settlements |
 //! | `named_consumers` | a named consumer's epoch, and its stored offset |
 //! | `memory_limits` | the budgets for stored offsets and for records of unsettled deliveries |
-//! | `page_reader` | messages from an offset or a time, for the management API |
-//! | `kafka_readers`, `kafka_batch_decoder` | the cursors of Kafka connections; Kafka batches for all other readers |
+//! | `management_api_reads` | messages from an offset or a time, for the management API |
+//! | `kafka_cursors`, `kafka_batch_decoder` | the cursors of Kafka connections; Kafka batches for all other readers |
 //! | `cursors` | gives a cursor its next messages, or lets its reader wait for them |
 //! | `offset_lookup` | asks the leader where a reader begins and where the stream ends |
 //! | `replica_fetcher` | chooses the replica from which messages are read |
 //! | `local_replica_reads` | reads this member's replica, for its own readers and for other gateways |
 //! | `reader_stats` | the numbers of readers, and where each one is |
-//! | `link_backlog` | how much of a stream a link has not read yet |
+//! | `shovel_unread_count` | how much of a stream a link has not read yet |
 //! | `read_cache` | the messages that were read, which all readers share |
 //! | `planted_bugs` | bugs for the simulator to find |
 
 mod consume_arguments;
+mod consumer_lifecycle;
 mod cursors;
 mod kafka_batch_decoder;
-pub(crate) mod kafka_readers;
-mod link_backlog;
+pub(crate) mod kafka_cursors;
 mod local_replica_reads;
+mod management_api_reads;
 pub(crate) mod memory_limits;
 mod named_consumers;
 mod offset_lookup;
-mod page_reader;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
 mod read_cache;
 mod reader_stats;
-mod readers;
 mod replica_fetcher;
+mod shovel_unread_count;
 
 use std::collections::BTreeMap;
 
@@ -47,9 +47,9 @@ use crate::io::payload_reads::PayloadsRead;
 use crate::io::{AdminRequestId, ConnId};
 use crate::peer_protocol::stream_reads::ReaderMessage;
 pub(super) use consume_arguments::{Subscription, refuse_for_stream};
+use consumer_lifecycle::Reader;
 use cursors::{Cursor, StreamSource};
-use page_reader::Page;
-use readers::Reader;
+use management_api_reads::Page;
 
 /// The work of all readers in one round, so that replays do not hold up queues. Each message that is looked at counts 1,
 /// and so does each KiB that is delivered or read.
@@ -69,7 +69,7 @@ pub(crate) struct Streams {
     readers: BTreeMap<ConsumerId, Reader>,
     pages: BTreeMap<AdminRequestId, Page>,
     source: StreamSource,
-    batch_readers: kafka_readers::BatchReaders,
+    batch_readers: kafka_cursors::BatchReaders,
     memory: memory_limits::ReaderMemory,
     /// When the offsets of named consumers are stored next.
     store_at: Instant,
@@ -85,7 +85,7 @@ impl Streams {
     }
 
     pub(super) fn wants_round(&self) -> bool {
-        self.source.wakes.is_any_ready()
+        self.source.ready_readers.is_any_ready()
     }
 
     /// Called when the replica here has applied an entry.
@@ -110,7 +110,7 @@ impl Streams {
     ) -> bool {
         let mut any = false;
         while self.source.work < ROUND_WORK
-            && let Some(who) = self.source.wakes.next_ready()
+            && let Some(who) = self.source.ready_readers.next_ready()
         {
             any = true;
             self.source.work += 1;
@@ -133,15 +133,15 @@ impl Streams {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let supply = &mut self.source;
+        let source = &mut self.source;
         match message {
             ReaderMessage::Watch { .. } | ReaderMessage::Locate { .. } => {}
             ReaderMessage::End { stream, end, removed } => {
-                supply.removal_reported(stream, removed);
-                supply.end_reported(stream, end);
+                source.removal_reported(stream, removed);
+                source.end_reported(stream, end);
             }
             ReaderMessage::Located { number, around, end, removed } => {
-                match supply.located(number, around, end, removed) {
+                match source.located(number, around, end, removed) {
                     Some((StreamReaderId::Consumer(id), cursor)) => {
                         self.reader_located(id, cursor, connections, commands, cluster, cx)
                     }
@@ -149,9 +149,9 @@ impl Streams {
                     Some((StreamReaderId::Connection(_), _)) | None => {}
                 }
             }
-            ReaderMessage::Read(wanted) => supply.read_replica(wanted, from, cluster, cx),
-            ReaderMessage::Messages(stretch) => self.take_and_read_ahead(stretch, cluster, cx),
-            ReaderMessage::Unreadable(place) => supply.not_fetched(&place, from, cx.now),
+            ReaderMessage::Read(wanted) => source.read_replica(wanted, from, cluster, cx),
+            ReaderMessage::Messages(range) => self.take_and_read_ahead(range, cluster, cx),
+            ReaderMessage::Unreadable(place) => source.not_fetched(&place, from, cx.now),
         }
     }
 
@@ -164,20 +164,20 @@ impl Streams {
     ) {
         self.tick_stored_offsets(connections, commands, cluster, cx);
         self.tick_reader_memory(connections, cx);
-        let Streams { readers, pages, source: supply, batch_readers: whole, .. } = self;
-        whole.tick(supply, cx.now);
-        supply.unpacking.tick(cx.now);
+        let Streams { readers, pages, source, batch_readers: whole, .. } = self;
+        whole.tick(source, cx.now);
+        source.unpacking.tick(cx.now);
         for (request, page) in pages.extract_if(.., |request, _| !cluster.admin_requests.is_expected(*request)) {
-            supply.leave(StreamReaderId::Page(request), page.stream);
+            source.leave(StreamReaderId::Page(request), page.stream);
         }
-        supply.tick_watched_streams(cluster, cx);
-        supply.tick_fetches(cluster, cx.now);
+        source.tick_watched_streams(cluster, cx);
+        source.tick_fetches(cluster, cx.now);
         let cursors = readers.values().filter_map(Reader::moving_cursor).chain(whole.cursors());
         let is_behind = |cursor: &&Cursor| {
-            supply.watched.get(&cursor.stream).is_some_and(|feed| cursor.next < feed.end.at(cursor.isolation))
+            source.watched.get(&cursor.stream).is_some_and(|feed| cursor.next < feed.end.at(cursor.isolation))
         };
-        supply.busy_readers = cursors.clone().filter(is_behind).count();
-        supply.cache.tick(cursors.map(|cursor| (cursor.stream, cursor.next)), cx);
-        supply.wakes.wake_stalled(..);
+        source.busy_readers = cursors.clone().filter(is_behind).count();
+        source.cache.tick(cursors.map(|cursor| (cursor.stream, cursor.next)), cx);
+        source.ready_readers.wake_stalled(..);
     }
 }

@@ -131,12 +131,16 @@ impl NamedReader {
 impl Streams {
     /// Called when the group tells a consumer of its turn, which begins at the offset `stored`. A new leader repeats
     /// that. A reset of the stored offset begins a new turn.
-    pub(crate) fn epoch_announced(&mut self, id: ConsumerId, turn: u64, stored: u64, ends: bool) {
+    pub(crate) fn epoch_announced(&mut self, id: ConsumerId, consumer_epoch: u64, stored: u64, ends: bool) {
         let Some(reader) = self.readers.get_mut(&id) else { return };
         let (Some(named), Some(cursor)) = (&mut reader.named, &mut reader.cursor) else { return };
-        if named.epoch < Some(turn) {
-            **named =
-                NamedReader { role: Role::Active, epoch: Some(turn), stored, ..NamedReader::new(named.name.clone()) };
+        if named.epoch < Some(consumer_epoch) {
+            **named = NamedReader {
+                role: Role::Active,
+                epoch: Some(consumer_epoch),
+                stored,
+                ..NamedReader::new(named.name.clone())
+            };
             // Whatever time this consumer has asked for, the name may not have settled earlier messages.
             (cursor.next, cursor.too_early) = (stored, None);
         }
@@ -144,7 +148,7 @@ impl Streams {
         if ends && named.role == Role::Active {
             named.role = Role::GivingWay;
         }
-        self.source.wakes.wake(StreamReaderId::Consumer(id));
+        self.source.ready_readers.wake(StreamReaderId::Consumer(id));
     }
 
     /// Sends the offset of a named consumer to its group, if it has changed. Later replies on the channel wait for it
@@ -159,7 +163,7 @@ impl Streams {
     ) {
         let Some(reader) = self.readers.get_mut(&id) else { return };
         let (Some(named), Some(cursor)) = (&mut reader.named, &reader.cursor) else { return };
-        let Some(turn) = named.epoch.filter(|_| named.role != Role::Waiting) else { return };
+        let Some(consumer_epoch) = named.epoch.filter(|_| named.role != Role::Waiting) else { return };
         let (stream, offset) = (reader.stream, named.lowest_unsettled(cursor.next));
         if release {
             named.role = Role::Waiting;
@@ -172,7 +176,8 @@ impl Streams {
         // Without a sequence, the group does not exist any more.
         let Some(open) = open.filter(|_| commands.sequences.contains(stream.group)) else { return };
         let tracked = Tracked::Settle { conn, channel, number: open.settles.begin(1) };
-        let command = QueueCommand::StoreOffset { queue: stream.queue, consumer: id, turn, offset, release };
+        let command =
+            QueueCommand::StoreOffset { queue: stream.queue, consumer: id, epoch: consumer_epoch, offset, release };
         commands.track(stream.group, command, 64, tracked, 0, cluster);
     }
 

@@ -121,7 +121,7 @@ impl StreamSource {
         let OffsetLookup { who, stream, start, filter, .. } = self.locating.remove(&number)?;
         self.removal_reported(stream, removed);
         self.end_reported(stream, end);
-        self.wakes.wake(who);
+        self.ready_readers.wake(who);
         let too_early = match start {
             StreamStart::Time { at_ms } => Some(StartTimeFilter { before_ms: at_ms, below: around.end }),
             _ => None,
@@ -155,7 +155,7 @@ impl StreamSource {
     pub(super) fn end_reported(&mut self, stream: StreamId, end: EndOffsets) {
         if let Some(feed) = self.watched.get_mut(&stream).filter(|feed| feed.end.and(end) != feed.end) {
             feed.end = feed.end.and(end);
-            self.wakes.wake_all(std::mem::take(&mut feed.waiting));
+            self.ready_readers.wake_all(std::mem::take(&mut feed.waiting));
         }
     }
 
@@ -164,7 +164,7 @@ impl StreamSource {
             let is_awaited = feed.behind_since.is_some();
             planted_bug!(ReadsPastTheEnd => let is_awaited = true);
             if is_awaited {
-                self.wakes.wake_all(std::mem::take(&mut feed.waiting));
+                self.ready_readers.wake_all(std::mem::take(&mut feed.waiting));
             }
         }
     }

@@ -19,7 +19,7 @@ const MIN_READ_BYTES: u64 = 16 << 10;
 /// How many reads are made before their reader needs them.
 const RANGES_AHEAD: usize = 5;
 /// Messages stay this long for readers that are a little behind, or have not had their turn.
-const AT_LEAST_FOR: Duration = Duration::from_millis(100);
+const MIN_RETENTION: Duration = Duration::from_millis(100);
 /// Messages that nobody has taken for this long are dropped, even if a reader stands before them.
 const AT_MOST_FOR: Duration = Duration::from_secs(10);
 
@@ -107,8 +107,8 @@ impl Cache {
     /// What to read ahead for a reader that has its next messages here. Nothing if that would push out what others need.
     pub(super) fn lacking_ahead(&self, at: &RangeStart, readers: usize, cx: &Cx) -> Option<RangeStart> {
         let after = |at: &RangeStart| Some(RangeStart { from: self.kept.get(&self.start_of(at)?)?.to, ..at.clone() });
-        let has_room = read_bytes(readers, cx) > MIN_READ_BYTES && self.bytes <= budget(cx);
-        let ahead = std::iter::successors(after(at).filter(|_| has_room), after);
+        let has_capacity = read_bytes(readers, cx) > MIN_READ_BYTES && self.bytes <= budget(cx);
+        let ahead = std::iter::successors(after(at).filter(|_| has_capacity), after);
         ahead.take(RANGES_AHEAD).find(|place| self.start_of(place).is_none())
     }
 
@@ -124,7 +124,7 @@ impl Cache {
         if self.bytes <= budget(cx) {
             return;
         }
-        let may_go = |kept: &CachedRange| kept.is_seen || cx.now.since(kept.used) >= AT_LEAST_FOR;
+        let may_go = |kept: &CachedRange| kept.is_seen || cx.now.since(kept.used) >= MIN_RETENTION;
         let oldest = self.kept.iter().filter(|(_, kept)| may_go(kept)).map(|(place, kept)| (kept.used, place.clone()));
         for (_, place) in oldest.collect::<BTreeSet<_>>() {
             if self.bytes <= budget(cx) / 4 * 3 {
@@ -143,7 +143,7 @@ impl Cache {
         let cursors: BTreeSet<(StreamId, u64)> = cursors.collect();
         self.kept.retain(|place, kept| {
             let has_reader = cursors.range((place.stream, place.from)..(place.stream, kept.to)).next().is_some();
-            cx.now.since(kept.used) < if has_reader || !kept.is_seen { AT_MOST_FOR } else { AT_LEAST_FOR }
+            cx.now.since(kept.used) < if has_reader || !kept.is_seen { AT_MOST_FOR } else { MIN_RETENTION }
         });
         self.bytes = self.kept.values().map(|kept| kept.bytes).sum();
         self.shrink(cx);

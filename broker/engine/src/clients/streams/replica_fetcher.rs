@@ -59,13 +59,13 @@ impl StreamSource {
             feed.behind_since = None;
         } else if replica.is_some() && now.since(*feed.behind_since.get_or_insert(now)) < CATCH_UP_WITHIN {
             feed.waiting.insert(who);
-            return self.wakes.stall(who);
+            return self.ready_readers.stall(who);
         }
         feed.avoided.retain(|_, until| now < *until);
         let is_usable = |member: &MemberId| !feed.avoided.contains_key(member);
         let own = Some(me).filter(|me| is_here && is_usable(me));
         let Some(of) = own.or_else(|| peers_with(place.stream, cluster).into_iter().find(is_usable)) else {
-            return self.wakes.stall(who);
+            return self.ready_readers.stall(who);
         };
         let wanted = RangeRequest {
             place: place.clone(),
@@ -74,7 +74,7 @@ impl StreamSource {
         };
         // Readers at the end must not wait for those that wait for the disk.
         if of == me && self.read_at_once(&wanted, cluster, cx) {
-            return self.wakes.wake(who);
+            return self.ready_readers.wake(who);
         }
         if self.fetches.values().filter(|fetch| fetch.of == of).count() >= FETCHES_AT_ONCE {
             return self.next_to_fetch.push(who);
@@ -94,10 +94,10 @@ impl StreamSource {
         }
     }
 
-    pub(super) fn fetched(&mut self, stretch: RecordRange, cx: &Cx) {
-        self.end_fetch(&stretch.place);
-        if self.watched.contains_key(&stretch.place.stream) && stretch.place.from < stretch.to {
-            self.cache.insert(stretch, cx);
+    pub(super) fn fetched(&mut self, range: RecordRange, cx: &Cx) {
+        self.end_fetch(&range.place);
+        if self.watched.contains_key(&range.place.stream) && range.place.from < range.to {
+            self.cache.insert(range, cx);
         }
     }
 
@@ -116,8 +116,8 @@ impl StreamSource {
 
     fn end_fetch(&mut self, place: &RangeStart) {
         if let Some(fetch) = self.fetches.remove(place) {
-            self.wakes.wake_all(std::mem::take(&mut self.next_to_fetch));
-            self.wakes.wake_all(fetch.waiting);
+            self.ready_readers.wake_all(std::mem::take(&mut self.next_to_fetch));
+            self.ready_readers.wake_all(fetch.waiting);
         }
     }
 

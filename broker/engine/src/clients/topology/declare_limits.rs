@@ -6,7 +6,7 @@
 //! also cannot declare new queues, exchanges and bindings through it. Those that exist can always be declared again.
 //! Queues and exchanges that are exclusive, `auto-delete` or not durable are exempt from both, and so are bindings to
 //! them, because they end by themselves: with their clients or, if they are not durable, with the members.
-//! [`crate::clients::topology::short_lived_limits`] limits those for each connection.
+//! [`crate::clients::topology::per_connection_limits`] limits those for each connection.
 //!
 //! All of them are also [`charged`] to their owners, who are refused before they can cause a memory alarm.
 

@@ -9,7 +9,7 @@ use crate::amqp::arguments::{arguments_of, refusal_of};
 use crate::clients::Connections;
 use crate::clients::gate::ClientGate;
 use crate::clients::topology::declare_limits::{charged, check_capacity_for_exchange};
-use crate::clients::topology::short_lived_limits::Object;
+use crate::clients::topology::per_connection_limits::Object;
 use crate::cluster::Cluster;
 use crate::command_waiters::{Continuation, Waiter};
 use crate::cx::Cx;
@@ -118,7 +118,7 @@ impl PermittedChange {
         }
         let user = connections.endpoint(conn).map(|endpoint| &*endpoint.identity);
         let command = charged(self.0, user, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
-        cluster.ask_metadata(command, Waiter::Call { conn, channel, then: Continuation::Done });
+        cluster.ask_metadata(command, Waiter::Call { conn, channel, continuation: Continuation::Done });
         Ok(())
     }
 }

@@ -85,7 +85,7 @@ pub(in crate::clients) fn delete_from_metadata(
     messages: u64,
     cluster: &mut Cluster,
 ) {
-    let waiter = Waiter::Call { conn, channel, then: Continuation::Deleted { messages } };
+    let waiter = Waiter::Call { conn, channel, continuation: Continuation::Deleted { messages } };
     cluster.ask_metadata(MetaCommand::DeleteQueue { queue }, waiter);
 }
 
@@ -135,7 +135,7 @@ impl Deleter<'_> {
         self.commands.ask(
             group,
             command,
-            Waiter::Call { conn, channel, then: Continuation::DeleteOnceStored(pending) },
+            Waiter::Call { conn, channel, continuation: Continuation::DeleteOnceStored(pending) },
             cluster,
         );
     }
@@ -144,7 +144,7 @@ impl Deleter<'_> {
         let PendingDelete { queue, if_unused, if_empty, .. } = *pending;
         let then = Continuation::Delete { name: pending.name.clone(), queue };
         let command = QueueCommand::DeleteQueue { queue, if_unused, if_empty };
-        self.commands.ask(pending.group, command, Waiter::Call { conn, channel, then }, cluster);
+        self.commands.ask(pending.group, command, Waiter::Call { conn, channel, continuation: then }, cluster);
     }
 
     /// Called when the group of a queue that is to be deleted has sent its counts. `told` has the number of dead
@@ -215,14 +215,14 @@ impl Deleter<'_> {
     pub(in crate::clients) fn end_deletion(&mut self, deletion: &Deletion, cluster: &mut Cluster, cx: &mut Cx) {
         let Deletion { conn, channel, queue, group, has_condition, .. } = *deletion;
         let is_it = |waiter: &Waiter| match waiter {
-            Waiter::Call { conn: of, channel: on, then: Continuation::Delete { queue: deleted, .. } } => {
+            Waiter::Call { conn: of, channel: on, continuation: Continuation::Delete { queue: deleted, .. } } => {
                 (*of, *on, *deleted) == (conn, channel, queue)
             }
             _ => false,
         };
         let now = cx.now;
         let is_count = |waiter: &Waiter| match waiter {
-            Waiter::Call { conn: of, channel: on, then: Continuation::DeleteOnceStored(pending) } => {
+            Waiter::Call { conn: of, channel: on, continuation: Continuation::DeleteOnceStored(pending) } => {
                 (*of, *on, pending.queue) == (conn, channel, queue) && pending.until <= now
             }
             _ => false,

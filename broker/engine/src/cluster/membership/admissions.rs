@@ -10,7 +10,7 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{impossible, invariant};
 
 use crate::cluster::Cluster;
-use crate::cluster::identity::MemberUuid;
+use crate::cluster::member_identity::MemberUuid;
 use crate::cluster::membership::local_identity::LocalMember;
 use crate::cluster::metadata::requests::MetadataRequests;
 use crate::cluster::network::Network;
@@ -43,7 +43,7 @@ impl Admissions {
         &mut self,
         metadata: Option<&MetaMachine>,
         local: &LocalMember,
-        questions: &mut MetadataRequests,
+        requests: &mut MetadataRequests,
         network: &mut Network,
         cx: &mut Cx,
     ) {
@@ -69,7 +69,7 @@ impl Admissions {
         for (link, raw, wanted, uuid) in admit {
             self.admitting.insert(raw);
             let member = NewMember { uuid, name: wanted.name, zone: wanted.zone, address: wanted.address, boot: None };
-            questions.ask(MetaCommand::AddMember { member }, Waiter::Admit(link), network);
+            requests.ask(MetaCommand::AddMember { member }, Waiter::Admit(link), network);
         }
     }
 
@@ -95,7 +95,7 @@ impl Admissions {
     pub(super) fn end_silent_boots(
         &mut self,
         metadata: Option<&MetaMachine>,
-        questions: &mut MetadataRequests,
+        requests: &mut MetadataRequests,
         network: &mut Network,
         cx: &mut Cx,
     ) {
@@ -113,7 +113,7 @@ impl Admissions {
             run.1 = heard.map_or(run.1, |heard| heard.max(run.1));
             if now.since(run.1) >= ENDED_AFTER && self.ending.insert(boot) {
                 cx.event(Severity::Warning, format!("boot {boot} was not heard for 10 s: declaring it over"));
-                questions.ask(MetaCommand::BootEnded { boot }, Waiter::Nobody, network);
+                requests.ask(MetaCommand::BootEnded { boot }, Waiter::Nobody, network);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Detects members of another cluster epoch. A forced recovery begins a new epoch, and members whose disks are still of
 //! an earlier one take no part in the cluster.
 
-use crate::cluster::identity::Membership;
+use crate::cluster::member_identity::Membership;
 use crate::cluster::network::handshake::Hello;
 
 /// Explains how the epochs of this member and of another member of the same cluster differ. Returns `None` if they are

@@ -6,7 +6,7 @@ use holdfast_machines::meta::{MetaCommand, MetaReply};
 use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
-use crate::cluster::identity::Membership;
+use crate::cluster::member_identity::Membership;
 use crate::cluster::membership::local_identity::{AfterIdentity, LocalMember};
 use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::network::peer_message::{Invite, PeerMessage};

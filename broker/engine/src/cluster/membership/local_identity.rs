@@ -8,7 +8,7 @@ use holdfast_machines::meta::{CLUSTER_NAME, MetaMachine};
 
 use crate::api::{AdminError, AdminErrorKind, refused};
 use crate::cluster::Cluster;
-use crate::cluster::identity::{Identity, Membership};
+use crate::cluster::member_identity::{Identity, Membership};
 use crate::cluster::network::peers::Peers;
 use crate::cluster::replicas::Replicas;
 use crate::cx::Cx;

@@ -157,8 +157,9 @@ impl Cluster {
         if !status.me_leading || status.term != self.meta_leader.granter.term() {
             return;
         }
-        let halves = self.replicas.hosts().map_or_else(Vec::new, |host| host.voter_halves(RaftGroupId::META));
-        for (member, round) in self.meta_leader.granter.acknowledged(from, round, term, &halves, status.commit, cx.now)
+        let voter_sets = self.replicas.hosts().map_or_else(Vec::new, |host| host.voter_sets(RaftGroupId::META));
+        for (member, round) in
+            self.meta_leader.granter.acknowledged(from, round, term, &voter_sets, status.commit, cx.now)
         {
             let knows_fences = self.network.peers.get(member).map_or(Some(true), |peer| peer.knows_fences);
             let fenced = match knows_fences {

@@ -278,13 +278,13 @@ impl LeaseGranter {
         from: MemberId,
         round: u64,
         term: u64,
-        halves: &[Vec<MemberId>],
+        voter_sets: &[Vec<MemberId>],
         commit: u64,
         now: Instant,
     ) -> Vec<(MemberId, u64)> {
         // The answer was meant for an earlier process of this member.
         let is_unknown = round > self.last_round;
-        if is_unknown || term != self.term || !halves.iter().flatten().any(|voter| *voter == from) {
+        if is_unknown || term != self.term || !voter_sets.iter().flatten().any(|voter| *voter == from) {
             return Vec::new();
         }
         for proof in self.rounds.iter_mut().filter(|proof| proof.round <= round) {
@@ -294,7 +294,7 @@ impl LeaseGranter {
             planted_bug!(LeaseUnproven => return true);
             let agrees =
                 |half: &Vec<MemberId>| half.iter().filter(|voter| proof.acks.contains(voter)).count() > half.len() / 2;
-            halves.iter().all(agrees)
+            voter_sets.iter().all(agrees)
         };
         let mut granted: BTreeMap<MemberId, u64> = BTreeMap::new();
         while let Some(proof) = self.rounds.pop_front_if(is_proven) {
@@ -535,17 +535,17 @@ mod tests {
     /// although they are only half of all.
     #[test]
     fn a_joint_membership_grants_leases_by_both_majorities() {
-        let halves = [[1, 2, 3], [1, 4, 5]].map(|half| half.map(MemberId).to_vec());
-        let granted = |halves: &[Vec<MemberId>], acks: &[u64]| {
+        let voter_sets = [[1, 2, 3], [1, 4, 5]].map(|half| half.map(MemberId).to_vec());
+        let granted = |voter_sets: &[Vec<MemberId>], acks: &[u64]| {
             let mut granter = LeaseGranter::default();
             granter.lead(4, Instant(0));
             granter.request(MemberId(1), 1, 10);
             let round = granter.begin_round(Instant(0), true).expect("a request waits");
-            let answer = |ack: &u64| granter.acknowledged(MemberId(*ack), round, 4, halves, 10, Instant(0)).len();
+            let answer = |ack: &u64| granter.acknowledged(MemberId(*ack), round, 4, voter_sets, 10, Instant(0)).len();
             acks.iter().map(answer).sum::<usize>() == 1
         };
-        assert!(!granted(&halves, &[2, 3, 4]), "most of all, but not of the second half");
-        assert!(granted(&halves, &[1, 2, 4]));
+        assert!(!granted(&voter_sets, &[2, 3, 4]), "most of all, but not of the second half");
+        assert!(granted(&voter_sets, &[1, 2, 4]));
         let swap = [[1, 2, 3], [1, 2, 4]].map(|half| half.map(MemberId).to_vec());
         assert!(granted(&swap, &[1, 2]), "half of all, and most of either");
     }

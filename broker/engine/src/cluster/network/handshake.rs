@@ -31,7 +31,7 @@ pub(crate) struct Hello {
     pub provenance: Provenance,
 }
 
-/// What a process says about itself, so that others can tell it from a second process ([`super::duplicate_fencing`]).
+/// What a process says about itself, so that others can tell it from a second process ([`super::cloned_member_fencing`]).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Provenance {
     /// `None` until the cluster has [`MachineVersion::SECOND_PROCESSES`].

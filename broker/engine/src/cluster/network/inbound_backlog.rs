@@ -60,8 +60,8 @@ impl InboundBacklog {
     }
 
     fn pop(&mut self, window: usize) -> Option<Waiting> {
-        let has_room = self.handled_in_round < WINDOWS_PER_ROUND * window;
-        let first = self.waiting.pop_front_if(|_| has_room || self.bytes > MAX_BYTES)?;
+        let has_capacity = self.handled_in_round < WINDOWS_PER_ROUND * window;
+        let first = self.waiting.pop_front_if(|_| has_capacity || self.bytes > MAX_BYTES)?;
         self.bytes -= first.memory();
         self.handled_in_round += 1;
         Some(first)

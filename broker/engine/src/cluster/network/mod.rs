@@ -7,10 +7,10 @@
 //! | `peer_dialer`, `peer_connections` | which addresses are dialled; hellos, heartbeats and refusals |
 //! | `handshake`, `peer_message`, `loopback` | the peer protocol; the messages of this member to itself |
 //! | `frame_compression` | compression; packs that are not sent, because their receiver has built them too |
-//! | `duplicate_fencing`, `duplicate_detection` | `DuplicateProcesses`: ignores a copy of a member; how it is told from a restart |
+//! | `cloned_member_fencing`, `cloned_member_detection` | `DuplicateProcesses`: ignores a copy of a member; how it is told from a restart |
 
-mod duplicate_detection;
-pub(crate) mod duplicate_fencing;
+mod cloned_member_detection;
+pub(crate) mod cloned_member_fencing;
 pub(crate) mod frame_compression;
 pub(crate) mod handshake;
 mod inbound_backlog;
@@ -39,7 +39,7 @@ pub(crate) struct Network {
     /// The sender of all messages: this member's id, or 0 while it belongs to no cluster.
     me: MemberId,
     pub(crate) peers: Peers,
-    pub(crate) short_frames: FrameCompressor,
+    pub(crate) compressor: FrameCompressor,
     to_self: VecDeque<ToSelf>,
 }
 
@@ -49,7 +49,7 @@ impl Network {
             backlog: inbound_backlog::InboundBacklog::default(),
             me,
             peers: Peers::default(),
-            short_frames: FrameCompressor::default(),
+            compressor: FrameCompressor::default(),
             to_self: VecDeque::new(),
         }
     }
@@ -95,9 +95,9 @@ impl Network {
 
     /// Queues a message for a member. All messages of a round to the same member share a frame.
     pub(crate) fn send(&mut self, to: MemberId, message: PeerMessage, cx: &mut Cx) {
-        if self.short_frames.compresses()
+        if self.compressor.compresses()
             && self.peers.is_direct(to)
-            && let Some(frame) = self.short_frames.of_message(&message, &mut cx.metrics.savings)
+            && let Some(frame) = self.compressor.of_message(&message, &mut cx.metrics.savings)
         {
             return self.peers.send_frame(to, frame.into(), &mut cx.outputs);
         }
@@ -110,9 +110,9 @@ impl Network {
 
     /// Sends a Raft envelope. A large one is already encoded as a frame, which saves a copy.
     pub(crate) fn send_envelope(&mut self, to: MemberId, bytes: Pieces, shape: Shape, cx: &mut Cx) {
-        if self.short_frames.may_shorten_envelopes()
+        if self.compressor.may_shorten_envelopes()
             && self.peers.is_direct(to)
-            && let Some(frame) = self.short_frames.of_envelope(to, &bytes, shape, &mut cx.metrics.savings)
+            && let Some(frame) = self.compressor.of_envelope(to, &bytes, shape, &mut cx.metrics.savings)
         {
             return self.peers.send_frame(to, frame.into(), &mut cx.outputs);
         }

@@ -7,7 +7,7 @@ use holdfast_machines::{Machine, invariant};
 use holdfast_replica::EnvelopeError;
 
 use crate::cluster::Cluster;
-use crate::cluster::identity::MemberUuid;
+use crate::cluster::member_identity::MemberUuid;
 use crate::cluster::membership::epochs::other_epoch;
 use crate::cluster::membership::local_identity::LocalMember;
 use crate::cluster::membership::version_checks::too_old;
@@ -78,8 +78,8 @@ impl Cluster {
 
     /// Closes the links with a member if another disk has taken its place.
     pub(crate) fn fence_replaced(&mut self, member: MemberId, cx: &mut Cx) {
-        let standing = self.metadata().and_then(|meta| meta.member(member)).map(|info| info.lifecycle);
-        if matches!(standing, Some(MemberLifecycle::Replaced { .. })) {
+        let lifecycle = self.metadata().and_then(|meta| meta.member(member)).map(|info| info.lifecycle);
+        if matches!(lifecycle, Some(MemberLifecycle::Replaced { .. })) {
             self.fence(member, "another disk has taken its place", cx);
         }
     }
@@ -230,7 +230,7 @@ impl Cluster {
             self.peer_changed(change, cx);
         }
         self.record_boot(cx);
-        self.review_doubts(cx);
+        self.review_suspicions(cx);
     }
 
     pub(crate) fn envelope(&mut self, from: MemberId, bytes: Bytes, cx: &mut Cx) {

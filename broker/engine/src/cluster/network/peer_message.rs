@@ -23,9 +23,9 @@ use crate::peer_protocol::dead_letters::CapacityRequest;
 use crate::peer_protocol::health_samples::HealthSampleReport;
 use crate::peer_protocol::kafka::KafkaMessage;
 use crate::peer_protocol::payload_references::{PackMessage, ReferenceMessage};
+use crate::peer_protocol::quorum_loss_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
 use crate::peer_protocol::quotas::QuotaMessage;
 use crate::peer_protocol::recovery_points::PointMessage;
-use crate::peer_protocol::replica_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
 use crate::peer_protocol::stats_reports::{ReportPart, ReportQuery};
 use crate::peer_protocol::stream_reads::ReaderMessage;
 use crate::peer_protocol::volume_report::VolumeReport;
@@ -90,7 +90,7 @@ pub(crate) enum PeerMessage {
     /// Answers `AskClock` with the sender's wall clock, and with the agreed time if the sender knows it. Both are in
     /// milliseconds since 1970.
     Clock {
-        question: ClockQuery,
+        query: ClockQuery,
         wall_ms: u64,
         agreed_ms: Option<u64>,
     },
@@ -229,7 +229,7 @@ pub(crate) enum PeerMessage {
     Capacity {
         from: RaftGroupId,
         queue: QueueId,
-        room: QueueCapacity,
+        capacity: QueueCapacity,
     },
     /// As `DirectReply`, and the receiver answers. This message and the next one need
     /// [`holdfast_machines::MachineVersion::CONFIRMED_REPLIES`].
@@ -262,7 +262,7 @@ pub(crate) enum PeerMessage {
     /// [`holdfast_machines::MachineVersion::MANAGEMENT`].
     AskReport {
         number: u64,
-        question: ReportQuery,
+        query: ReportQuery,
     },
     /// A part of the answer to `AskReport`.
     Report {
@@ -399,9 +399,9 @@ impl Codec for PeerMessage {
                 disk.sequence.encode(out);
             }),
             Self::Denounced => out.u8(25),
-            Self::AskClock(question) => tagged(out, 22, |out| question.encode(out)),
-            Self::Clock { question, wall_ms, agreed_ms } => tagged(out, 23, |out| {
-                question.encode(out);
+            Self::AskClock(query) => tagged(out, 22, |out| query.encode(out)),
+            Self::Clock { query, wall_ms, agreed_ms } => tagged(out, 23, |out| {
+                query.encode(out);
                 wall_ms.encode(out);
                 agreed_ms.encode(out);
             }),
@@ -508,14 +508,14 @@ impl Codec for PeerMessage {
                     }
                 });
             }
-            Self::ArchiveBroadcast(bulletin) => tagged(out, 110, |out| bulletin.encode(out)),
+            Self::ArchiveBroadcast(broadcast) => tagged(out, 110, |out| broadcast.encode(out)),
             Self::ArchiveBroadcastAck(receipt) => tagged(out, 111, |out| receipt.encode(out)),
             Self::Ship(message) => tagged(out, 105, |out| message.encode(out)),
             Self::AskCapacity(wanted) => tagged(out, 60, |out| wanted.encode(out)),
-            Self::Capacity { from, queue, room } => tagged(out, 61, |out| {
+            Self::Capacity { from, queue, capacity } => tagged(out, 61, |out| {
                 from.encode(out);
                 queue.encode(out);
-                room.encode(out);
+                capacity.encode(out);
             }),
             Self::OfferReply { number, address, message } => tagged(out, 62, |out| {
                 number.encode(out);
@@ -535,9 +535,9 @@ impl Codec for PeerMessage {
                 address.encode(out);
                 is_there.encode(out);
             }),
-            Self::AskReport { number, question } => tagged(out, 44, |out| {
+            Self::AskReport { number, query } => tagged(out, 44, |out| {
                 number.encode(out);
-                question.encode(out);
+                query.encode(out);
             }),
             Self::Report { number, is_last, part } => tagged(out, 45, |out| {
                 number.encode(out);
@@ -586,7 +586,7 @@ impl Codec for PeerMessage {
             25 => Self::Denounced,
             22 => Self::AskClock(Codec::decode(input)?),
             23 => Self::Clock {
-                question: Codec::decode(input)?,
+                query: Codec::decode(input)?,
                 wall_ms: Codec::decode(input)?,
                 agreed_ms: Codec::decode(input)?,
             },
@@ -652,7 +652,7 @@ impl Codec for PeerMessage {
             61 => Self::Capacity {
                 from: Codec::decode(input)?,
                 queue: Codec::decode(input)?,
-                room: Codec::decode(input)?,
+                capacity: Codec::decode(input)?,
             },
             62 => Self::OfferReply {
                 number: Codec::decode(input)?,
@@ -663,7 +663,7 @@ impl Codec for PeerMessage {
             41 => Self::DirectReply { address: Codec::decode(input)?, message: Codec::decode(input)? },
             42 => Self::AskReplyConsumer { address: Codec::decode(input)? },
             43 => Self::ReplyConsumer { address: Codec::decode(input)?, is_there: Codec::decode(input)? },
-            44 => Self::AskReport { number: Codec::decode(input)?, question: Codec::decode(input)? },
+            44 => Self::AskReport { number: Codec::decode(input)?, query: Codec::decode(input)? },
             45 => Self::Report {
                 number: Codec::decode(input)?,
                 is_last: Codec::decode(input)?,

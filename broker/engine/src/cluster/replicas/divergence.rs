@@ -17,7 +17,7 @@ use crate::cluster::membership::local_identity::{AfterIdentity, LocalMember};
 use crate::cluster::metadata::freshness::Freshness;
 use crate::cluster::network::peers::Peers;
 use crate::cluster::replicas::Replicas;
-use crate::cluster::replicas::sharded_hosts::Hosts;
+use crate::cluster::replicas::worker_sharding::Hosts;
 use crate::cx::Cx;
 use crate::io::Severity;
 

@@ -2,7 +2,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `sharded_hosts`, `workers` | all replicas, spread over workers that can run in parallel |
+//! | `worker_sharding`, `workers` | all replicas, spread over workers that can run in parallel |
 //! | `payload_cache` | payloads that the round robin of message groups needs again |
 //! | `known_leaders` | `KnownLeaders`: who leads each group |
 //! | `catch_up_progress` | reports the progress of replicas that are behind |
@@ -12,7 +12,7 @@ pub(crate) mod catch_up_progress;
 pub(crate) mod divergence;
 pub(crate) mod known_leaders;
 pub(crate) mod payload_cache;
-pub(crate) mod sharded_hosts;
+pub(crate) mod worker_sharding;
 pub(crate) mod workers;
 
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ use holdfast_replica::{HostConfig, RaftGroupSpec, RaftGroupStatus, group_key};
 
 use crate::cluster::Cluster;
 use crate::cluster::membership::local_identity::LocalMember;
-use crate::cluster::replicas::sharded_hosts::Hosts;
+use crate::cluster::replicas::worker_sharding::Hosts;
 use crate::cluster::replicas::workers::{SequentialPool, WorkerOutput, WorkerPool};
 use crate::cx::Cx;
 use crate::io::Severity;
@@ -85,7 +85,7 @@ impl Replicas {
     pub(crate) fn create_metadata(&mut self, local: &LocalMember, cx: &mut Cx) {
         invariant!(self.host.is_some(), "the replica hosts are started before group 0 is created");
         let me = local.me();
-        let birth = RaftGroupSpec {
+        let spec = RaftGroupSpec {
             key: group_key(RaftGroupId::META, local.metadata_incarnation()),
             voters: vec![me],
             learners: Vec::new(),
@@ -94,7 +94,7 @@ impl Replicas {
         };
         let now = cx.now;
         if let Some(host) = self.host.as_mut()
-            && let Err(error) = host.create_group(birth, now)
+            && let Err(error) = host.create_group(spec, now)
         {
             cx.event(Severity::Error, format!("group 0 cannot be made: {error}"));
         }
@@ -145,8 +145,8 @@ impl Replicas {
         self.begun.contains(&group)
     }
 
-    pub(crate) fn set_worker_pool(&mut self, crew: Box<dyn WorkerPool + Send>) {
-        self.worker_pool = crew;
+    pub(crate) fn set_worker_pool(&mut self, pool: Box<dyn WorkerPool + Send>) {
+        self.worker_pool = pool;
     }
 
     /// Lets the replicas handle everything that is queued for them.

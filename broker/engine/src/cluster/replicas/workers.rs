@@ -120,9 +120,9 @@ impl Worker {
 
     pub(crate) fn take_in(&mut self) {
         self.arrived_bytes = 0;
-        for (now, arrival) in self.inputs.drain(..) {
+        for (now, input) in self.inputs.drain(..) {
             let host = &mut self.host;
-            match arrival {
+            match input {
                 WorkerInput::Envelope { from, bytes } => match Envelope::decode(bytes) {
                     Ok(envelope) => host.handle_envelope(from, envelope, now),
                     Err(error) => self.malformed.push(WorkerOutput::Malformed { from, error }),
@@ -139,18 +139,18 @@ impl Worker {
         }
     }
 
-    pub(crate) fn arrive(&mut self, now: Instant, arrival: WorkerInput) {
-        self.arrived_bytes += match &arrival {
+    pub(crate) fn arrive(&mut self, now: Instant, input: WorkerInput) {
+        self.arrived_bytes += match &input {
             WorkerInput::Envelope { bytes, .. } => bytes.len(),
             _ => 0,
         };
-        self.inputs.push((now, arrival));
+        self.inputs.push((now, input));
     }
 
     /// The age of the replica host's oldest unfinished write. Zero if a report of the journal is queued.
     pub(crate) fn write_age(&self, now: Instant) -> Duration {
-        let has_news = self.inputs.iter().any(|(_, arrival)| matches!(arrival, WorkerInput::Written(_)));
-        if has_news { Duration::ZERO } else { self.host.oldest_write_age(now) }
+        let has_updates = self.inputs.iter().any(|(_, input)| matches!(input, WorkerInput::Written(_)));
+        if has_updates { Duration::ZERO } else { self.host.oldest_write_age(now) }
     }
 
     pub(crate) fn host(&self) -> &Host<AnyMachine, AnyReader> {
@@ -208,8 +208,8 @@ mod tests {
                 for group in (1..=3000).filter(|group| group % members == led) {
                     counts[worker_of(RaftGroupId(group), workers)] += 1;
                 }
-                let (least, most) = (counts.iter().min().unwrap(), counts.iter().max().unwrap());
-                assert!(most * 4 <= least * 5, "{counts:?} of every {members}th");
+                let (min, max) = (counts.iter().min().unwrap(), counts.iter().max().unwrap());
+                assert!(max * 4 <= min * 5, "{counts:?} of every {members}th");
             }
         }
     }

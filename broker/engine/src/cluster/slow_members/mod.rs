@@ -101,7 +101,7 @@ impl Cluster {
     /// Ends a second of measurements.
     pub(crate) fn usage_seen(&mut self, usage: ResourceUsage, cx: &mut Cx) {
         let write_age = Duration::from_millis(self.replicas.oldest_write_age_ms(cx));
-        let vitals = std::mem::take(&mut self.slowness.sampler).into_sample(usage, write_age);
+        let sample = std::mem::take(&mut self.slowness.sampler).into_sample(usage, write_age);
         self.slowness.peers.retain(|_, heard| cx.now.since(heard.at) < BELIEVED_FOR);
         if self.metadata().is_none_or(|meta| meta.version() < MachineVersion::SLOW_MEMBERS) {
             return;
@@ -110,14 +110,11 @@ impl Cluster {
             self.slowness.diagnosis = Diagnosis::default();
         } else if self.readiness.was_ready() {
             // A member that starts has more to do than its peers.
-            self.slowness.judge(&vitals, cx);
+            self.slowness.judge(&sample, cx);
         }
         let own = &self.slowness.diagnosis;
-        let report = HealthSampleReport {
-            sample: vitals,
-            speed_status: own.speed_status(),
-            relieved_of: own.relieved_of(cx.now),
-        };
+        let report =
+            HealthSampleReport { sample, speed_status: own.speed_status(), relieved_of: own.relieved_of(cx.now) };
         self.slowness.unsent = Some(report);
         let slow: BTreeSet<MemberId> = self.slow_members().map(|(member, _)| member).collect();
         if let Some(hosts) = self.replicas.hosts_mut() {

@@ -56,11 +56,11 @@ pub(super) fn compare(cause: Cause, own: &HealthSample, peers: &[HealthSample]) 
     Verdict::Slow(SlowFinding { cause, own_us, peers_us: stats[stats.len() / 2] })
 }
 
-fn latency_us(cause: Cause, vitals: &HealthSample) -> Option<u64> {
+fn latency_us(cause: Cause, sample: &HealthSample) -> Option<u64> {
     match cause {
-        Cause::Cpu => Some(vitals.late_us),
-        Cause::Disk => (vitals.writes > 0).then_some(vitals.write_us),
-        Cause::Network => vitals.round_trip_us,
+        Cause::Cpu => Some(sample.late_us),
+        Cause::Disk => (sample.writes > 0).then_some(sample.write_us),
+        Cause::Network => sample.round_trip_us,
     }
 }
 

@@ -67,7 +67,7 @@ impl ClockMonitor {
 
     pub(crate) fn handle_clock_query(&self, from: MemberId, question: ClockQuery, network: &mut Network, cx: &mut Cx) {
         let (wall_ms, agreed_ms) = (cx.own_clock().time_ms(cx.now), self.clocks.agreed_ms(cx.now));
-        network.send(from, PeerMessage::Clock { question, wall_ms, agreed_ms }, cx);
+        network.send(from, PeerMessage::Clock { query: question, wall_ms, agreed_ms }, cx);
     }
 
     pub(crate) fn handle_clock_response(
@@ -126,10 +126,10 @@ impl ClockMonitor {
 
     /// How far the clock of each member is ahead, in milliseconds, by the member's name. Members whose clocks are not
     /// known are left out.
-    pub(crate) fn clock_offsets_ms(&self, roster: MemberView<'_>, cx: &Cx) -> Vec<(String, i64)> {
-        let own = (roster.me, self.clocks.own_offset_ms(cx.own_clock(), cx.now));
+    pub(crate) fn clock_offsets_ms(&self, member_view: MemberView<'_>, cx: &Cx) -> Vec<(String, i64)> {
+        let own = (member_view.me, self.clocks.own_offset_ms(cx.own_clock(), cx.now));
         let all = self.clocks.offsets_ms(cx.own_clock(), cx.now).chain([own]);
-        all.filter_map(|(member, offset_ms)| Some((roster.name_of(member)?, offset_ms))).collect()
+        all.filter_map(|(member, offset_ms)| Some((member_view.name_of(member)?, offset_ms))).collect()
     }
 
     pub(crate) fn count_clocks(&self, metrics: &mut Metrics, cx: &Cx) {

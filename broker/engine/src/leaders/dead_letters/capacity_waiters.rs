@@ -83,17 +83,22 @@ impl DeadLetterPublisher<'_> {
         for group in std::mem::take(&mut self.leaders.dead_letters.capacity_waiters.changed) {
             let Some(mut queues) = self.leaders.dead_letters.capacity_waiters.groups.remove(&group) else { continue };
             let serves = group == self.cluster.local.transient_group() || self.cluster.leaders.leads(group);
-            for (queue, QueueWaiters { waiters: askers, last_told }) in &mut queues {
+            for (queue, QueueWaiters { waiters, last_told }) in &mut queues {
                 let machine = self.leaders.queue_machine(group, self.cluster).filter(|_| serves);
-                let Some(room) = machine.and_then(|it| it.capacity(*queue)).filter(|room| room.fits(0)) else {
+                let Some(capacity) = machine.and_then(|it| it.capacity(*queue)).filter(|capacity| capacity.fits(0))
+                else {
                     continue;
                 };
-                let later = askers.range(*last_told..).filter(|(from, _)| **from != *last_told);
-                let next = later.chain(askers.range(..=*last_told)).find(|(_, asker)| room.fits(asker.bytes));
+                let later = waiters.range(*last_told..).filter(|(from, _)| **from != *last_told);
+                let next = later.chain(waiters.range(..=*last_told)).find(|(_, asker)| capacity.fits(asker.bytes));
                 let Some((from, member)) = next.map(|(from, asker)| (*from, asker.member)) else { continue };
-                askers.remove(&from);
+                waiters.remove(&from);
                 *last_told = from;
-                self.cluster.network.send_or_take(member, PeerMessage::Capacity { from, queue: *queue, room }, self.cx);
+                self.cluster.network.send_or_take(
+                    member,
+                    PeerMessage::Capacity { from, queue: *queue, capacity },
+                    self.cx,
+                );
                 any = true;
             }
             self.leaders.dead_letters.capacity_waiters.groups.insert(group, queues);

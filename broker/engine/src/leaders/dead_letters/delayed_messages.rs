@@ -7,7 +7,7 @@ use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::MetaMachine;
 
 use super::routes_of;
-use crate::amqp::messages::{CcRoutingKeys, detached};
+use crate::amqp::routing_headers::{CcRoutingKeys, detached};
 
 /// Returns the message for its target queues, and these queues.
 pub(super) fn routed(

@@ -7,11 +7,11 @@ use holdfast_machines::queue::{DeadLetter, IfFull, QueueCommand, Span};
 use super::in_flight::Attempt;
 use super::target_backlogs::{Backlog, OfferDecision};
 use super::{DeadLetterPublisher, Route, RouteOutcome, Target};
-use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::amqp::routing_headers::OVERHEAD_BYTES;
 use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::io::Severity;
+use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::leaders::dead_letters::capacity_waiters::reaches_leader_of;
-use crate::leaders::delivery_contents::ContentUnavailable;
 
 /// Stands for the clients that await a letter as a direct reply. No queue has this number.
 const REPLIES: QueueId = QueueId(0);
@@ -92,9 +92,10 @@ impl DeadLetterPublisher<'_> {
             // A queue that has lost its limit, or whose disk alarm has ended, still gets its letters in order.
             let follows_others = may_follow_parked || letters.backlogs.contains_key(&to.queue);
             self.cluster.full_disks().block_dead_letters(group, to.queue)
-                || !passes_limits && (follows_others || to.most.is_some() && !drops_refused)
+                || !passes_limits && (follows_others || to.max_capacity.is_some() && !drops_refused)
         };
-        let (in_turn, at_once): (Vec<_>, Vec<_>) = targets.into_iter().filter(|to| lacks(to.queue)).partition(may_wait);
+        let (in_order, at_once): (Vec<_>, Vec<_>) =
+            targets.into_iter().filter(|to| lacks(to.queue)).partition(may_wait);
         let has_replies = !replies.is_empty() && lacks(REPLIES);
         let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
         let mut sending = OutgoingDeadLetter {
@@ -114,7 +115,7 @@ impl DeadLetterPublisher<'_> {
         } else if !self.hand_over_at_once(&mut sending, at_once, (!passes_limits).then_some(IfFull::GiveUp)) {
             return Ok(false);
         }
-        in_turn.iter().for_each(|target| self.offer_or_enqueue(&mut sending, target));
+        in_order.iter().for_each(|target| self.offer_or_enqueue(&mut sending, target));
         if has_replies {
             for address in replies {
                 self.gateway.send_as_reply(address, sending.message.clone(), self.cluster, self.cx);
@@ -144,7 +145,7 @@ impl DeadLetterPublisher<'_> {
             sending.is_complete = false;
             return self.leaders.dead_letters.check_again(sending.from, sending.number);
         }
-        self.attempt(sending, target, target.most.map(|_| IfFull::GiveUp));
+        self.attempt(sending, target, target.max_capacity.map(|_| IfFull::GiveUp));
     }
 
     /// As [`DeadLetterPublisher::send_at_once`], for a letter of a transient queue. Returns false if it must wait.
@@ -161,8 +162,8 @@ impl DeadLetterPublisher<'_> {
             }
             return false;
         };
-        for Target { queue, group, most, .. } in there {
-            let command = match most {
+        for Target { queue, group, max_capacity: max, .. } in there {
+            let command = match max {
                 Some(_) => sending.command(queue, if_full),
                 None => QueueCommand::Publish { queue, message: sending.message.clone() },
             };
@@ -176,7 +177,7 @@ impl DeadLetterPublisher<'_> {
     fn offer_or_enqueue(&mut self, sending: &mut OutgoingDeadLetter, target: &Target) {
         let (number, body_bytes) = (sending.number, sending.message.body.len() as u64);
         let waits_for_disk = self.cluster.full_disks().block_dead_letters(sending.from, target.queue);
-        if !waits_for_disk && !sending.drops_refused && target.most.is_some_and(|most| body_bytes > most.bytes) {
+        if !waits_for_disk && !sending.drops_refused && target.max_capacity.is_some_and(|max| body_bytes > max.bytes) {
             // The letter waits until the limit is raised. In the backlog, it would hold up all later ones.
             sending.is_complete = false;
             if !sending.is_parked {
@@ -191,12 +192,12 @@ impl DeadLetterPublisher<'_> {
         if sending.drops_refused {
             backlog.stop_waiting_for_capacity();
         }
-        let turn =
+        let order =
             match !waits_for_disk && letters.round.has_seen(number) && reaches_leader_of(target.group, self.cluster) {
                 true => backlog.decide_offer(number, body_bytes, sending.size, self.cx.now),
                 false => backlog.join(number),
             };
-        match turn {
+        match order {
             OfferDecision::Now { .. } if sending.drops_refused => self.attempt(sending, target, Some(IfFull::GiveUp)),
             OfferDecision::Now { after } => self.attempt(sending, target, Some(IfFull::Wait { after })),
             OfferDecision::Joined => (sending.is_complete, sending.has_joined_backlog) = (false, true),

@@ -18,8 +18,8 @@ use super::number_set::NumberSet;
 use super::{DeadLetterPublisher, DeadLetters, OWN_BYTES, SAY_AGAIN};
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::io::Severity;
+use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::leaders::dead_letters::capacity_waiters::{known_leader_of, reaches_leader_of};
-use crate::leaders::delivery_contents::ContentUnavailable;
 use crate::leaders::disk_reads::DeferredRequest;
 use crate::peer_protocol::dead_letters::CapacityRequest;
 
@@ -150,10 +150,10 @@ impl Backlog {
     }
 
     /// Ignores an answer that nobody waits for: it does not know of the offers since.
-    fn take_capacity(&mut self, room: QueueCapacity) -> bool {
+    fn take_capacity(&mut self, capacity: QueueCapacity) -> bool {
         let was_asked = self.asked.take().is_some();
         if was_asked {
-            self.capacity = room;
+            self.capacity = capacity;
         }
         was_asked
     }
@@ -161,8 +161,8 @@ impl Backlog {
 
 impl DeadLetters {
     /// Called when the leader of a queue says that it has capacity for letters of the group.
-    pub(crate) fn capacity_reported(&mut self, group: RaftGroupId, queue: QueueId, room: QueueCapacity) {
-        if self.backlog(group, queue).is_some_and(|backlog| backlog.take_capacity(room)) {
+    pub(crate) fn capacity_reported(&mut self, group: RaftGroupId, queue: QueueId, capacity: QueueCapacity) {
+        if self.backlog(group, queue).is_some_and(|backlog| backlog.take_capacity(capacity)) {
             self.due.insert(group);
         }
     }
@@ -210,7 +210,7 @@ impl DeadLetterPublisher<'_> {
                     return any;
                 }
                 Some(Err(ContentUnavailable::Lost)) => self.leaders.dead_letters.check_again(group, number),
-                Some(Ok(is_news)) => any |= is_news,
+                Some(Ok(has_changed)) => any |= has_changed,
                 None => {}
             }
             // If the letter is still there although the queue has capacity, it does not go to this queue any more.
@@ -273,8 +273,8 @@ mod tests {
     #[test]
     fn after_a_refusal_only_the_letters_that_fit_are_offered_in_order() {
         let mut backlog = Backlog::new(RaftGroupId(1));
-        let turns = [1, 2, 3].map(|number| backlog.decide_offer(number, 10, 100, NOW));
-        assert_eq!(turns, [0, 1, 2].map(|after| OfferDecision::Now { after }));
+        let orders = [1, 2, 3].map(|number| backlog.decide_offer(number, 10, 100, NOW));
+        assert_eq!(orders, [0, 1, 2].map(|after| OfferDecision::Now { after }));
         backlog.answered(1);
         backlog.answered(2);
         backlog.refused(2);
@@ -288,8 +288,8 @@ mod tests {
         assert!(!backlog.take_capacity(QueueCapacity::UNLIMITED), "nobody has asked");
         assert_eq!([backlog.ask(NOW), backlog.ask(NOW)], [Some(0), None]);
         assert!(backlog.take_capacity(QueueCapacity { messages: 5, bytes: 15 }));
-        let turns = [3, 2, 3].map(|number| backlog.decide_offer(number, 10, 100, NOW));
-        assert_eq!(turns, [OfferDecision::Waits, OfferDecision::Now { after: 0 }, OfferDecision::Waits]);
+        let orders = [3, 2, 3].map(|number| backlog.decide_offer(number, 10, 100, NOW));
+        assert_eq!(orders, [OfferDecision::Waits, OfferDecision::Now { after: 0 }, OfferDecision::Waits]);
         backlog.answered(2);
         assert_eq!([backlog.ask(NOW), backlog.ask(NOW + ASK_AGAIN)], [Some(10), Some(0)]);
     }

@@ -88,11 +88,11 @@ impl Leaders {
     ) -> Option<Vec<Target>> {
         let now = cx.now;
         let handed = &self.dead_letters.handed;
-        let room = |target: &Target| handed.capacity(target.group, now);
-        if targets.iter().any(|target| room(target) == TargetCapacity::Later) {
+        let capacity = |target: &Target| handed.capacity(target.group, now);
+        if targets.iter().any(|target| capacity(target) == TargetCapacity::Later) {
             return None;
         }
-        let (away, there): (Vec<_>, Vec<_>) = targets.into_iter().partition(|it| room(it) == TargetCapacity::None);
+        let (away, there): (Vec<_>, Vec<_>) = targets.into_iter().partition(|it| capacity(it) == TargetCapacity::None);
         let is_in_the_way = cluster.alarms.transient_full || self.transient_machine().has_more_dead_letters();
         if !away.is_empty() && !is_in_the_way {
             return None;

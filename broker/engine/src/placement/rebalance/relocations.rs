@@ -34,16 +34,16 @@ pub(super) struct Relocations {
     even_at: Option<u64>,
 }
 
-fn planned_move(relocation: &Relocation, roster: MemberView<'_>) -> MoveReport {
+fn planned_move(relocation: &Relocation, member_view: MemberView<'_>) -> MoveReport {
     let Relocation { group, from, to, why } = relocation;
-    let voters = roster.metadata.and_then(|meta| meta.group(*group)).map(|info| info.voters.clone());
+    let voters = member_view.metadata.and_then(|meta| meta.group(*group)).map(|info| info.voters.clone());
     let here: Vec<_> = voters.into_iter().flatten().map(|voter| voter.member).collect();
     let there = here.iter().map(|member| if member == from { *to } else { *member }).collect();
     MoveReport {
         group: group.0,
-        queues: roster.queue_names(*group),
-        from: roster.names_of(here),
-        to: roster.names_of(there),
+        queues: member_view.queue_names(*group),
+        from: member_view.names_of(here),
+        to: member_view.names_of(there),
         state: MoveState::Next,
         why: why.clone(),
         since_ms: 0,

@@ -137,12 +137,12 @@ fn it_waits_at_every_kind_of_length_limit_and_keeps_the_order() {
         ("x-max-length", 2, "reject-publish"),
         ("x-max-length-bytes", 9, "reject-publish-dlx"),
     ];
-    for (limit, most, overflow) in limits {
+    for (limit, max, overflow) in limits {
         let mut primary = primary_with(&[]);
         let promoted = point(&mut primary);
         primary.publish("a", ["one", "longer", "3"]);
         let lost = lost(&mut primary, &promoted).remove(0);
-        let mut successor = primary_with(&[(limit, FieldValue::I32(most)), ("x-overflow", FieldValue::text(overflow))]);
+        let mut successor = primary_with(&[(limit, FieldValue::I32(max)), ("x-overflow", FieldValue::text(overflow))]);
         successor.publish("a", ["live"]);
         let cluster = &mut successor.cluster;
         let progress = send_all(cluster, &lost);

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_archive::{Error, Fault, OwnershipTransition, PageDraft, Promotion, Salt, Target, object_names};
 use holdfast_engine::Input;
-use holdfast_engine::identity::MemberUuid;
+use holdfast_engine::member_identity::MemberUuid;
 use holdfast_journal::{
     Batch, EntryReader, InspectionDepth, Journal, JournalConfig, Op, Recovered, inspect_with_reader,
 };
@@ -365,10 +365,10 @@ fn a_standby_begins_again_only_after_a_new_epoch_or_when_retention_has_overtaken
     );
     store.with_objects(|objects| objects.insert(object_names::page(2), lost));
 
-    let mut stranger = Primary::new(&[]);
-    stranger.author.cluster_id = "another".into();
-    (0..3).for_each(|_| stranger.page());
-    let outcome = follow(&mut open(&files.copy()), &stranger);
+    let mut other_cluster = Primary::new(&[]);
+    other_cluster.author.cluster_id = "another".into();
+    (0..3).for_each(|_| other_cluster.page());
+    let outcome = follow(&mut open(&files.copy()), &other_cluster);
     assert!(matches!(outcome, Err(SourceError::Archive(Error::Taken { .. }))), "{outcome:?}");
 
     for begins_base in [true, false, true, false] {

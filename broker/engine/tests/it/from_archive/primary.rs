@@ -84,7 +84,7 @@ impl Primary {
         };
         let cut =
             Cut { time_ms: 1000 * self.head.next_page(), places: host.groups().map(place).collect(), ..Cut::default() };
-        let anew = |(group, place): (&RaftGroupId, &LogPosition)| MissingRange {
+        let recreated = |(group, place): (&RaftGroupId, &LogPosition)| MissingRange {
             group: *group,
             incarnation: place.incarnation,
             after: 0,
@@ -92,7 +92,7 @@ impl Primary {
         };
         let lacks: Vec<MissingRange> = match self.author.epoch == self.head.author.epoch {
             true => self.head.missing_ranges(&cut).collect(),
-            false => cut.places.iter().map(anew).collect(),
+            false => cut.places.iter().map(recreated).collect(),
         };
         let for_base = self.head.missing_base_states().map(|lack| (lack, Kind::BaseState));
         let wanted = lacks.into_iter().map(|lack| (lack, Kind::State)).chain(for_base);

@@ -83,9 +83,9 @@ impl Cluster {
             Salt(std::array::from_fn(|at| count.to_be_bytes()[at % 8]))
         };
         let before = self.disks[at].read_bytes();
-        let news = job.perform(archive, &self.disks[at], &mut salts);
+        let result = job.perform(archive, &self.disks[at], &mut salts);
         self.archive.read_bytes += self.disks[at].read_bytes() - before;
-        self.inputs.push_back((at, Input::Archive(news)));
+        self.inputs.push_back((at, Input::Archive(result)));
     }
 
     /// Lets the store answer again. The jobs of members that have ended meanwhile are lost.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use holdfast_engine::{Input, LinkId};
 
 /// A link may send this many bytes before the next link has its turn.
-const TURN_BYTES: usize = 1_000;
+const SLICE_BYTES: usize = 1_000;
 
 /// A link: its sender, the receiver, and the receiver's id of the link.
 type Way = (usize, (usize, LinkId));
@@ -58,7 +58,7 @@ impl Lines {
                 let before = left;
                 for ((_, (to, _)), frames) in self.waiting.iter_mut().filter(|((from, _), _)| from == member) {
                     let Some(first) = frames.front_mut() else { continue };
-                    let sent = first.left.min(TURN_BYTES).min(left);
+                    let sent = first.left.min(SLICE_BYTES).min(left);
                     first.left -= sent;
                     left -= sent;
                     self.carried += sent;

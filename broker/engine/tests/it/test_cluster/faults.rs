@@ -1,7 +1,7 @@
 //! Faults: members that die, restart on damaged disks, or lose contact with others.
 
 use bytes::Bytes;
-use holdfast_engine::identity::{IdentityError, MemberUuid};
+use holdfast_engine::member_identity::{IdentityError, MemberUuid};
 use holdfast_engine::{Budgets, Input, Member, MemberConfig, Start};
 use holdfast_journal::{Batch, Damage, Op, Recovered};
 use holdfast_machines::MachineVersion;

@@ -1,7 +1,7 @@
 //! A Kafka client without credentials.
 
 use holdfast_engine::{Address, ConnId, Input, Listener, ListenerClient, Protocol};
-use holdfast_kafka::api::{Header, Request, Response};
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 
 use super::Cluster;
 

@@ -402,7 +402,7 @@ impl Cluster {
                 let (len, limit) = (bytes.len(), self.largest_body + FRAME_OVERHEAD_BYTES);
                 assert!(len <= limit, "m{at} sends a frame of {len} bytes: the node would drop it");
                 if let Some((to, link)) = self.links.get(&(at, link))
-                    && !self.losses.iter().any(|(from, other, least)| (*from, *other) == (at, *to) && len >= *least)
+                    && !self.losses.iter().any(|(from, other, min)| (*from, *other) == (at, *to) && len >= *min)
                 {
                     let input = Input::LinkFrame { link: *link, bytes };
                     match self.stopped.contains(&(at, *to)) {

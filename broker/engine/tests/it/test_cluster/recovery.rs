@@ -2,7 +2,7 @@
 
 use holdfast_engine::admin::{AdminAction, AdminError, AdminReply};
 use holdfast_engine::queue_recovery::{QueuePlan, QueueScope};
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_machines::time::Duration;

@@ -159,7 +159,7 @@ impl Regions {
         | RemoteCommand::Pause { id, .. }
         | RemoteCommand::Close { id }) = order;
         match (order, self.connections.get_mut(&(region, at, id))) {
-            (RemoteCommand::Dial { uri, standing, .. }, _) => self.dial((region, at, id), *uri, standing),
+            (RemoteCommand::Dial { uri, role, .. }, _) => self.dial((region, at, id), *uri, role),
             (RemoteCommand::Send { bytes, .. }, Some(connection)) => connection.unsent.push_back(bytes),
             (RemoteCommand::Pause { paused, .. }, Some(connection)) => connection.is_paused = paused,
             (RemoteCommand::Close { .. }, Some(connection)) => connection.is_closed = true,
@@ -167,9 +167,9 @@ impl Regions {
         }
     }
 
-    fn dial(&mut self, (region, at, id): Near, uri: Uri, standing: AuthorRole) {
+    fn dial(&mut self, (region, at, id): Near, uri: Uri, role: AuthorRole) {
         let host = uri.host.clone().expect("only remote ends are dialled");
-        self.dials.push((region, at, uri, standing));
+        self.dials.push((region, at, uri, role));
         let members =
             self.clusters.iter().enumerate().flat_map(|(other, it)| (0..it.size()).map(move |to| (other, to)));
         let named = members.filter(|(other, to)| [format!("r{other}"), format!("m{to}.r{other}")].contains(&host));
@@ -187,27 +187,27 @@ impl Regions {
         let ((region, at, id), Self { clusters, connections, stalled, .. }) = (near, self);
         let it = connections.get_mut(&near).expect("open");
         let (cluster, end) = (&mut clusters[it.region], (it.far.at, it.far.conn));
-        let (mut news, can_send) = (Vec::new(), !stalled.contains(&(region, it.region)));
+        let (mut events, can_send) = (Vec::new(), !stalled.contains(&(region, it.region)));
         if can_send && !it.unsent.is_empty() && !cluster.paused.contains(&end) {
             for bytes in it.unsent.drain(..) {
                 it.written += bytes.len() as u64;
                 it.far.send_bytes(cluster, bytes);
             }
-            news.push(Input::Remote(RemoteEvent::Written { id, total: it.written }));
+            events.push(Input::Remote(RemoteEvent::Written { id, total: it.written }));
         } else if can_send && it.is_closed {
             cluster.input(end.0, Input::ClientClosed { conn: end.1 });
             return connections.remove(&near).is_some();
         }
         if !it.is_paused && !stalled.contains(&(it.region, region)) {
             let pieces = cluster.to_clients.remove(&end).unwrap_or_default();
-            news.extend(pieces.into_iter().map(|bytes| Input::Remote(RemoteEvent::Bytes { id, bytes })));
+            events.extend(pieces.into_iter().map(|bytes| Input::Remote(RemoteEvent::Bytes { id, bytes })));
             if it.far.is_closed(cluster) {
-                news.push(closed(id, "the other broker has closed the connection"));
+                events.push(closed(id, "the other broker has closed the connection"));
                 connections.remove(&near);
             }
         }
-        let any = !news.is_empty();
-        news.into_iter().for_each(|input| clusters[region].input(at, input));
+        let any = !events.is_empty();
+        events.into_iter().for_each(|input| clusters[region].input(at, input));
         any
     }
 }

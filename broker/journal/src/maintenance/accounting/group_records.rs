@@ -1,8 +1,8 @@
 //! Tracks the live records of one Raft group, and the segment that each is in.
 
-use super::segment_table::SegmentTable;
+use super::segment_usage::SegmentTable;
 use crate::format::record::{CheckpointMark, Summary};
-use crate::indexes::entry_run::EntryRun;
+use crate::indexes::consecutive_entries::EntryRun;
 use crate::indexes::index_set::IndexSet;
 use crate::indexes::live_set::{LiveSet, Piece, RecordSize};
 use crate::indexes::range_set::RangeSet;

@@ -25,7 +25,7 @@ impl Interleaving {
         self.runs += u64::from(self.last.replace(key) != Some(key));
     }
 
-    /// Whether the full segment is worth [sorting](crate::maintenance::read_locality).
+    /// Whether the full segment is worth [sorting](crate::maintenance::defragmentation).
     pub(super) fn is_scattered(&self, segment: u32, size_bytes: u64, groups: u64) -> bool {
         let has_short_runs = segment == self.segment && self.runs * LONG_RUN_BYTES > size_bytes;
         has_short_runs && groups >= MIN_GROUPS && self.runs >= MIN_GAIN * groups

@@ -9,29 +9,29 @@
 //! | file | holds |
 //! |---|---|
 //! | `group_records` | the live records of one group |
-//! | `segment_table` | what is live in each segment, with totals and ordered sets |
+//! | `segment_usage` | what is live in each segment, with totals and ordered sets |
 //! | `group_presence` | which groups have records in which segments |
 //! | `interleaving` | how finely groups interleave in a segment |
-//! | `recount` | checks all of these in tests |
+//! | `verify_by_recount` | checks all of these in tests |
 
 mod group_presence;
 mod group_records;
 mod interleaving;
-pub(crate) mod recount;
-mod segment_table;
+mod segment_usage;
+pub(crate) mod verify_by_recount;
 
-pub(crate) use self::segment_table::Candidates;
+pub(crate) use self::segment_usage::Candidates;
 
 use self::group_presence::Presence;
 use self::group_records::GroupAccount;
 use self::interleaving::{Interleaving, MIN_GROUPS};
-use self::segment_table::{SegmentTable, SegmentUse};
+use self::segment_usage::{SegmentTable, SegmentUse};
 use crate::format::record::{
     CheckpointMark, HardStatePayload, Kind, ListedGroup, Record, Summary, bare_record, corrupt_record, corruption_of,
     indexes_of, indexes_record,
 };
 use crate::format::segment::SealedSegment;
-use crate::indexes::entry_run::EntryRun;
+use crate::indexes::consecutive_entries::EntryRun;
 use crate::indexes::large_map::LargeMap;
 use crate::indexes::live_set::RecordSize;
 use crate::indexes::range_set::RangeSet;

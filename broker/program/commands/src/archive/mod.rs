@@ -3,23 +3,23 @@
 //! | file | holds |
 //! |---|---|
 //! | `options` | the options that name a store and a point |
-//! | `recovery_point` | what a restore says about its point, and when it refuses one |
+//! | `check_recovery_point` | what a restore says about its point, and when it refuses one |
 //! | `list_verify` | `archive list` and `archive verify`, which read only the store |
 //! | `backup_and_handover` | `archive backup`, `release` and `hand-over`, which ask the cluster that writes the archive |
 //! | `check_demotion` | `archive check-demotion`: may a former primary drop its data? |
 //! | `standby` | `standby status`, `promote` and `cancel` |
 //! | `restore_in_place` | `restore queue` and `restore vhost` with `--archive` |
-//! | `lost_messages`, `skipped_messages` | `restore lost-messages`; what it appends only on request |
+//! | `restore_lost_messages`, `report_unrestored_messages` | `restore lost-messages`; what it appends only on request |
 //! | `work_dir` | where they keep what they have read |
 
 mod backup_and_handover;
 mod check_demotion;
+pub(crate) mod check_recovery_point;
 mod list_verify;
-pub(crate) mod lost_messages;
 pub(crate) mod options;
-pub(crate) mod recovery_point;
+mod report_unrestored_messages;
 pub(crate) mod restore_in_place;
-mod skipped_messages;
+pub(crate) mod restore_lost_messages;
 pub mod standby;
 mod work_dir;
 

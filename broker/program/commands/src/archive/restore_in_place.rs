@@ -15,9 +15,9 @@ use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget};
 use holdfast_recovery::restore::{ArchivedGroup, OpenQueue, metadata_at, read_groups};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
+use super::check_recovery_point::{ChosenPoint, described, named};
 use super::options::failure;
 use super::queues_text;
-use super::recovery_point::{ChosenPoint, described, named};
 use super::work_dir::WorkDir;
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};
 use crate::backup::restore_in_place::{Scope, SourceArgs, vhost_of};

@@ -7,22 +7,22 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use holdfast_engine::backup::Manifest;
-use holdfast_engine::identity::MemberUuid;
+use holdfast_engine::member_identity::MemberUuid;
 use holdfast_journal::RealFileSystem;
 use holdfast_machines::meta::ExpectedMember;
 use holdfast_recovery::restore::{HoldCopy, NewCluster, Restored, metadata_at};
-use holdfast_server::backup::hold_copies::{hold_in, member_of, sha256_hex};
+use holdfast_server::backup::open_backup_files::{hold_in, member_of, sha256_hex};
 use holdfast_server::backup::restore_from_archive;
-use holdfast_server::backup::restored_journal::{RestoreRecord, clean_up, install, prepare, refuse_used};
+use holdfast_server::backup::restore_from_files::{RestoreRecord, clean_up, install, prepare, refuse_used};
 use holdfast_server::clock::{random_u64, random_u128};
 use holdfast_server::config::{host_and_port, without_scheme};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::storage::data_dir::DataDir;
 use serde_json::json;
 
-use crate::archive::lost_messages::{LostArgs, restore_lost};
+use crate::archive::check_recovery_point::{ChosenPoint, described};
 use crate::archive::options::failure;
-use crate::archive::recovery_point::{ChosenPoint, described};
+use crate::archive::restore_lost_messages::{LostArgs, restore_lost};
 use crate::backup::restore_in_place::{
     AbandonArgs, QueueArgs, TopicArgs, VhostArgs, abandon, restore_queue, restore_topic, restore_vhost,
 };

@@ -9,7 +9,7 @@ use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::{InternalQueue, MetaMachine, Placement, StreamLayout};
 use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget};
 use holdfast_recovery::restore::{HoldCopy, OpenCopy, RestoreError, some_queues, usable};
-use holdfast_server::backup::hold_copies::{hold_in, member_of};
+use holdfast_server::backup::open_backup_files::{hold_in, member_of};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};

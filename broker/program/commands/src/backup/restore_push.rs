@@ -16,7 +16,7 @@ use clap::Args;
 use holdfast_admin::{AdminClient, Call, CallError, Encoded, ReceivedFiles, calls};
 use holdfast_engine::backup::FileEntry;
 use holdfast_journal::{FileSystem, RealFileSystem, StoredFile};
-use holdfast_server::backup::hold_copies::{hold_in, member_of, read_manifest, sha256_hex};
+use holdfast_server::backup::open_backup_files::{hold_in, member_of, read_manifest, sha256_hex};
 use holdfast_server::config::{TlsFiles, host_and_port, without_scheme};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::security::tls::Certificates;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use holdfast_engine::backup::Manifest;
-use holdfast_server::backup::hold_copies::read_manifest;
+use holdfast_server::backup::open_backup_files::read_manifest;
 use holdfast_server::fatal_error::Failure;
 
 use crate::archive::options::{StoreArgs, TargetArgs};

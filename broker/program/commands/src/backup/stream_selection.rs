@@ -7,8 +7,8 @@ use holdfast_machines::meta::{KAFKA_TOPIC, MetaMachine, StreamLayout, Vhost};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::Value;
 
+use crate::archive::check_recovery_point::named_within;
 use crate::archive::queues_text;
-use crate::archive::recovery_point::named_within;
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};
 use crate::backup::restore_in_place::{Kind, Scope, SourceArgs};
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use holdfast_engine::backup::{Manifest, MemberEntry};
 use holdfast_recovery::holds::{Problem, verify as verify_hold};
-use holdfast_server::backup::hold_copies::{hold_in, member_of, read_manifest};
+use holdfast_server::backup::open_backup_files::{hold_in, member_of, read_manifest};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::json;
 

@@ -16,7 +16,7 @@ use holdfast_server::storage::data_dir::DEV_CLUSTER_ID;
 use serde_json::{Value, json};
 
 use super::DevArgs;
-use super::archives::Archives;
+use super::archive_options::Archives;
 use super::protocol_listeners;
 
 /// Distance from the AMQP ports to those of links, admin API and probes. There are fewer than ten members, so the
@@ -75,7 +75,7 @@ impl Layout {
         refuse_other_count(args.members, dir)?;
         let members = plan_members(args, dir)?;
         let cluster_id = cluster_id(dir)?;
-        let authority = LocalCa::load_or_create(&dir.join("certificates"))?;
+        let ca = LocalCa::load_or_create(&dir.join("certificates"))?;
         let ip = args.listen.to_string();
         let hosts = ["localhost", "127.0.0.1", "::1", &ip];
         // One member loads the definitions for the whole cluster.
@@ -84,7 +84,7 @@ impl Layout {
         // The data has the addresses of an earlier run, which may have had other ports.
         let has_data = members.iter().any(|member| member.data_dir.exists());
         for member in &members {
-            let tls = authority.issue(&member.name, &hosts)?;
+            let tls = ca.issue(&member.name, &hosts)?;
             let mut config = member.config(tls, &cluster_id, args.workers, definitions.take());
             protocol_listeners::add_to(&mut config, &member.listeners);
             (config.archive, config.source) = (archives.own.clone(), source.take());
@@ -102,7 +102,7 @@ impl Layout {
             }
             write(&member.config_file, &config.to_yaml())?;
         }
-        let admin = authority.issue("admin", &["admin.localhost"])?;
+        let admin = ca.issue("admin", &["admin.localhost"])?;
         Ok(Self { dir: dir.into(), cluster_id, members, admin, archives })
     }
 

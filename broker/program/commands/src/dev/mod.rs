@@ -1,6 +1,6 @@
 //! `holdfast-broker dev`: a cluster on one machine, with a process for each member.
 
-mod archives;
+mod archive_options;
 mod client_addresses;
 mod cluster_layout;
 mod example_commands;
@@ -17,7 +17,7 @@ use holdfast_server::config::shovels::ShovelsConfig;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::storage::data_dir::DataDir;
 
-use archives::ArchiveArgs;
+use archive_options::ArchiveArgs;
 use cluster_layout::Layout;
 use supervisor::Supervisor;
 
@@ -70,7 +70,7 @@ pub fn dev(args: DevArgs) -> Result<(), Failure> {
     // The members inherit the variable. An error in it is reported once, and before they start.
     holdfast_server::config::audit::AuditConfig::of_environment(&|name| std::env::var(name).ok())?;
     holdfast_server::config::authentication::of_environment(&|name| std::env::var(name).ok())?;
-    holdfast_server::config::compression::of_environment(&|name| std::env::var(name).ok())?;
+    holdfast_server::config::peer_compression_env::of_environment(&|name| std::env::var(name).ok())?;
     ShovelsConfig::of_environment(&|name| std::env::var(name).ok())?;
     let archives = args.archives.prepare()?;
     // A member ends when the *thread* that has started it ends. This thread starts all members, since it lasts as long

@@ -62,14 +62,14 @@ pub fn left_out(list: &str, object: &Json) -> Option<ImportDecision> {
 }
 
 impl Selection {
-    pub fn of(survey: &ClusterInventory) -> Self {
+    pub fn of(inventory: &ClusterInventory) -> Self {
         let mut selection = Self { definitions: json!({}), fates: Vec::new() };
         let mut missing = BTreeSet::new();
         for (list, compared) in LISTS {
-            let present = items(&survey.new_definitions[list]).iter().filter(|_| !compared.is_empty());
+            let present = items(&inventory.new_definitions[list]).iter().filter(|_| !compared.is_empty());
             let present: BTreeMap<Name, &Json> = present.map(|object| (Name::of(list, object), object)).collect();
             let mut sent = Vec::new();
-            for object in chosen(survey, list) {
+            for object in chosen(inventory, list) {
                 if needs(list, object).iter().any(|needed| missing.contains(needed)) {
                     continue;
                 }
@@ -86,7 +86,7 @@ impl Selection {
                 } else if list == "users" && object["name"] == "guest" {
                     missing.insert(name.clone());
                     ImportDecision::Guest
-                } else if list == "permissions" && object["user"] == survey.new_user.as_str() {
+                } else if list == "permissions" && object["user"] == inventory.new_user.as_str() {
                     if PATTERNS.iter().all(|key| object[*key] == ".*") {
                         ImportDecision::Copied
                     } else {
@@ -99,11 +99,11 @@ impl Selection {
                 selection.fates.push((name, fate));
             }
             if list == "permissions" {
-                let user = &survey.new_user;
+                let user = &inventory.new_user;
                 let all =
                     |vhost| json!({ "vhost": vhost, "user": user, "configure": ".*", "write": ".*", "read": ".*" });
                 sent.extend(
-                    survey.vhosts().into_iter().map(all).filter(|it| !present.contains_key(&Name::of(list, it))),
+                    inventory.vhosts().into_iter().map(all).filter(|it| !present.contains_key(&Name::of(list, it))),
                 );
             }
             selection.definitions[list] = sent.into();
@@ -113,14 +113,14 @@ impl Selection {
 }
 
 /// The objects of a list that belong to the chosen virtual hosts.
-pub fn chosen<'a>(survey: &'a ClusterInventory, list: &'a str) -> impl Iterator<Item = &'a Json> {
-    let permissions = survey.chosen(&survey.definitions["permissions"]);
+pub fn chosen<'a>(inventory: &'a ClusterInventory, list: &'a str) -> impl Iterator<Item = &'a Json> {
+    let permissions = inventory.chosen(&inventory.definitions["permissions"]);
     let users: BTreeSet<&str> = permissions.map(|permission| text(permission, "user")).collect();
-    items(&survey.definitions[list]).iter().filter(move |object| match (list, text(object, "name")) {
-        ("vhosts", name) => survey.includes(name),
-        ("users", name) => survey.only.is_empty() || users.contains(name),
-        ("global_parameters", name) => survey.only.is_empty() && !OF_THE_OLD_CLUSTER.contains(&name),
-        _ => survey.includes(text(object, "vhost")),
+    items(&inventory.definitions[list]).iter().filter(move |object| match (list, text(object, "name")) {
+        ("vhosts", name) => inventory.includes(name),
+        ("users", name) => inventory.only.is_empty() || users.contains(name),
+        ("global_parameters", name) => inventory.only.is_empty() && !OF_THE_OLD_CLUSTER.contains(&name),
+        _ => inventory.includes(text(object, "vhost")),
     })
 }
 
@@ -171,8 +171,8 @@ mod tests {
 
     #[test]
     fn the_name_of_the_cluster_and_auto_delete_queues_are_left_out() {
-        let survey = survey();
-        let (sent, bindings) = (Selection::of(&survey).definitions, &survey.definitions["bindings"]);
+        let inventory = survey();
+        let (sent, bindings) = (Selection::of(&inventory).definitions, &inventory.definitions["bindings"]);
         assert_eq!(sent["global_parameters"], json!([{ "name": "own", "value": 1 }]));
         assert_eq!(sent["queues"], json!([{ "vhost": "/", "name": "work" }]));
         assert_eq!(sent["bindings"], json!([bindings[0], bindings[2]]));
@@ -180,9 +180,10 @@ mod tests {
 
     #[test]
     fn guest_does_not_come_to_a_cluster_that_has_none() {
-        let mut survey = survey();
-        survey.definitions = json!({ "users": [{ "name": "guest" }], "permissions": [permission("/", "guest", ".*")] });
-        let sent = Selection::of(&survey).definitions;
+        let mut inventory = survey();
+        inventory.definitions =
+            json!({ "users": [{ "name": "guest" }], "permissions": [permission("/", "guest", ".*")] });
+        let sent = Selection::of(&inventory).definitions;
         assert_eq!((&sent["users"], &sent["permissions"]), (&json!([]), &json!([])));
     }
 

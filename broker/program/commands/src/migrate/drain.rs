@@ -66,8 +66,8 @@ impl Move {
         self.source.blocker.is_none()
     }
 
-    fn needs_attempt(&self, pace: DrainOptions) -> bool {
-        let may = self.is_drained() && !self.is_given_up && (pace.follows || self.attempts < MAX_ATTEMPTS);
+    fn needs_attempt(&self, options: DrainOptions) -> bool {
+        let may = self.is_drained() && !self.is_given_up && (options.follows || self.attempts < MAX_ATTEMPTS);
         may && self.attempt.is_none() && self.source.queue.ready() > 0
     }
 
@@ -81,10 +81,10 @@ impl Move {
     }
 
     /// With `--follow` the queue is tried again later.
-    fn give_up(&mut self, cause: String, pace: DrainOptions, progress: &mut Progress) {
+    fn give_up(&mut self, cause: String, options: DrainOptions, progress: &mut Progress) {
         self.set_cause(Some(cause), progress);
-        self.rests_until = Instant::now() + pace.timeout;
-        self.is_given_up = !pace.follows;
+        self.rests_until = Instant::now() + options.timeout;
+        self.is_given_up = !options.follows;
     }
 }
 
@@ -104,13 +104,13 @@ pub struct Drain<'a> {
 }
 
 impl<'a> Drain<'a> {
-    pub fn new(old: &'a Cluster, shovels: Shovels<'a>, sources: Vec<Source>, pace: DrainOptions) -> Self {
+    pub fn new(old: &'a Cluster, shovels: Shovels<'a>, sources: Vec<Source>, options: DrainOptions) -> Self {
         let now = Instant::now();
         let moves = sources.into_iter().map(|source| Move::new(source, now)).collect();
         Self {
             old,
             shovels,
-            pace,
+            pace: options,
             moves,
             progress: Progress::new(),
             counted_at: now,
@@ -204,11 +204,11 @@ impl<'a> Drain<'a> {
             self.count_all(false).await?;
         }
         // Those that have waited longest come first.
-        let pace = self.pace;
-        let is_due = |it: &Move| it.needs_attempt(pace) && it.rests_until <= self.counted_at;
+        let options = self.pace;
+        let is_due = |it: &Move| it.needs_attempt(options) && it.rests_until <= self.counted_at;
         let mut due: Vec<usize> = (0..self.moves.len()).filter(|at| is_due(&self.moves[*at])).collect();
         due.sort_by_key(|at| self.moves[*at].rests_until);
-        for at in due.into_iter().take(pace.at_once.saturating_sub(self.running())) {
+        for at in due.into_iter().take(options.at_once.saturating_sub(self.running())) {
             self.begin_attempt(at).await?;
         }
         Ok(())
@@ -239,9 +239,9 @@ impl<'a> Drain<'a> {
     }
 
     async fn begin_attempt(&mut self, at: usize) -> Result<(), Failure> {
-        let (pace, it) = (self.pace, &mut self.moves[at]);
+        let (options, it) = (self.pace, &mut self.moves[at]);
         let Some(new) = self.shovels.cluster.find(&it.source.name.path()).await?.map(Queue) else {
-            it.give_up("Holdfast has no such queue".to_owned(), pace, &mut self.progress);
+            it.give_up("Holdfast has no such queue".to_owned(), options, &mut self.progress);
             return Ok(());
         };
         let old = it.source.queue.clone();
@@ -254,18 +254,18 @@ impl<'a> Drain<'a> {
             None => old.clone(),
         };
         let now = Instant::now();
-        if let Some(hold) = reason_to_postpone(&old, &statistics, &new, pace.accepts_loss) {
+        if let Some(hold) = reason_to_postpone(&old, &statistics, &new, options.accepts_loss) {
             let is_hopeless = matches!(hold, Postponement::NeedsConsumer(_)) && new.count("consumers") == Some(0)
-                || it.held_since.is_some_and(|since| now - since >= pace.timeout);
+                || it.held_since.is_some_and(|since| now - since >= options.timeout);
             let (Postponement::NeedsConsumer(cause) | Postponement::Unknown(cause)) = hold;
             it.set_cause(Some(cause), &mut self.progress);
             it.held_since.get_or_insert(now);
-            (it.rests_until, it.is_given_up) = (now + COUNT_EVERY, is_hopeless && !pace.follows);
+            (it.rests_until, it.is_given_up) = (now + COUNT_EVERY, is_hopeless && !options.follows);
             return Ok(());
         }
         (it.held_since, it.cause) = (None, None);
         match self.shovels.start(&it.source).await? {
-            Some(reason) => it.give_up(format!("Holdfast refuses its shovel: {reason}"), pace, &mut self.progress),
+            Some(reason) => it.give_up(format!("Holdfast refuses its shovel: {reason}"), options, &mut self.progress),
             None => {
                 (it.attempt, it.attempts) =
                     (Some(DrainAttempt::new(old.ready(), Link::default(), now)), it.attempts + 1)
@@ -283,22 +283,22 @@ impl<'a> Drain<'a> {
         let queues = join_all(paths.iter().map(|path| self.old.find(path))).await;
         let mut links = self.shovels.links().await?;
         links.values().try_for_each(|link| self.shovels.check_peer(link))?;
-        let (pace, now) = (self.pace, Instant::now());
-        let mut waiting = self.moves.iter().filter(|it| it.needs_attempt(pace) && it.rests_until <= now).count();
-        waiting = waiting.saturating_sub(pace.at_once.saturating_sub(running.len()));
+        let (options, now) = (self.pace, Instant::now());
+        let mut waiting = self.moves.iter().filter(|it| it.needs_attempt(options) && it.rests_until <= now).count();
+        waiting = waiting.saturating_sub(options.at_once.saturating_sub(running.len()));
         for (at, queue) in running.into_iter().zip(queues) {
             let it = &mut self.moves[at];
             if let Ok(Some(queue)) = queue {
                 it.source.queue = Queue(queue);
             }
-            let Some(turn) = &mut it.attempt else { continue };
-            it.moved += turn.observe(links.remove(&scoped_name_of(&it.source.name)).unwrap_or_default(), now);
-            let verdict = turn.verdict(it.source.queue.count("messages_ready"), pace.timeout, now);
-            let (cause, holds_messages) = (turn.link.cause(), turn.link.pending > 0);
+            let Some(attempt) = &mut it.attempt else { continue };
+            it.moved += attempt.observe(links.remove(&scoped_name_of(&it.source.name)).unwrap_or_default(), now);
+            let verdict = attempt.verdict(it.source.queue.count("messages_ready"), options.timeout, now);
+            let (cause, holds_messages) = (attempt.link.cause(), attempt.link.pending > 0);
             it.set_cause(cause, &mut self.progress);
             let ends = match &verdict {
                 Verdict::Moves => false,
-                _ if !pace.follows => true,
+                _ if !options.follows => true,
                 // Each time that messages are given back counts against their delivery limit.
                 Verdict::Stuck(_) => !holds_messages,
                 Verdict::Empty | Verdict::Overtaken => waiting > 0,
@@ -312,24 +312,28 @@ impl<'a> Drain<'a> {
     }
 
     async fn end_attempt(&mut self, at: usize, verdict: Verdict) -> Result<(), Failure> {
-        let (pace, it) = (self.pace, &mut self.moves[at]);
+        let (options, it) = (self.pace, &mut self.moves[at]);
         self.shovels.remove(SHOVELS, &scoped_name_of(&it.source.name)).await?;
-        let Some(turn) = it.attempt.take() else { return Ok(()) };
+        let Some(attempt) = it.attempt.take() else { return Ok(()) };
         it.has_moved_more |= verdict == Verdict::Overtaken;
         let Verdict::Stuck(cause) = verdict else {
             // With `--follow`, turns end all the time. A stale count can give an empty queue another turn.
-            if !pace.follows && turn.moved > 0 {
-                self.progress.print_permanent(&format!("{}: {} moved", it.source.name, counted(turn.moved, "message")));
+            if !options.follows && attempt.moved > 0 {
+                self.progress.print_permanent(&format!(
+                    "{}: {} moved",
+                    it.source.name,
+                    counted(attempt.moved, "message")
+                ));
             }
             let lag = if it.source.queue.kind() == "classic" { Duration::ZERO } else { SETTLE };
             (it.cause, it.rests_until) = (None, Instant::now() + lag);
             return Ok(());
         };
-        it.give_up(cause.clone(), pace, &mut self.progress);
+        it.give_up(cause.clone(), options, &mut self.progress);
         let vhost = it.source.name.vhost.clone();
         let alike = self.moves.iter().filter(|it| it.is_given_up && it.cause.as_ref() == Some(&cause)).count();
-        if turn.link.state == "down" && alike >= ALIKE {
-            for other in self.moves.iter_mut().filter(|it| it.needs_attempt(pace) && it.source.name.vhost == vhost) {
+        if attempt.link.state == "down" && alike >= ALIKE {
+            for other in self.moves.iter_mut().filter(|it| it.needs_attempt(options) && it.source.name.vhost == vhost) {
                 (other.cause, other.is_given_up) = (Some(cause.clone()), true);
             }
         }
@@ -345,9 +349,13 @@ impl<'a> Drain<'a> {
             empty: drained().filter(|it| it.source.queue.count("messages") == Some(0)).count(),
         };
         let line = |it: &Move| {
-            let (turn, name) = (it.attempt.as_ref()?, &it.source.name);
+            let (attempt, name) = (it.attempt.as_ref()?, &it.source.name);
             let cause = it.cause.as_ref().map(|cause| format!(", {cause}")).unwrap_or_default();
-            Some(format!("{name}: {} moved, {} left{cause}", grouped(turn.moved), grouped(it.source.queue.messages())))
+            Some(format!(
+                "{name}: {} moved, {} left{cause}",
+                grouped(attempt.moved),
+                grouped(it.source.queue.messages())
+            ))
         };
         self.progress.show(&totals, self.moves.iter().filter_map(line).collect());
     }
@@ -369,11 +377,11 @@ impl<'a> Drain<'a> {
         self.count_all(true).await?;
         let new = by_name(&self.shovels.cluster.get_all("queues?columns=vhost,name,messages").await?);
         let row = |it: Move| {
-            let is_cut = it.attempt.is_some_and(|turn| turn.moved < turn.expected || turn.link.pending > 0);
+            let is_cut = it.attempt.is_some_and(|attempt| attempt.moved < attempt.expected || attempt.link.pending > 0);
             let has_moved_more = it.has_moved_more || is_cut;
-            let Source { name, queue, blocker: obstacle, .. } = it.source;
-            let cause = match (obstacle, it.cause) {
-                (Some(obstacle), _) => obstacle.explanation().to_owned(),
+            let Source { name, queue, blocker, .. } = it.source;
+            let cause = match (blocker, it.cause) {
+                (Some(blocker), _) => blocker.explanation().to_owned(),
                 (None, Some(cause)) => cause,
                 _ if queue.count("messages").is_none() => {
                     "RabbitMQ does not count it; check that it is running".to_owned()
@@ -385,7 +393,7 @@ impl<'a> Drain<'a> {
                 _ => "publishers still write to it; switch them, or use --follow".to_owned(),
             };
             let (left, there) = (queue.count("messages"), new.get(&name).and_then(|new| new.count("messages")));
-            let is_wanted = obstacle.is_none_or(Blocker::can_be_removed);
+            let is_wanted = blocker.is_none_or(Blocker::can_be_removed);
             Row { name, before: it.before, moved: it.moved, has_moved_more, left, there, cause, is_wanted }
         };
         Ok(Counts(self.moves.into_iter().map(row).collect()))

@@ -154,20 +154,20 @@ mod tests {
         ];
         for (link, ready, later, expected) in cases {
             let start = Instant::now();
-            let (mut turn, seen) = (DrainAttempt::new(100, Link::default(), start), start + Duration::from_secs(1));
-            turn.observe(link.clone(), seen);
-            turn.verdict(ready, TIMEOUT, seen);
-            assert_eq!(turn.verdict(ready, TIMEOUT, seen + Duration::from_secs(later)), expected, "{link:?}");
+            let (mut attempt, seen) = (DrainAttempt::new(100, Link::default(), start), start + Duration::from_secs(1));
+            attempt.observe(link.clone(), seen);
+            attempt.verdict(ready, TIMEOUT, seen);
+            assert_eq!(attempt.verdict(ready, TIMEOUT, seen + Duration::from_secs(later)), expected, "{link:?}");
         }
     }
 
     #[test]
     fn moved_messages_are_counted_across_runs_and_members() {
         let now = Instant::now();
-        let mut turn = DrainAttempt::new(100, link("running", 500, 0, None), now);
+        let mut attempt = DrainAttempt::new(100, link("running", 500, 0, None), now);
         let seen = [("running", 510), ("starting", 0), ("running", 520), ("starting", 0), ("running", 7)];
         assert_eq!(
-            seen.map(|(state, forwarded)| turn.observe(link(state, forwarded, 0, None), now)),
+            seen.map(|(state, forwarded)| attempt.observe(link(state, forwarded, 0, None), now)),
             [10, 0, 10, 0, 7]
         );
     }
@@ -175,10 +175,10 @@ mod tests {
     #[test]
     fn messages_on_their_way_to_the_shovel_are_waited_for_and_counted() {
         let now = Instant::now();
-        let mut turn = DrainAttempt::new(100, Link::default(), now);
+        let mut attempt = DrainAttempt::new(100, Link::default(), now);
         for (forwarded, expected) in [(0, Verdict::Moves), (100, Verdict::Empty)] {
-            turn.observe(link("running", forwarded, 0, None), now);
-            assert_eq!(turn.verdict(Some(0), TIMEOUT, now), expected);
+            attempt.observe(link("running", forwarded, 0, None), now);
+            assert_eq!(attempt.verdict(Some(0), TIMEOUT, now), expected);
         }
     }
 }

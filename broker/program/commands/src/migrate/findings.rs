@@ -10,7 +10,7 @@ use super::formatting::{Name, counted, items, one_line, shown, text};
 use super::import_definitions::DryRunOutcome;
 use super::inventory::ClusterInventory;
 use super::message_loss_checks::stricter_settings;
-use super::plugins;
+use super::plugin_compatibility;
 use super::queue_info::{Queue, QueueName};
 use super::report::{Report, Section};
 use super::shovels::{self, SourceAddress};
@@ -104,44 +104,45 @@ impl Blocker {
 
 /// `source` is `None` if no messages are moved.
 pub fn of(
-    survey: &ClusterInventory,
+    inventory: &ClusterInventory,
     selection: &Selection,
     preflighted: &DryRunOutcome,
     source: Option<&SourceAddress>,
     accepts_loss: bool,
 ) -> (Report, Vec<Source>) {
     let mut report = Report::default();
-    add_definitions(survey, selection, preflighted, &mut report);
-    plugins::add_findings(survey, &mut report);
-    let sources = sources(survey, preflighted, source.map_or(&survey.user, |source| &source.user), accepts_loss);
+    add_definitions(inventory, selection, preflighted, &mut report);
+    plugin_compatibility::add_findings(inventory, &mut report);
+    let sources = sources(inventory, preflighted, source.map_or(&inventory.user, |source| &source.user), accepts_loss);
     let mut consumers = BTreeMap::new();
-    for consumer in items(&survey.consumers).iter().filter(|it| it["consumer_tag"] != shovels::CONSUMER) {
+    for consumer in items(&inventory.consumers).iter().filter(|it| it["consumer_tag"] != shovels::CONSUMER) {
         *consumers.entry(QueueName::of(&consumer["queue"])).or_default() += 1;
     }
-    for Source { name, queue, blocker: obstacle, .. } in &sources {
-        match (obstacle, preflighted.queues.get(name)) {
-            (Some(obstacle @ Blocker::WouldLose), Some(new)) => {
+    for Source { name, queue, blocker, .. } in &sources {
+        match (blocker, preflighted.queues.get(name)) {
+            (Some(blocker @ Blocker::WouldLose), Some(new)) => {
                 let remark = with_policy(new, &stricter_settings(queue, new));
-                report.add_with(Section::Undrained, obstacle.explanation(), name.in_report(), &remark);
+                report.add_with(Section::Undrained, blocker.explanation(), name.in_report(), &remark);
             }
-            (Some(obstacle), _) => {
+            (Some(blocker), _) => {
                 let remark =
                     queue.count("messages").map_or("not counted".to_owned(), |count| counted(count, "message"));
-                report.add_with(Section::Undrained, obstacle.explanation(), name.in_report(), &remark);
+                report.add_with(Section::Undrained, blocker.explanation(), name.in_report(), &remark);
             }
             (None, Some(new)) => add_queue(name, queue, new, consumers.get(name).copied(), &mut report),
             (None, None) => {}
         }
     }
-    for shovel in
-        survey.chosen(&survey.new_definitions["parameters"]).filter(|it| text(it, "name").starts_with(shovels::PREFIX))
+    for shovel in inventory
+        .chosen(&inventory.new_definitions["parameters"])
+        .filter(|it| text(it, "name").starts_with(shovels::PREFIX))
     {
         let why = "Shovels of an earlier run still drain RabbitMQ. This run takes them over if it moves messages.";
         report.add(Section::Differs, why, Name::of("parameters", shovel));
     }
-    add_delayed(survey, &mut report);
-    if !survey.is_from_holdfast() {
-        add_holding_shovels(survey, preflighted, &mut report);
+    add_delayed(inventory, &mut report);
+    if !inventory.is_from_holdfast() {
+        add_holding_shovels(inventory, preflighted, &mut report);
         let text = "All durable queues are replicated, and consumers have no timeout unless an argument or a policy sets \
                     one. The cluster keeps its own name. rabbitmq.conf is not read.";
         report.add_general(Section::Differs, text);
@@ -155,8 +156,13 @@ pub fn of(
     (report, sources)
 }
 
-fn add_definitions(survey: &ClusterInventory, selection: &Selection, preflighted: &DryRunOutcome, report: &mut Report) {
-    let present = |list| items(&survey.new_definitions[list]).iter().map(move |object| Name::of(list, object));
+fn add_definitions(
+    inventory: &ClusterInventory,
+    selection: &Selection,
+    preflighted: &DryRunOutcome,
+    report: &mut Report,
+) {
+    let present = |list| items(&inventory.new_definitions[list]).iter().map(move |object| Name::of(list, object));
     let present: BTreeSet<Name> = present("queues").chain(present("exchanges")).collect();
     for (name, reason) in &preflighted.refused {
         match present.contains(name) {
@@ -188,20 +194,20 @@ fn add_definitions(survey: &ClusterInventory, selection: &Selection, preflighted
     }
     for warning in items(&preflighted.warnings) {
         let list = if warning["kind"] == "users" { "users" } else { "parameters" };
-        if list == "users" || survey.includes(text(warning, "vhost")) {
+        if list == "users" || inventory.includes(text(warning, "vhost")) {
             report.add(Section::Differs, &one_line(text(warning, "reason")), Name::of(list, warning));
         }
     }
-    for user in chosen(survey, "users").filter(|user| text(user, "password_hash").is_empty()) {
+    for user in chosen(inventory, "users").filter(|user| text(user, "password_hash").is_empty()) {
         let why = "Users without a password can only log in with a certificate, if Holdfast is configured for that.";
         report.add(Section::Differs, why, Name::of("users", user));
     }
 }
 
-fn sources(survey: &ClusterInventory, preflighted: &DryRunOutcome, user: &str, accepts_loss: bool) -> Vec<Source> {
+fn sources(inventory: &ClusterInventory, preflighted: &DryRunOutcome, user: &str, accepts_loss: bool) -> Vec<Source> {
     // The permissions of a user of a login back end are unknown.
-    let is_known = items(&survey.definitions["users"]).iter().any(|it| it["name"] == user);
-    let permissions = survey.chosen(&survey.definitions["permissions"]).filter(|it| it["user"] == user);
+    let is_known = items(&inventory.definitions["users"]).iter().any(|it| it["name"] == user);
+    let permissions = inventory.chosen(&inventory.definitions["permissions"]).filter(|it| it["user"] == user);
     let reads: BTreeMap<&str, _> =
         permissions.map(|it| (text(it, "vhost"), Pattern::bounded(text(it, "read")))).collect();
     let may_read = |queue: &QueueName| match reads.get(queue.vhost.as_str()) {
@@ -209,9 +215,9 @@ fn sources(survey: &ClusterInventory, preflighted: &DryRunOutcome, user: &str, a
         Some(Err(_)) => true,
         None => !is_known,
     };
-    let with_own_keys = with_own_keys(survey);
+    let with_own_keys = with_own_keys(inventory);
     let source = |(name, queue): (&QueueName, &Queue)| {
-        let obstacle = Blocker::of(queue).or_else(|| match preflighted.queues.get(name) {
+        let blocker = Blocker::of(queue).or_else(|| match preflighted.queues.get(name) {
             None => match preflighted.refused.get(&name.in_report()) {
                 Some(reason) if reason.contains("queue limit in vhost") => Some(Blocker::OverLimit),
                 _ => Some(Blocker::Refused),
@@ -226,20 +232,20 @@ fn sources(survey: &ClusterInventory, preflighted: &DryRunOutcome, user: &str, a
         let routes_by_key =
             queue.setting("dead-letter-exchange").is_some() && queue.setting("dead-letter-routing-key").is_none();
         let has_own_keys = routes_by_key || with_own_keys.contains(name);
-        Source { name: name.clone(), queue: queue.clone(), blocker: obstacle, has_own_keys }
+        Source { name: name.clone(), queue: queue.clone(), blocker, has_own_keys }
     };
-    survey.queues.iter().map(source).collect()
+    inventory.queues.iter().map(source).collect()
 }
 
 /// The queues with a binding that lets other routing keys than the queue's name through.
-fn with_own_keys(survey: &ClusterInventory) -> BTreeSet<QueueName> {
-    let direct = chosen(survey, "exchanges").filter(|exchange| exchange["type"] == "direct");
+fn with_own_keys(inventory: &ClusterInventory) -> BTreeSet<QueueName> {
+    let direct = chosen(inventory, "exchanges").filter(|exchange| exchange["type"] == "direct");
     let direct: BTreeSet<_> = direct.map(|exchange| (text(exchange, "vhost"), text(exchange, "name"))).collect();
     let is_by_name = |binding: &Json| {
         let source = (text(binding, "vhost"), text(binding, "source"));
         binding["routing_key"] == binding["destination"] && (source.1 == "amq.direct" || direct.contains(&source))
     };
-    let bindings = chosen(survey, "bindings").filter(|it| it["destination_type"] == "queue" && !is_by_name(it));
+    let bindings = chosen(inventory, "bindings").filter(|it| it["destination_type"] == "queue" && !is_by_name(it));
     bindings
         .map(|it| QueueName { vhost: text(it, "vhost").to_owned(), name: text(it, "destination").to_owned() })
         .collect()
@@ -296,9 +302,9 @@ fn with_policy(queue: &Queue, keys: &[&str]) -> String {
 }
 
 /// Only a shovel from an exchange to an exchange drops unroutable messages by default, as all do in RabbitMQ.
-fn add_holding_shovels(survey: &ClusterInventory, preflighted: &DryRunOutcome, report: &mut Report) {
+fn add_holding_shovels(inventory: &ClusterInventory, preflighted: &DryRunOutcome, report: &mut Report) {
     let has_queue = |it: &Json| ["src-queue", "dest-queue"].iter().any(|key| it["value"][*key].is_string());
-    let holding = chosen(survey, "parameters").filter(|it| it["component"] == "shovel" && has_queue(it));
+    let holding = chosen(inventory, "parameters").filter(|it| it["component"] == "shovel" && has_queue(it));
     for name in holding.map(|it| Name::of("parameters", it)).filter(|name| !preflighted.refused.contains_key(name)) {
         let why = "These shovels hold an unroutable message and wait until it has a route, where RabbitMQ drops it. To \
                    drop it, add \"on-unroutable\": \"drop\" to the shovel in Holdfast.";
@@ -306,12 +312,12 @@ fn add_holding_shovels(survey: &ClusterInventory, preflighted: &DryRunOutcome, r
     }
 }
 
-fn add_delayed(survey: &ClusterInventory, report: &mut Report) {
-    let waiting = items(&survey.exchanges)
+fn add_delayed(inventory: &ClusterInventory, report: &mut Report) {
+    let waiting = items(&inventory.exchanges)
         .iter()
         .filter_map(|it| Some((Name::of("exchanges", it), it["messages_delayed"].as_u64()?)));
     let waiting: BTreeMap<Name, u64> = waiting.collect();
-    for exchange in chosen(survey, "exchanges").filter(|exchange| exchange["type"] == "x-delayed-message") {
+    for exchange in chosen(inventory, "exchanges").filter(|exchange| exchange["type"] == "x-delayed-message") {
         let name = Name::of("exchanges", exchange);
         let remark = waiting.get(&name).map_or("not counted".to_owned(), |count| counted(*count, "message"));
         let why = "Delayed messages wait where no shovel can read them. Keep RabbitMQ running with --follow until they are due.";

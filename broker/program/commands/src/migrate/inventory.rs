@@ -45,7 +45,7 @@ impl ClusterInventory {
         if ["product_name", "cluster_name"].iter().all(|key| overview[*key] == new_overview[*key]) {
             return refused("--from and --to are the same cluster".to_owned(), "name the old cluster in --from");
         }
-        let mut survey = Self {
+        let mut inventory = Self {
             only: only.iter().cloned().collect(),
             user: old.address.user.clone(),
             overview,
@@ -60,20 +60,20 @@ impl ClusterInventory {
             new_overview,
             new_definitions: new.get_all("definitions").await?,
         };
-        let vhosts = survey.vhosts();
+        let vhosts = inventory.vhosts();
         if let Some(missing) = only.iter().find(|name| !vhosts.contains(*name)) {
             return refused(format!("{} has no virtual host {}", old.address, shown(missing)), "check --vhost");
         }
-        survey.queues.retain(|name, _| vhosts.contains(&name.vhost));
-        add_statistics(old, &mut survey.queues).await?;
+        inventory.queues.retain(|name, _| vhosts.contains(&name.vhost));
+        add_statistics(old, &mut inventory.queues).await?;
         // The statistics lack a queue that is a few seconds old.
-        for (name, queue) in survey.queues.iter_mut().filter(|(_, queue)| queue.0[POLICY].is_null()) {
+        for (name, queue) in inventory.queues.iter_mut().filter(|(_, queue)| queue.0[POLICY].is_null()) {
             let is_its = |policy: &&Json| policy["vhost"] == name.vhost && policy["name"] == queue.0["policy"];
-            if let Some(policy) = items(&survey.definitions["policies"]).iter().find(is_its) {
+            if let Some(policy) = items(&inventory.definitions["policies"]).iter().find(is_its) {
                 queue.0[POLICY] = policy["definition"].clone();
             }
         }
-        Ok(survey)
+        Ok(inventory)
     }
 
     pub fn includes(&self, vhost: &str) -> bool {

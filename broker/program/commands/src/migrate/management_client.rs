@@ -143,7 +143,7 @@ impl Cluster {
         role: Role,
         url: &str,
         password_file: Option<&Path>,
-        authority: Option<&Path>,
+        ca_file: Option<&Path>,
         variables: &dyn Fn(&str) -> Option<String>,
     ) -> Result<Self, Failure> {
         let option = role.option();
@@ -157,8 +157,8 @@ impl Cluster {
         };
         let address = Address::parse(role, url, password.map(String::into_bytes))?;
         let host = address.host.trim_matches(['[', ']']);
-        let client = match (address.is_tls, authority) {
-            (true, _) => AdminClient::of_host(host, address.port, tls(option, authority)?),
+        let client = match (address.is_tls, ca_file) {
+            (true, _) => AdminClient::of_host(host, address.port, tls(option, ca_file)?),
             (false, None) => AdminClient::without_tls(host, address.port),
             (false, Some(_)) => {
                 let problem = format!("{option}-ca is given, but {option} has no TLS");
@@ -249,9 +249,9 @@ fn unreadable(option: &str, suffix: &str, file: &Path, error: &dyn fmt::Display)
     )
 }
 
-fn tls(option: &str, authority: Option<&Path>) -> Result<Arc<ClientConfig>, Failure> {
+fn tls(option: &str, ca_file: Option<&Path>) -> Result<Arc<ClientConfig>, Failure> {
     let mut roots = RootCertStore::empty();
-    if let Some(file) = authority {
+    if let Some(file) = ca_file {
         let certificates =
             CertificateDer::pem_file_iter(file).map_err(|error| unreadable(option, "ca", file, &error))?;
         if roots.add_parsable_certificates(certificates.map_while(Result::ok)).0 == 0 {

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `management_client`, `inventory`, `queue_info`, `formatting` | the way to a cluster, and what is read from both |
 //! | `definition_filter`, `import_definitions` | which definitions come over; their dry run and import |
-//! | `findings`, `plugins`, `report` | what the report says, and its text |
+//! | `findings`, `plugin_compatibility`, `report` | what the report says, and its text |
 //! | `shovels`, `message_loss_checks`, `drain_attempt`, `drain` | the shovel of a queue; when it may begin; when it ends; the loop over all queues |
 //! | `progress`, `message_counts` | what is shown meanwhile, and at the end |
 
@@ -19,7 +19,7 @@ mod inventory;
 mod management_client;
 mod message_counts;
 mod message_loss_checks;
-mod plugins;
+mod plugin_compatibility;
 mod progress;
 mod queue_info;
 mod report;
@@ -99,17 +99,17 @@ pub async fn migrate(args: &MigrateArgs) -> Result<bool, Failure> {
     let old =
         Cluster::new(Role::Old, &args.from, args.from_password_file.as_deref(), args.from_ca.as_deref(), &variables)?;
     let new = Cluster::new(Role::New, &args.to, args.to_password_file.as_deref(), args.to_ca.as_deref(), &variables)?;
-    let survey = ClusterInventory::read(&old, &new, &args.vhosts).await?;
+    let inventory = ClusterInventory::read(&old, &new, &args.vhosts).await?;
     let source = match args.definitions_only {
         true => None,
-        false => Some(SourceAddress::new(args.from_amqp.as_deref(), &old.address, &survey.overview)?),
+        false => Some(SourceAddress::new(args.from_amqp.as_deref(), &old.address, &inventory.overview)?),
     };
-    let selection = Selection::of(&survey);
+    let selection = Selection::of(&inventory);
     let preflighted = import_definitions::dry_run(&new, &selection.definitions).await?;
-    let (report, sources) = findings::of(&survey, &selection, &preflighted, source.as_ref(), args.accept_loss);
+    let (report, sources) = findings::of(&inventory, &selection, &preflighted, source.as_ref(), args.accept_loss);
 
-    print_line(&format!("From  {} at {}", survey.old_title(), old.address));
-    print_line(&format!("To    {} at {}", survey.new_title(), new.address));
+    print_line(&format!("From  {} at {}", inventory.old_title(), old.address));
+    print_line(&format!("To    {} at {}", inventory.new_title(), new.address));
     if let Some(source) = &source {
         print_line(&format!("Holdfast's shovels connect to {source}"));
     }
@@ -133,15 +133,15 @@ pub async fn migrate(args: &MigrateArgs) -> Result<bool, Failure> {
 
     let is_imported = import_definitions::import(&new, &selection.definitions, &preflighted).await?;
     let Some(source) = source else { return Ok(is_imported) };
-    let pace = DrainOptions {
+    let options = DrainOptions {
         at_once: args.shovels.into(),
         timeout: Duration::from_secs(args.patience.into()),
         follows: args.follow,
         accepts_loss: args.accept_loss,
     };
     let shovels =
-        Shovels { cluster: &new, source, is_from_holdfast: survey.is_from_holdfast(), vhosts: survey.vhosts() };
-    let outcome = Drain::new(&old, shovels, sources, pace).run(stop_signal()?).await?;
+        Shovels { cluster: &new, source, is_from_holdfast: inventory.is_from_holdfast(), vhosts: inventory.vhosts() };
+    let outcome = Drain::new(&old, shovels, sources, options).run(stop_signal()?).await?;
     print_line(&outcome.to_string());
     Ok(is_imported && outcome.is_complete())
 }

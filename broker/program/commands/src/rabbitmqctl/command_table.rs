@@ -210,8 +210,8 @@ impl Command {
     }
 
     /// Whether the command, with these options, concerns only the member that is asked.
-    pub fn is_local(&self, asked: &CtlArgs) -> bool {
-        self.is_local || asked.local || self.kind == Kind::Close && asked.global
+    pub fn is_local(&self, args: &CtlArgs) -> bool {
+        self.is_local || args.local || self.kind == Kind::Close && args.global
     }
 
     pub fn takes(&self, option: &str) -> bool {
@@ -222,8 +222,8 @@ impl Command {
 
     fn takes_arguments(&self, count: usize) -> bool {
         let arguments = || self.usage.split(' ').skip(1);
-        let least = arguments().filter(|it| !it.starts_with('[')).count();
-        count >= least && (count <= arguments().count() || self.usage.ends_with("...]"))
+        let min = arguments().filter(|it| !it.starts_with('[')).count();
+        count >= min && (count <= arguments().count() || self.usage.ends_with("...]"))
     }
 
     /// The command as the help shows it.
@@ -232,27 +232,27 @@ impl Command {
     }
 
     /// Says what is wrong with the command line.
-    fn fault(&self, asked: &CtlArgs) -> Option<String> {
+    fn fault(&self, args: &CtlArgs) -> Option<String> {
         let name = self.name();
-        if let Some(option) = asked.given.iter().find(|option| !self.takes(option)) {
+        if let Some(option) = args.given.iter().find(|option| !self.takes(option)) {
             return Some(format!("{name} does not take --{option}"));
         }
-        if let Some([one, other]) = CONTRARY.iter().find(|pair| pair.iter().all(|option| asked.has(option))) {
+        if let Some([one, other]) = CONTRARY.iter().find(|pair| pair.iter().all(|option| args.has(option))) {
             return Some(format!("{name} takes --{one} or --{other}, not both"));
         }
-        if self.kind != Kind::List && [Formatter::Csv, Formatter::PrettyTable].contains(&asked.formatter) {
+        if self.kind != Kind::List && [Formatter::Csv, Formatter::PrettyTable].contains(&args.formatter) {
             return Some(format!("{name} prints no list, so --formatter can only be json"));
         }
-        let count = asked.arguments.len();
+        let count = args.arguments.len();
         (!self.takes_arguments(count)).then(|| format!("{name} does not take {count} arguments"))
     }
 }
 
 /// Returns the command, if the tool has it and it takes everything on the command line.
-pub fn find(tool: Tool, asked: &CtlArgs) -> Result<&'static Command, CommandError> {
-    let name = asked.command.as_str();
+pub fn find(tool: Tool, args: &CtlArgs) -> Result<&'static Command, CommandError> {
+    let name = args.command.as_str();
     let message = match COMMANDS.iter().find(|command| command.name() == name) {
-        Some(command) if command.tools.contains(&tool) => match command.fault(asked) {
+        Some(command) if command.tools.contains(&tool) => match command.fault(args) {
             Some(fault) => format!("{fault}\nUsage: {} {}", tool.name(), command.line()),
             None => return Ok(command),
         },

@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use holdfast_admin::RawResponse;
-use holdfast_server::config::text_file;
+use holdfast_server::config::text_decoding;
 use http::Request;
 use serde_json::Value as Json;
 
@@ -11,9 +11,9 @@ use super::mutating_commands::read;
 use super::{Api, CommandError, CtlArgs};
 
 /// Carries out the command. Returns what to print.
-pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
-    let file = asked.words().first().copied().unwrap_or("-");
-    if asked.command == "import_definitions" {
+pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> {
+    let file = args.words().first().copied().unwrap_or("-");
+    if args.command == "import_definitions" {
         import(api, file).await?;
     } else {
         let text = format!("{:#}\n", api.get("definitions").await?);
@@ -22,7 +22,7 @@ pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError>
         }
         std::fs::write(file, text).map_err(|error| cannot(file, &error))?;
     }
-    Ok(asked.progress(&format!("{}: done", asked.command)))
+    Ok(args.progress(&format!("{}: done", args.command)))
 }
 
 async fn import(api: &Api, file: &str) -> Result<(), CommandError> {
@@ -34,7 +34,7 @@ async fn import(api: &Api, file: &str) -> Result<(), CommandError> {
         _ => (file, std::fs::read(file)),
     };
     let text =
-        text_file::decode(&bytes.map_err(|error| cannot(name, &error))?).map_err(|error| cannot(name, &error))?;
+        text_decoding::decode(&bytes.map_err(|error| cannot(name, &error))?).map_err(|error| cannot(name, &error))?;
     if text.trim().is_empty() {
         return Err(CommandError::usage(format!(
             "{name} is empty: name a file, or write definitions to the standard input"

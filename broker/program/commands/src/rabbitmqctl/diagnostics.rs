@@ -41,10 +41,10 @@ impl CheckOutcome {
     }
 
     /// The exit code, and what to print.
-    fn told(mut self, asked: &CtlArgs, banner: &str) -> Result<(u8, String), CommandError> {
+    fn told(mut self, args: &CtlArgs, banner: &str) -> Result<(u8, String), CommandError> {
         let code = if self.passed { 0 } else { UNAVAILABLE };
         let text = self.lines.join("\n");
-        if asked.formatter == Formatter::Json {
+        if args.formatter == Formatter::Json {
             self.details["result"] = json!(if self.passed { "ok" } else { "error" });
             self.details["message"] = json!(text);
             return Ok((code, format!("{}\n", self.details)));
@@ -52,19 +52,19 @@ impl CheckOutcome {
         if !self.passed {
             return Err(CommandError { code, message: text });
         }
-        let banner = if asked.is_quiet() { String::new() } else { format!("{banner} ...\n") };
+        let banner = if args.is_quiet() { String::new() } else { format!("{banner} ...\n") };
         // The exit code says all that a check has to say.
         let is_check =
-            !["listeners", "alarms", "server_version", "is_running", "is_booting"].contains(&asked.command.as_str());
-        Ok((code, if asked.silent && is_check { String::new() } else { format!("{banner}{text}\n") }))
+            !["listeners", "alarms", "server_version", "is_running", "is_booting"].contains(&args.command.as_str());
+        Ok((code, if args.silent && is_check { String::new() } else { format!("{banner}{text}\n") }))
     }
 }
 
 /// Carries out the command. Returns the exit code and what to print.
-pub async fn check(asked: &CtlArgs, api: &Api, config: &Config) -> Result<(u8, String), CommandError> {
-    let words = asked.words();
+pub async fn check(args: &CtlArgs, api: &Api, config: &Config) -> Result<(u8, String), CommandError> {
+    let words = args.words();
     let node = config.member.name.as_str();
-    let (banner, found) = match (asked.command.as_str(), words.as_slice()) {
+    let (banner, found) = match (args.command.as_str(), words.as_slice()) {
         ("ping", []) => {
             api.health().await?;
             (
@@ -94,7 +94,7 @@ pub async fn check(asked: &CtlArgs, api: &Api, config: &Config) -> Result<(u8, S
         }
         ("check_port_connectivity", []) => {
             let banner = format!("Testing TCP connections to all active listeners on node {node}");
-            (banner, connectivity(asked.address.as_deref(), asked.timeout(CONNECT), node, config).await)
+            (banner, connectivity(args.address.as_deref(), args.timeout(CONNECT), node, config).await)
         }
         ("check_virtual_hosts", []) => {
             let (passed, body) = api.run_health_check("health/checks/virtual-hosts").await?;
@@ -107,7 +107,7 @@ pub async fn check(asked: &CtlArgs, api: &Api, config: &Config) -> Result<(u8, S
             (format!("Checking if node {node} is critical for quorum of any queues"), critical(node, &body))
         }
         ("check_certificate_expiration", []) => {
-            let (within, unit) = (asked.within, asked.unit.as_str());
+            let (within, unit) = (args.within, args.unit.as_str());
             let (_, body) = api
                 .run_health_check(&format!("health/checks/certificate-expiration/{within}/{}", segment(unit)))
                 .await?;
@@ -125,9 +125,9 @@ pub async fn check(asked: &CtlArgs, api: &Api, config: &Config) -> Result<(u8, S
                 CheckOutcome::new(true, "node_health_check checks nothing: use another check"),
             )
         }
-        _ => return Err(CommandError::other_arguments(asked)),
+        _ => return Err(CommandError::other_arguments(args)),
     };
-    found.told(asked, &banner)
+    found.told(args, &banner)
 }
 
 fn reason(body: &Json) -> String {

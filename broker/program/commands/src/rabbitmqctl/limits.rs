@@ -8,17 +8,17 @@ use super::{Api, CommandError, CtlArgs, mutating_commands, segment};
 
 /// Returns the limits of one virtual host or user in one line, as RabbitMQ prints them. Returns `None` if the limits of
 /// all virtual hosts or users were requested, or another format than a table.
-pub async fn show(asked: &CtlArgs, api: &Api) -> Result<Option<String>, CommandError> {
-    if asked.global || asked.formatter != Formatter::Table {
+pub async fn show(args: &CtlArgs, api: &Api) -> Result<Option<String>, CommandError> {
+    if args.global || args.formatter != Formatter::Table {
         return Ok(None);
     }
-    let (title, path, unset) = match (asked.command.as_str(), &asked.user) {
+    let (title, path, unset) = match (args.command.as_str(), &args.user) {
         ("list_vhost_limits", _) => {
-            let title = format!("Listing limits for vhost \"{}\" ...\n", asked.vhost);
+            let title = format!("Listing limits for vhost \"{}\" ...\n", args.vhost);
             // Scripts that set a limit to -1 (no limit) expect to see -1 again.
             (
                 title,
-                format!("vhost-limits/{}", segment(&asked.vhost)),
+                format!("vhost-limits/{}", segment(&args.vhost)),
                 json!({ "max-connections": -1, "max-queues": -1 }),
             )
         }
@@ -33,10 +33,10 @@ pub async fn show(asked: &CtlArgs, api: &Api) -> Result<Option<String>, CommandE
             all.extend(limits.clone());
             Json::Object(all).to_string()
         }
-        _ if asked.user.is_some() => "{}".to_owned(),
+        _ if args.user.is_some() => "{}".to_owned(),
         _ => String::new(),
     };
-    let title = if asked.is_quiet() { String::new() } else { title };
+    let title = if args.is_quiet() { String::new() } else { title };
     Ok(Some(format!("{title}{line}\n")))
 }
 

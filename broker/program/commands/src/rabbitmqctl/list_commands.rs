@@ -319,50 +319,50 @@ pub fn named(command: &str) -> Option<&'static List> {
     LISTS.iter().find(|list| list.name == command)
 }
 
-pub async fn show(asked: &CtlArgs, api: &Api, own_name: &str) -> Result<String, CommandError> {
-    if let Some(text) = limits::show(asked, api).await? {
+pub async fn show(args: &CtlArgs, api: &Api, own_name: &str) -> Result<String, CommandError> {
+    if let Some(text) = limits::show(args, api).await? {
         return Ok(text);
     }
-    let only_unresponsive = asked.command == "list_unresponsive_queues";
-    let list = named(if only_unresponsive { "list_queues" } else { &asked.command })
-        .ok_or_else(|| CommandError::other_arguments(asked))?;
-    let first = asked.arguments.first().or(asked.user.as_ref()).map(String::as_str);
+    let only_unresponsive = args.command == "list_unresponsive_queues";
+    let list = named(if only_unresponsive { "list_queues" } else { &args.command })
+        .ok_or_else(|| CommandError::other_arguments(args))?;
+    let first = args.arguments.first().or(args.user.as_ref()).map(String::as_str);
     let filled = |text: &str, name: fn(&str) -> String| {
-        text.replace("{vhost}", &name(&asked.vhost)).replace("{0}", &name(first.unwrap_or_default()))
+        text.replace("{vhost}", &name(&args.vhost)).replace("{0}", &name(first.unwrap_or_default()))
     };
     let (title, path) = match list.name {
         _ if only_unresponsive => ("Listing unresponsive queues for vhost {vhost}", list.path),
-        "list_connections" if asked.has("vhost") => (list.title, "vhosts/{vhost}/connections"),
-        "list_channels" if asked.has("vhost") => (list.title, "vhosts/{vhost}/channels"),
-        "list_links" if asked.has("vhost") => (list.title, "links/{vhost}"),
-        "federation_status" if asked.only_down => (list.title, "federation-links/state/down"),
-        "list_vhost_limits" if asked.global => ("Listing limits of all vhosts", "vhost-limits"),
-        "list_user_limits" if asked.user.is_some() => (list.title, "user-limits/{0}"),
+        "list_connections" if args.has("vhost") => (list.title, "vhosts/{vhost}/connections"),
+        "list_channels" if args.has("vhost") => (list.title, "vhosts/{vhost}/channels"),
+        "list_links" if args.has("vhost") => (list.title, "links/{vhost}"),
+        "federation_status" if args.only_down => (list.title, "federation-links/state/down"),
+        "list_vhost_limits" if args.global => ("Listing limits of all vhosts", "vhost-limits"),
+        "list_user_limits" if args.user.is_some() => (list.title, "user-limits/{0}"),
         _ => (list.title, list.path),
     };
     let found = api.get(&filled(path, segment)).await?;
     let found = found.as_array().map(Vec::as_slice).unwrap_or_default();
-    let columns = list.columns(asked, found)?;
+    let columns = list.columns(args, found)?;
     let is_asked = |object: &&Json| match list.name {
         // The management API returns the parameters of all virtual hosts, so those of other virtual hosts are left out
         // here.
-        "list_parameters" => object["vhost"] == asked.vhost.as_str(),
+        "list_parameters" => object["vhost"] == args.vhost.as_str(),
         _ if only_unresponsive && object["state"] != "down" && object["stale_since_ms"].is_null() => false,
-        _ if asked.local => object["leader"] == own_name,
-        _ if asked.online || asked.offline => (object["state"] == "down") == asked.offline,
+        _ if args.local => object["leader"] == own_name,
+        _ if args.online || args.offline => (object["state"] == "down") == args.offline,
         _ => true,
     };
     let rows: Vec<BTreeMap<String, Json>> = found
         .iter()
         .filter(is_asked)
-        .map(|object| columns.iter().map(|column| (column.clone(), list.shown(object, column, asked))).collect())
+        .map(|object| columns.iter().map(|column| (column.clone(), list.shown(object, column, args))).collect())
         .collect();
     for column in columns.iter().filter(|column| list.lacking.split(' ').any(|it| it == *column)) {
-        if !asked.is_quiet() && !rows.is_empty() && rows.iter().all(|row| row[column].is_null()) {
+        if !args.is_quiet() && !rows.is_empty() && rows.iter().all(|row| row[column].is_null()) {
             eprintln!("Note: Holdfast has no values for the column {column}");
         }
     }
-    Ok(table(asked, &filled(title, str::to_owned), &columns, &rows))
+    Ok(table(args, &filled(title, str::to_owned), &columns, &rows))
 }
 
 /// The replicas of a queue besides its leader, or only those that are synchronised. Only the leader knows which replica
@@ -377,8 +377,8 @@ fn followers(queue: &Json, only_synchronised: bool) -> Json {
 
 impl List {
     /// The columns to show. Arguments may also separate them with commas.
-    fn columns(&self, asked: &CtlArgs, found: &[Json]) -> Result<Vec<String>, CommandError> {
-        let named = asked.arguments.iter().flat_map(|argument| argument.split(',')).map(str::trim);
+    fn columns(&self, args: &CtlArgs, found: &[Json]) -> Result<Vec<String>, CommandError> {
+        let named = args.arguments.iter().flat_map(|argument| argument.split(',')).map(str::trim);
         let named: Vec<&str> = named.filter(|column| !column.is_empty() && !self.others.is_empty()).collect();
         let known = || self.shown.iter().copied().chain(self.others.split(' '));
         let exists = |column: &str| {
@@ -395,11 +395,11 @@ impl List {
 
     /// Returns the value of a column. Tools read the values of parameters as JSON, even in a table, and the properties
     /// of clients as Erlang terms.
-    fn shown(&self, object: &Json, column: &str, asked: &CtlArgs) -> Json {
+    fn shown(&self, object: &Json, column: &str, args: &CtlArgs) -> Json {
         let value = self.value(object, column);
-        let is_term = column == "value" && asked.formatter != Formatter::Json && self.name.ends_with("_parameters");
+        let is_term = column == "value" && args.formatter != Formatter::Json && self.name.ends_with("_parameters");
         match column {
-            "client_properties" if asked.formatter != Formatter::Json => json!(erlang_term(&value)),
+            "client_properties" if args.formatter != Formatter::Json => json!(erlang_term(&value)),
             "slave_pids" | "mirror_pids" => followers(object, false),
             "synchronised_slave_pids" | "synchronised_mirror_pids" => followers(object, true),
             _ if is_term => json!(value.to_string()),
@@ -441,11 +441,11 @@ mod tests {
     fn lists_have_the_columns_and_tabs_of_rabbitmqctl() {
         let object = json!({ "name": "a", "tags": ["administrator"], "queue": { "name": "q" }, "messages": 3 });
         let shown = |arguments: &[&str]| {
-            let asked = CtlArgs::parse_from([&["rabbitmqctl"], arguments].concat());
-            let list = named(&asked.command).expect("a list");
+            let args = CtlArgs::parse_from([&["rabbitmqctl"], arguments].concat());
+            let list = named(&args.command).expect("a list");
             let columns: Vec<String> = list.shown.iter().take(2).map(ToString::to_string).collect();
             let row = columns.iter().map(|column| (column.clone(), list.value(&object, column))).collect();
-            table(&asked, list.title, &columns, &[row])
+            table(&args, list.title, &columns, &[row])
         };
         assert_eq!(shown(&["list_users"]), "Listing users ...\nuser\ttags\na\t[administrator]\n");
         assert_eq!(shown(&["-q", "list_users"]), "user\ttags\na\t[administrator]\n");
@@ -460,8 +460,8 @@ mod tests {
     #[test]
     fn columns_are_separated_by_spaces_or_commas_and_must_exist() {
         let columns = |arguments: &[&str]| {
-            let asked = CtlArgs::parse_from([&["rabbitmqctl"], arguments].concat());
-            let columns = named(&asked.command).expect("a list").columns(&asked, &[json!({ "answered": 1 })]);
+            let args = CtlArgs::parse_from([&["rabbitmqctl"], arguments].concat());
+            let columns = named(&args.command).expect("a list").columns(&args, &[json!({ "answered": 1 })]);
             columns.map(|columns| columns.join(" ")).map_err(|problem| problem.code)
         };
         assert_eq!(columns(&["list_queues", "name,", "consumers,type"]).as_deref(), Ok("name consumers type"));
@@ -493,8 +493,8 @@ mod tests {
         let connection = json!({ "client_properties": properties });
         let list = named("list_connections").expect("a list");
         let shown = |arguments: &[&str]| {
-            let asked = CtlArgs::parse_from([&["rabbitmqctl"], arguments].concat());
-            list.shown(&connection, "client_properties", &asked)
+            let args = CtlArgs::parse_from([&["rabbitmqctl"], arguments].concat());
+            list.shown(&connection, "client_properties", &args)
         };
         let term = r#"[{"capabilities",[{"basic.nack",true}]},{"connection_name","a \"b\""}]"#;
         assert_eq!(shown(&["list_connections"]), json!(term));

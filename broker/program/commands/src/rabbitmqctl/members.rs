@@ -14,20 +14,20 @@ use super::{Api, CommandError, CtlArgs, FAILED, RETRY_AFTER};
 const WAIT: Duration = Duration::from_secs(300);
 
 /// Carries out the command. Returns what to print.
-pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
-    match (asked.command.as_str(), asked.words().as_slice()) {
-        ("version", []) if asked.formatter == Formatter::Json => {
+pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> {
+    match (args.command.as_str(), args.words().as_slice()) {
+        ("version", []) if args.formatter == Formatter::Json => {
             return Ok(format!("{}\n", json!({ "result": "ok", "value": RABBITMQ_VERSION })));
         }
         ("version", []) => return Ok(format!("{RABBITMQ_VERSION}\n")),
-        ("status" | "cluster_status", []) => return status(asked, api).await,
-        ("forget_cluster_node", [node]) => return forget(api, node).await.map(|text| asked.progress(&text)),
+        ("status" | "cluster_status", []) => return status(args, api).await,
+        ("forget_cluster_node", [node]) => return forget(api, node).await.map(|text| args.progress(&text)),
         ("await_startup" | "start_app" | "wait", _) => await_startup(api).await?,
-        ("await_online_nodes", [count]) => await_online(api, count, asked.timeout(WAIT)).await?,
+        ("await_online_nodes", [count]) => await_online(api, count, args.timeout(WAIT)).await?,
         ("stop_app", []) => stop(api).await?,
-        _ => return Err(CommandError::other_arguments(asked)),
+        _ => return Err(CommandError::other_arguments(args)),
     }
-    Ok(asked.progress(&format!("{}: done", asked.command)))
+    Ok(args.progress(&format!("{}: done", args.command)))
 }
 
 /// The member that a name such as `orders-0-0`, `rabbit@orders-0-0` or `rabbit@orders-0-0.orders-nodes` stands for.
@@ -38,13 +38,13 @@ fn member_named<'a>(report: &'a Health, node: &str) -> Option<&'a str> {
 }
 
 /// Fails if `--node` names another member. A name that no member has, such as `rabbit`, stands for the local one.
-pub async fn refuse_other_member(asked: &CtlArgs, api: &Api, own_name: &str) -> Result<(), CommandError> {
-    let Some(node) = asked.node.as_ref().filter(|node| *node != own_name) else { return Ok(()) };
+pub async fn refuse_other_member(args: &CtlArgs, api: &Api, own_name: &str) -> Result<(), CommandError> {
+    let Some(node) = args.node.as_ref().filter(|node| *node != own_name) else { return Ok(()) };
     // A member that does not answer is the command's own concern: `start_app` waits for it.
     let health = api.health().await.unwrap_or_default();
     match member_named(&health, node).filter(|name| *name != own_name) {
         Some(name) => {
-            Err(CommandError::usage(format!("this is member {own_name}: run {} on {name} itself", asked.command)))
+            Err(CommandError::usage(format!("this is member {own_name}: run {} on {name} itself", args.command)))
         }
         None => Ok(()),
     }
@@ -122,10 +122,10 @@ async fn stop(api: &Api) -> Result<(), CommandError> {
     Ok(())
 }
 
-async fn status(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
+async fn status(args: &CtlArgs, api: &Api) -> Result<String, CommandError> {
     let mut found = api.get("holdfast/cluster").await?;
     let version = RABBITMQ_VERSION;
-    if asked.formatter == Formatter::Json {
+    if args.formatter == Formatter::Json {
         let members: Vec<&Json> = found["members"].as_array().into_iter().flatten().collect();
         let names = |of: &[&Json]| of.iter().map(|member| member["name"].clone()).collect::<Json>();
         let running: Vec<&Json> = members.iter().copied().filter(|member| member["live"] == true).collect();

@@ -24,7 +24,6 @@ mod close_connections;
 mod command_table;
 pub(crate) mod definitions;
 mod diagnostics;
-mod environment;
 mod limits;
 mod list_commands;
 mod members;
@@ -32,7 +31,8 @@ pub(crate) mod mutating_commands;
 mod options;
 pub(crate) mod plugins;
 mod shovel_federation;
-mod streams;
+mod show_memory_and_config;
+mod stream_trim_and_offsets;
 mod super_streams;
 mod table_output;
 mod upgrade;
@@ -82,11 +82,11 @@ impl Tool {
             _ => CtlArgs::command(),
         };
         let command = |only: Option<&str>| options().name(self.name()).after_help(command_table::help(self, only));
-        let asked = CtlArgs::of(&command(None).get_matches()).unwrap_or_else(|error| error.exit());
-        if asked.command == "help" {
-            command(asked.words().first().copied()).get_matches_from([self.name(), "--help"]);
+        let args = CtlArgs::of(&command(None).get_matches()).unwrap_or_else(|error| error.exit());
+        if args.command == "help" {
+            command(args.words().first().copied()).get_matches_from([self.name(), "--help"]);
         }
-        asked
+        args
     }
 }
 
@@ -106,8 +106,8 @@ impl CommandError {
     }
 
     /// For a command line that fits the table of commands, and none of the command's forms.
-    fn other_arguments(asked: &CtlArgs) -> Self {
-        Self::usage(format!("{} has other arguments: see --help", asked.command))
+    fn other_arguments(args: &CtlArgs) -> Self {
+        Self::usage(format!("{} has other arguments: see --help", args.command))
     }
 }
 
@@ -128,8 +128,8 @@ impl From<CallError> for CommandError {
 type LoadConfig<'a> = &'a dyn Fn() -> Result<Config, Failure>;
 
 /// Carries out a command and returns the exit code.
-pub async fn run(tool: Tool, asked: &CtlArgs, config: LoadConfig<'_>) -> u8 {
-    match answer(tool, asked, config).await {
+pub async fn run(tool: Tool, args: &CtlArgs, config: LoadConfig<'_>) -> u8 {
+    match answer(tool, args, config).await {
         Ok((code, text)) => {
             // A failed write is no error: the reader of a pipe may end early, as `head` does.
             let _ = std::io::stdout().write_all(text.as_bytes());
@@ -143,40 +143,40 @@ pub async fn run(tool: Tool, asked: &CtlArgs, config: LoadConfig<'_>) -> u8 {
 }
 
 /// Returns the exit code and what to print.
-async fn answer(tool: Tool, asked: &CtlArgs, config: LoadConfig<'_>) -> Result<(u8, String), CommandError> {
-    let command = command_table::find(tool, asked)?;
+async fn answer(tool: Tool, args: &CtlArgs, config: LoadConfig<'_>) -> Result<(u8, String), CommandError> {
+    let command = command_table::find(tool, args)?;
     match command.kind {
-        Kind::Plugins => return Ok((0, plugins::execute(asked)?)),
-        Kind::Hash => return Ok((0, mutating_commands::hash_password(asked)?)),
+        Kind::Plugins => return Ok((0, plugins::execute(args)?)),
+        Kind::Hash => return Ok((0, mutating_commands::hash_password(args)?)),
         _ => {}
     }
-    let timeout = asked.timeout(Duration::from_secs(60));
-    let (config, api) = match asked.command.as_str() {
+    let timeout = args.timeout(Duration::from_secs(60));
+    let (config, api) = match args.command.as_str() {
         "wait" | "await_startup" => reach_once_started(config, timeout).await?,
         _ => reach(config, timeout).await?,
     };
     let config = &config;
     let own_name = config.member.name.as_str();
-    if command.is_local(asked) {
-        members::refuse_other_member(asked, &api, own_name).await?;
+    if command.is_local(args) {
+        members::refuse_other_member(args, &api, own_name).await?;
     }
     let text = match command.kind {
-        Kind::Check => return diagnostics::check(asked, &api, config).await,
-        Kind::List => list_commands::show(asked, &api, own_name).await,
-        Kind::Change => mutating_commands::execute(asked, &api).await,
-        Kind::Close => close_connections::close(asked, &api, own_name).await,
-        Kind::Definitions => definitions::execute(asked, &api).await,
-        Kind::Environment => environment::show(asked, &api, config).await,
-        Kind::Links => shovel_federation::execute(asked, &api).await,
-        Kind::StreamChange => streams::execute(asked, &api).await,
-        Kind::Members => members::execute(asked, &api).await,
-        Kind::SuperStreams => super_streams::execute(asked, &api).await,
-        Kind::Upgrade => upgrade::execute(asked, &api, config).await,
-        Kind::Plugins | Kind::Hash => Err(CommandError::other_arguments(asked)),
+        Kind::Check => return diagnostics::check(args, &api, config).await,
+        Kind::List => list_commands::show(args, &api, own_name).await,
+        Kind::Change => mutating_commands::execute(args, &api).await,
+        Kind::Close => close_connections::close(args, &api, own_name).await,
+        Kind::Definitions => definitions::execute(args, &api).await,
+        Kind::Environment => show_memory_and_config::show(args, &api, config).await,
+        Kind::Links => shovel_federation::execute(args, &api).await,
+        Kind::StreamChange => stream_trim_and_offsets::execute(args, &api).await,
+        Kind::Members => members::execute(args, &api).await,
+        Kind::SuperStreams => super_streams::execute(args, &api).await,
+        Kind::Upgrade => upgrade::execute(args, &api, config).await,
+        Kind::Plugins | Kind::Hash => Err(CommandError::other_arguments(args)),
     };
     if command.takes("vhost") && text.as_ref().is_err_and(|problem| problem.message.contains("Not Found")) {
         let with_option = |problem: CommandError| CommandError::failed(format!("{}, with -p", problem.message));
-        api.need_vhost(&asked.vhost).await.map_err(with_option)?;
+        api.need_vhost(&args.vhost).await.map_err(with_option)?;
     }
     Ok((0, text?))
 }

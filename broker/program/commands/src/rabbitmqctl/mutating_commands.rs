@@ -14,12 +14,12 @@ use super::options::Formatter;
 use super::{Api, CommandError, CtlArgs, FAILED, limits, segment};
 
 /// Carries out the command. Returns what to print.
-pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
-    let words = asked.words();
-    let vhost = segment(&asked.vhost);
-    let done = match (asked.command.as_str(), words.as_slice()) {
+pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> {
+    let words = args.words();
+    let vhost = segment(&args.vhost);
+    let done = match (args.command.as_str(), words.as_slice()) {
         ("add_user", [user, given @ ..]) => {
-            let field = if asked.pre_hashed_password { "password_hash" } else { "password" };
+            let field = if args.pre_hashed_password { "password_hash" } else { "password" };
             let body = json!({ field: password(given)?, "tags": "" });
             is_free(api, &format!("users/{}", segment(user)), &format!("user \"{user}\" already exists")).await?;
             api.put(&format!("users/{}", segment(user)), body).await
@@ -36,7 +36,7 @@ pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError>
                 "tags": tags });
             api.put(&path, body).await
         }
-        ("authenticate_user", [user, given @ ..]) => return authenticate(asked, api, user, &password(given)?).await,
+        ("authenticate_user", [user, given @ ..]) => return authenticate(args, api, user, &password(given)?).await,
         ("clear_password", [user]) => {
             let path = format!("users/{}", segment(user));
             let tags = api.get(&path).await?["tags"].clone();
@@ -44,8 +44,8 @@ pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError>
         }
         ("delete_user", [user]) => api.remove_if_there(&format!("users/{}", segment(user))).await,
         ("add_vhost", [name]) => {
-            let body = json!({ "description": asked.description, "tags": asked.tags,
-                "default_queue_type": asked.default_queue_type });
+            let body = json!({ "description": args.description, "tags": args.tags,
+                "default_queue_type": args.default_queue_type });
             api.put(&format!("vhosts/{}", segment(name)), without_nulls(body)).await
         }
         ("update_vhost_metadata", [name]) => {
@@ -53,9 +53,9 @@ pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError>
             api.need_vhost(name).await?;
             let known = api.get(&path).await?;
             let wanted = [
-                ("description", &asked.description),
-                ("tags", &asked.tags),
-                ("default_queue_type", &asked.default_queue_type),
+                ("description", &args.description),
+                ("tags", &args.tags),
+                ("default_queue_type", &args.default_queue_type),
             ];
             let fields =
                 wanted.map(|(key, value)| (key, value.as_deref().map_or_else(|| known[key].clone(), Json::from)));
@@ -88,8 +88,8 @@ pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError>
         }
         (command @ ("set_policy" | "set_operator_policy"), [name, pattern, definition]) => {
             let definition = read(definition)?;
-            let body = json!({ "pattern": pattern, "definition": definition, "priority": asked.priority,
-                "apply-to": asked.apply_to });
+            let body = json!({ "pattern": pattern, "definition": definition, "priority": args.priority,
+                "apply-to": args.apply_to });
             api.put(&format!("{}/{vhost}/{}", policies(command), segment(name)), body).await
         }
         (command @ ("clear_policy" | "clear_operator_policy"), [name]) => {
@@ -118,35 +118,35 @@ pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError>
         ("set_cluster_name", [name]) => api.put("cluster-name", json!({ "name": name })).await,
         ("trace_on", []) => api.put(&format!("vhosts/{vhost}"), json!({ "tracing": true })).await,
         ("trace_off", []) => api.put(&format!("vhosts/{vhost}"), json!({ "tracing": false })).await,
-        ("delete_queue", [name]) => delete_queue(asked, api, name).await,
+        ("delete_queue", [name]) => delete_queue(args, api, name).await,
         ("purge_queue", [name]) => api.remove(&format!("queues/{vhost}/{}/contents", segment(name))).await,
         (command @ ("sync_queue" | "cancel_sync_queue"), [name]) => {
             let body = QueueAction { action: command.trim_end_matches("_queue").to_owned() };
-            let call = calls::ActOnQueue { vhost: asked.vhost.clone(), name: (*name).to_owned(), body };
+            let call = calls::ActOnQueue { vhost: args.vhost.clone(), name: (*name).to_owned(), body };
             match api.member.request(call, api.timeout).await {
                 // As in RabbitMQ, it is no error if there is nothing to cancel.
                 Err(CallError::Refused { status: 409, error, .. }) if command == "cancel_sync_queue" => {
-                    return Ok(asked.progress(&format!("There is nothing to cancel: {error}")));
+                    return Ok(args.progress(&format!("There is nothing to cancel: {error}")));
                 }
                 answer => answer.map(drop).map_err(CommandError::from),
             }
         }
         ("enable_feature_flag", ["all"]) => Ok(()),
         ("enable_feature_flag", [name]) => api.put(&format!("feature-flags/{}/enable", segment(name)), json!({})).await,
-        _ => Err(CommandError::other_arguments(asked)),
+        _ => Err(CommandError::other_arguments(args)),
     };
-    done.map(|()| asked.progress(&format!("{}: done", asked.command)))
+    done.map(|()| args.progress(&format!("{}: done", args.command)))
 }
 
 /// Prints a hash in RabbitMQ's format, so that definitions with it fit both brokers.
-pub fn hash_password(asked: &CtlArgs) -> Result<String, CommandError> {
-    let password = password(&asked.words())?;
+pub fn hash_password(args: &CtlArgs) -> Result<String, CommandError> {
+    let password = password(&args.words())?;
     if password.is_empty() {
         return Err(CommandError::usage("the password is empty"));
     }
     let salt = random_u64().map_err(|error| CommandError::failed(format!("cannot draw a salt: {error}")))? as u32;
     let hash = STANDARD.encode(salted_sha256(salt.to_be_bytes(), password.as_bytes()));
-    Ok(match asked.formatter {
+    Ok(match args.formatter {
         Formatter::Json => format!("{}\n", json!({ "result": "ok", "value": hash })),
         _ => format!("{hash}\n"),
     })
@@ -168,9 +168,9 @@ fn password(given: &[&str]) -> Result<String, CommandError> {
     }
 }
 
-async fn delete_queue(asked: &CtlArgs, api: &Api, name: &str) -> Result<(), CommandError> {
-    let &CtlArgs { if_empty, if_unused, .. } = asked;
-    let call = calls::DeleteQueue { vhost: asked.vhost.clone(), name: name.to_owned(), if_empty, if_unused };
+async fn delete_queue(args: &CtlArgs, api: &Api, name: &str) -> Result<(), CommandError> {
+    let &CtlArgs { if_empty, if_unused, .. } = args;
+    let call = calls::DeleteQueue { vhost: args.vhost.clone(), name: name.to_owned(), if_empty, if_unused };
     match api.member.request(call, api.timeout).await {
         Ok(_) => Ok(()),
         // RabbitMQ has this exit code for a condition that is not met.
@@ -237,13 +237,13 @@ pub fn without_nulls(mut body: Json) -> Json {
 
 /// Checks a user's password through the management API.
 /// For a token or a user of the directory, prints what the login would get.
-async fn authenticate(asked: &CtlArgs, api: &Api, user: &str, password: &str) -> Result<String, CommandError> {
+async fn authenticate(args: &CtlArgs, api: &Api, user: &str, password: &str) -> Result<String, CommandError> {
     let body = json!({ "name": user, "password": password });
     let found = api.call(Method::POST, "holdfast/authenticate", Some(body)).await?;
     let (Some(name), Some(source)) = (found["name"].as_str(), found["source"].as_str()) else {
-        return Ok(asked.progress("authenticate_user: done"));
+        return Ok(args.progress("authenticate_user: done"));
     };
-    if asked.formatter == Formatter::Json {
+    if args.formatter == Formatter::Json {
         return Ok(format!("{found}\n"));
     }
     let scopes = match &found["scopes"] {

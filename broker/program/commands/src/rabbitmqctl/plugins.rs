@@ -38,10 +38,10 @@ pub(crate) fn listeners_of(plugin: &str) -> &'static [&'static str] {
 }
 
 /// Carries out the command. Returns what to print.
-pub fn execute(asked: &CtlArgs) -> Result<String, CommandError> {
-    let words = asked.words();
-    if asked.command == "list" {
-        return list(asked, words.first().copied().unwrap_or(".*"));
+pub fn execute(args: &CtlArgs) -> Result<String, CommandError> {
+    let words = args.words();
+    if args.command == "list" {
+        return list(args, words.first().copied().unwrap_or(".*"));
     }
     if let Some(listener) = words.iter().find_map(|name| listeners_of(name).first()) {
         let remedy = "name the plugin in /etc/rabbitmq/enabled_plugins";
@@ -54,17 +54,17 @@ pub fn execute(asked: &CtlArgs) -> Result<String, CommandError> {
         let missing = missing.join(", ");
         return Err(CommandError::failed(format!("Holdfast does not have {missing}: see `rabbitmq-plugins list`")));
     }
-    Ok(asked.progress(&format!("Built in, and always enabled: {}", words.join(", "))))
+    Ok(args.progress(&format!("Built in, and always enabled: {}", words.join(", "))))
 }
 
-fn list(asked: &CtlArgs, pattern: &str) -> Result<String, CommandError> {
+fn list(args: &CtlArgs, pattern: &str) -> Result<String, CommandError> {
     let pattern = Pattern::bounded(pattern).map_err(|error| CommandError::usage(error.to_string()))?;
     let names = BUILT_IN.into_iter().filter(|name| pattern.matches(name));
-    if asked.formatter == Formatter::Json {
+    if args.formatter == Formatter::Json {
         let plugin = |name| json!({ "name": name, "version": RABBITMQ_VERSION, "enabled": "enabled", "running": true });
         return Ok(format!("{}\n", json!({ "status": "running", "plugins": names.map(plugin).collect::<Vec<_>>() })));
     }
     let line =
-        |name: &str| if asked.minimal { format!("{name}\n") } else { format!("[E*] {name:33} {RABBITMQ_VERSION}\n") };
+        |name: &str| if args.minimal { format!("{name}\n") } else { format!("[E*] {name:33} {RABBITMQ_VERSION}\n") };
     Ok(names.map(line).collect())
 }

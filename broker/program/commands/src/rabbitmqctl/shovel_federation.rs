@@ -5,13 +5,13 @@ use http::Method;
 use super::{Api, CommandError, CtlArgs, segment};
 
 /// Carries out the command. Returns what to print.
-pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
-    let vhost = segment(&asked.vhost);
-    let command = asked.command.as_str();
+pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> {
+    let vhost = segment(&args.vhost);
+    let command = args.command.as_str();
     let pausing = if command == "pause_links" { Method::PUT } else { Method::DELETE };
-    match (command, &asked.words()[..]) {
+    match (command, &args.words()[..]) {
         ("restart_shovel" | "delete_shovel", [name]) => {
-            existing(asked, api, &["shovel"], name).await?;
+            existing(args, api, &["shovel"], name).await?;
             let restart = if command == "restart_shovel" { "/restart" } else { "" };
             api.remove(&format!("shovels/vhost/{vhost}/{}{restart}", segment(name))).await?;
         }
@@ -23,38 +23,38 @@ pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError>
             let vhost = segment(link.and_then(|link| link["vhost"].as_str()).ok_or_else(missing)?);
             api.remove(&format!("federation-links/vhost/{vhost}/{}/any/restart", segment(id))).await?;
         }
-        ("pause_links" | "resume_links", []) if asked.has("vhost") => {
+        ("pause_links" | "resume_links", []) if args.has("vhost") => {
             return Err(CommandError::usage(format!(
                 "without a name, {command} concerns all vhosts, and takes no --vhost"
             )));
         }
         ("pause_links" | "resume_links", []) => drop(api.call(pausing, "links/paused", None).await?),
         ("pause_links" | "resume_links", [name]) => {
-            for component in existing(asked, api, &["shovel", "federation-upstream"], name).await? {
+            for component in existing(args, api, &["shovel", "federation-upstream"], name).await? {
                 api.call(pausing.clone(), &format!("links/paused/{vhost}/{component}/{}", segment(name)), None).await?;
             }
         }
-        _ => return Err(CommandError::other_arguments(asked)),
+        _ => return Err(CommandError::other_arguments(args)),
     }
-    Ok(asked.progress(&format!("{command}: done")))
+    Ok(args.progress(&format!("{command}: done")))
 }
 
 /// The components that have a parameter of this name. Fails if none has.
 async fn existing<'a>(
-    asked: &CtlArgs,
+    args: &CtlArgs,
     api: &Api,
     components: &[&'a str],
     name: &str,
 ) -> Result<Vec<&'a str>, CommandError> {
     let mut found = Vec::new();
     for component in components {
-        if api.exists(&format!("parameters/{component}/{}/{}", segment(&asked.vhost), segment(name))).await? {
+        if api.exists(&format!("parameters/{component}/{}/{}", segment(&args.vhost), segment(name))).await? {
             found.push(*component);
         }
     }
     match found.is_empty() {
         true => {
-            Err(CommandError::failed(format!("vhost '{}' has no {} '{name}'", asked.vhost, components.join(" or "))))
+            Err(CommandError::failed(format!("vhost '{}' has no {} '{name}'", args.vhost, components.join(" or "))))
         }
         false => Ok(found),
     }

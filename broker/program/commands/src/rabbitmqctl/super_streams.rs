@@ -7,39 +7,39 @@ use super::mutating_commands::{size_bytes, without_nulls};
 use super::{Api, CommandError, CtlArgs, segment};
 
 /// Carries out the command. Returns what to print.
-pub async fn execute(asked: &CtlArgs, api: &Api) -> Result<String, CommandError> {
-    let [name] = asked.words()[..] else { return Err(CommandError::other_arguments(asked)) };
-    let path = format!("stream/super-streams/{}/{}", segment(&asked.vhost), segment(name));
-    if asked.command == "delete_super_stream" {
+pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> {
+    let [name] = args.words()[..] else { return Err(CommandError::other_arguments(args)) };
+    let path = format!("stream/super-streams/{}/{}", segment(&args.vhost), segment(name));
+    if args.command == "delete_super_stream" {
         api.remove(&path).await?;
-        return Ok(asked.progress(&format!("Super stream {name} has been deleted")));
+        return Ok(args.progress(&format!("Super stream {name} has been deleted")));
     }
-    let (arguments, created) = (arguments(asked)?, format!("Super stream {name} has been created"));
-    let (body, message) = match &asked.binding_keys {
+    let (arguments, created) = (arguments(args)?, format!("Super stream {name} has been created"));
+    let (body, message) = match &args.binding_keys {
         Some(keys) => (json!({ "binding-keys": keys, "arguments": arguments }), created),
         None => (
-            json!({ "partitions": asked.partitions, "arguments": arguments }),
+            json!({ "partitions": args.partitions, "arguments": arguments }),
             format!("{created}. To publish by key, use the exchange {}", exchange_by_key(name)),
         ),
     };
     api.put(&path, body).await?;
-    Ok(asked.progress(&message))
+    Ok(args.progress(&message))
 }
 
 /// The arguments of each partition.
-fn arguments(asked: &CtlArgs) -> Result<Json, CommandError> {
+fn arguments(args: &CtlArgs) -> Result<Json, CommandError> {
     let size = |option: &str, text: &Option<String>| {
         let wrong = || CommandError::usage(format!("--{option} must be a size, such as 20gb or 500mb"));
         text.as_deref().map(|text| size_bytes(text).ok_or_else(wrong)).transpose()
     };
     let wrong_age = || CommandError::usage("--max-age must be a duration of ISO 8601, such as PT10M30S or P5DT8H");
-    let age = asked.max_age.as_deref().map(|text| duration_s(text).ok_or_else(wrong_age)).transpose()?;
+    let age = args.max_age.as_deref().map(|text| duration_s(text).ok_or_else(wrong_age)).transpose()?;
     Ok(without_nulls(json!({
         "x-max-age": age.map(|seconds| format!("{seconds}s")),
-        "x-max-length-bytes": size("max-length-bytes", &asked.max_length_bytes)?,
-        "x-stream-max-segment-size-bytes": size("stream-max-segment-size-bytes", &asked.stream_max_segment_size_bytes)?,
-        "x-initial-cluster-size": asked.initial_cluster_size,
-        "x-queue-leader-locator": asked.leader_locator,
+        "x-max-length-bytes": size("max-length-bytes", &args.max_length_bytes)?,
+        "x-stream-max-segment-size-bytes": size("stream-max-segment-size-bytes", &args.stream_max_segment_size_bytes)?,
+        "x-initial-cluster-size": args.initial_cluster_size,
+        "x-queue-leader-locator": args.leader_locator,
     })))
 }
 

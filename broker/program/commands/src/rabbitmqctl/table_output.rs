@@ -25,13 +25,13 @@ fn quoted(text: &str) -> String {
     }
 }
 
-pub fn table(asked: &CtlArgs, title: &str, columns: &[String], rows: &[BTreeMap<String, Json>]) -> String {
-    let has_header = !asked.silent && !asked.no_table_headers && !rows.is_empty();
+pub fn table(args: &CtlArgs, title: &str, columns: &[String], rows: &[BTreeMap<String, Json>]) -> String {
+    let has_header = !args.silent && !args.no_table_headers && !rows.is_empty();
     let cells =
         |row: &BTreeMap<String, Json>| columns.iter().map(|it| cell(row.get(it).unwrap_or(&Json::Null))).collect();
     let lines = has_header.then(|| columns.to_vec()).into_iter().chain(rows.iter().map(cells));
-    let title = if asked.is_quiet() { String::new() } else { format!("{title} ...\n") };
-    match asked.formatter {
+    let title = if args.is_quiet() { String::new() } else { format!("{title} ...\n") };
+    match args.formatter {
         Formatter::Json => format!("{}\n", json!(rows)),
         Formatter::Csv => {
             lines.map(|line| line.iter().map(|it| quoted(it)).collect::<Vec<_>>().join(",") + "\n").collect()

@@ -14,11 +14,11 @@ use crate::pre_stop;
 const WAIT: Duration = Duration::from_secs(120);
 
 /// Carries out the command. Returns what to print.
-pub async fn execute(asked: &CtlArgs, api: &Api, config: &Config) -> Result<String, CommandError> {
+pub async fn execute(args: &CtlArgs, api: &Api, config: &Config) -> Result<String, CommandError> {
     let node = config.member.name.as_str();
-    let banner = match (asked.command.as_str(), asked.arguments.as_slice()) {
+    let banner = match (args.command.as_str(), args.arguments.as_slice()) {
         ("await_online_quorum_plus_one" | "await_online_synchronized_mirror", []) => {
-            let timeout = asked.timeout(WAIT);
+            let timeout = args.timeout(WAIT);
             await_spare_replicas(node, api, timeout).await?;
             format!("Every queue and the metadata keep their majority if node {node} stops")
         }
@@ -35,9 +35,9 @@ pub async fn execute(asked: &CtlArgs, api: &Api, config: &Config) -> Result<Stri
             api.call(Method::POST, "rebalance/queues", None).await?;
             "Leaders and replicas are spread evenly all the time: nothing is left to do".to_owned()
         }
-        _ => return Err(CommandError::other_arguments(asked)),
+        _ => return Err(CommandError::other_arguments(args)),
     };
-    Ok(asked.progress(&banner))
+    Ok(args.progress(&banner))
 }
 
 async fn await_spare_replicas(node: &str, api: &Api, timeout: Duration) -> Result<(), CommandError> {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueEnum};
 use holdfast_recovery::forced_recovery::{FoundCopy, GroupPlan, Outcome, Plan, PlanError, QueueInventory, Role};
 use holdfast_server::clock::{random_u64, utc};
-use holdfast_server::config::text_file;
+use holdfast_server::config::text_decoding;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::recovery::data_dirs::{DirInventory, OLD_JOURNAL, StoppedDir};
 use holdfast_server::recovery::plan::{HashedPlan, nonce_of};
@@ -76,7 +76,7 @@ pub fn recover(command: &RecoverCommand) -> Result<bool, Failure> {
         RecoverCommand::Queues { command } => recover_queues(command),
         RecoverCommand::Survey { dir } => {
             let stopped = StoppedDir::open_to_read(dir)?.ok_or_else(|| nothing_there(dir))?;
-            println!("{}", to_json(&stopped.surveyed)?);
+            println!("{}", to_json(&stopped.dir_inventory)?);
             Ok(true)
         }
         RecoverCommand::Plan(args) => {
@@ -134,7 +134,7 @@ impl Planned {
                 None => blank.push(path.clone()),
             }
         }
-        let mut found: Vec<DirInventory> = dirs.iter().map(|dir| dir.surveyed.clone()).collect();
+        let mut found: Vec<DirInventory> = dirs.iter().map(|dir| dir.dir_inventory.clone()).collect();
         for path in &args.surveys {
             found.push(read_inventory(path)?);
         }
@@ -144,7 +144,7 @@ impl Planned {
     }
 
     fn goes_on(&self, dir: &StoppedDir) -> bool {
-        self.made.plan.parts().any(|uuid| uuid == dir.surveyed.survey.uuid)
+        self.made.plan.parts().any(|uuid| uuid == dir.dir_inventory.survey.uuid)
     }
 
     fn apply(&self, plan_hash: &str, nonce: Option<u64>) -> Result<Applied, Failure> {
@@ -159,18 +159,18 @@ impl Planned {
         if !plan.is_needed {
             return Ok(Applied::default());
         }
-        let done = |uuid: &str| self.dirs.iter().any(|dir| dir.surveyed.survey.uuid == uuid);
+        let done = |uuid: &str| self.dirs.iter().any(|dir| dir.dir_inventory.survey.uuid == uuid);
         let elsewhere = plan.disks.iter().filter(|disk| disk.role == Role::GoesOn && !done(&disk.uuid));
         let elsewhere: Vec<String> = elsewhere.map(|disk| name_of(disk.name.as_deref(), disk.member)).collect();
         let nonce = self.nonce(nonce, !elsewhere.is_empty())?;
         let mut todo: Vec<&StoppedDir> = self.dirs.iter().filter(|dir| self.goes_on(dir)).collect();
         // The disk with the metadata comes last. Without the metadata, nothing can be served in the new epoch, so
         // nothing is served before all other parts are done.
-        todo.sort_by_key(|dir| dir.surveyed.survey.member == plan.metadata().source);
+        todo.sort_by_key(|dir| dir.dir_inventory.survey.member == plan.metadata().source);
         let dirs = self.prepare(&todo, nonce)?;
-        for (dir, aside) in todo.iter().zip(&dirs) {
-            if let Some(aside) = aside {
-                dir.exchange(aside)?;
+        for (dir, side_journal) in todo.iter().zip(&dirs) {
+            if let Some(side_journal) = side_journal {
+                dir.exchange(side_journal)?;
             }
         }
         let dirs = todo.iter().map(|dir| dir.path().to_path_buf()).zip(dirs).collect();
@@ -184,15 +184,18 @@ impl Planned {
         let record = self.made.record(nonce);
         let mut prepared: Vec<Option<PathBuf>> = Vec::new();
         for dir in dirs {
-            let aside = match dir.surveyed.made_by(&self.made.begun_as) {
+            let side_journal = match dir.dir_inventory.made_by(&self.made.begun_as) {
                 Some(_) => Ok(None),
                 None => dir.prepare(&self.made.plan, &record).map(Some),
             };
-            match aside {
-                Ok(aside) => prepared.push(aside),
+            match side_journal {
+                Ok(side_journal) => prepared.push(side_journal),
                 Err(failure) => {
-                    let made = dirs.iter().zip(&prepared).filter_map(|(dir, aside)| Some((dir, aside.as_ref()?)));
-                    made.for_each(|(dir, aside)| dir.discard(aside));
+                    let made = dirs
+                        .iter()
+                        .zip(&prepared)
+                        .filter_map(|(dir, side_journal)| Some((dir, side_journal.as_ref()?)));
+                    made.for_each(|(dir, side_journal)| dir.discard(side_journal));
                     return Err(failure);
                 }
             }
@@ -301,7 +304,7 @@ fn read_inventory(path: &Path) -> Result<DirInventory, Failure> {
         Failure::new(ExitKind::Data, problem, "make it again with `holdfast-broker recover survey DIR`")
     };
     let bytes = std::fs::read(path).map_err(|error| failure(&error))?;
-    let text = text_file::decode(&bytes).map_err(|error| failure(&error))?;
+    let text = text_decoding::decode(&bytes).map_err(|error| failure(&error))?;
     serde_json::from_str(&text).map_err(|error| failure(&error))
 }
 
@@ -452,10 +455,10 @@ struct Applied {
 
 impl Applied {
     fn as_json(&self, planned: &Planned) -> Value {
-        let dir = |(dir, aside): &(PathBuf, Option<PathBuf>)| {
+        let dir = |(dir, side_journal): &(PathBuf, Option<PathBuf>)| {
             json!({
                 "directory": dir.display().to_string(),
-                "oldJournal": aside.as_ref().map(|aside| aside.display().to_string()),
+                "oldJournal": side_journal.as_ref().map(|side_journal| side_journal.display().to_string()),
             })
         };
         json!({
@@ -474,9 +477,11 @@ impl Applied {
         }
         let epoch = planned.made.plan.next_epoch();
         let mut out = format!("the cluster is at epoch {epoch}\n");
-        for (dir, aside) in &self.dirs {
-            let _ = match aside {
-                Some(aside) => writeln!(out, "  {}: done; the old journal is {}", dir.display(), aside.display()),
+        for (dir, side_journal) in &self.dirs {
+            let _ = match side_journal {
+                Some(side_journal) => {
+                    writeln!(out, "  {}: done; the old journal is {}", dir.display(), side_journal.display())
+                }
                 None => writeln!(out, "  {}: was done before", dir.display()),
             };
         }

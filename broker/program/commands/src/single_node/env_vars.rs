@@ -90,7 +90,7 @@ fn wrong(problem: String, remedy: &str) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::single_node::settings::{Account, Listener, Settings};
+    use crate::single_node::rabbitmq_conf_mapping::{Account, Listener, Settings};
 
     /// Reads variables such as `DEFAULT_USER=a`, which get `RABBITMQ_` in front.
     fn read(line: &str) -> Result<Settings, Failure> {

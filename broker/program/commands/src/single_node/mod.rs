@@ -2,23 +2,23 @@
 //! gets no arguments, and then stands in for RabbitMQ's image.
 //!
 //! - `env_vars`: what the variables of RabbitMQ's image mean here.
-//! - `conf_files`, `settings`: its configuration files, and what their keys mean here.
-//! - `definitions`: what each start imports.
-//! - `kafka`: the listener for Kafka clients.
-//! - `volume_mounts`: where the data directory is.
+//! - `conf_files`, `rabbitmq_conf_mapping`: its configuration files, and what their keys mean here.
+//! - `import_definitions`: what each start imports.
+//! - `kafka_listener`: the listener for Kafka clients.
+//! - `choose_data_dir`: where the data directory is.
 //! - `plugin_listeners`: the listeners for STOMP and MQTT.
-//! - `data_volume`: the files that this command adds to the data directory.
+//! - `prepare_data_dir`: the files that this command adds to the data directory.
 //! - `startup`: what happens between the member's start and its first client.
 
+mod choose_data_dir;
 mod conf_files;
-mod data_volume;
-mod definitions;
 mod env_vars;
-mod kafka;
+mod import_definitions;
+mod kafka_listener;
 mod plugin_listeners;
-mod settings;
+mod prepare_data_dir;
+mod rabbitmq_conf_mapping;
 mod startup;
-mod volume_mounts;
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -35,14 +35,14 @@ use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::monitoring::memory_limit_bytes;
 use holdfast_server::run::{self, StartManagement};
 
+use choose_data_dir::IMAGE_VOLUME;
+pub use choose_data_dir::config_in_image;
 use conf_files::Conf;
-use data_volume::Volume;
-use definitions::DefinitionsFile;
 use env_vars::Variables;
-use settings::{Listener, Settings};
+use import_definitions::DefinitionsFile;
+use prepare_data_dir::Volume;
+use rabbitmq_conf_mapping::{Listener, Settings};
 pub(crate) use startup::wait_for_first_start;
-use volume_mounts::IMAGE_VOLUME;
-pub use volume_mounts::config_in_image;
 
 /// Where Compose files for RabbitMQ mount its configuration.
 const RABBITMQ_FOLDER: &str = "/etc/rabbitmq";
@@ -84,7 +84,7 @@ pub struct SingleArgs {
     #[arg(long, value_name = "PORT", default_value_t = 5690, value_parser = value_parser!(u16).range(1..))]
     admin_port: u16,
     #[command(flatten)]
-    kafka: kafka::KafkaArgs,
+    kafka: kafka_listener::KafkaArgs,
 }
 
 /// Runs the member until the process is told to stop.
@@ -99,7 +99,7 @@ pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Fail
         tracing::warn!("{warning}");
     }
     let definitions = definitions(args, &settings, folder)?;
-    let volume = Volume::check(&args.data_dir.clone().unwrap_or_else(volume_mounts::data_dir))?;
+    let volume = Volume::check(&args.data_dir.clone().unwrap_or_else(choose_data_dir::data_dir))?;
     let mut config = Config {
         audit: AuditConfig::of_environment(&environment)?,
         authentication: authentication::of_environment(&environment)?,

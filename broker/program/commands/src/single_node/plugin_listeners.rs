@@ -4,7 +4,7 @@ use holdfast_server::config::listeners::{KINDS, ListenerConfig, ListenerKind};
 use holdfast_server::fatal_error::Failure;
 
 use super::conf_files::Conf;
-use super::settings::{Account, GUEST, Listener, http, name, switch, tcp};
+use super::rabbitmq_conf_mapping::{Account, GUEST, Listener, http, name, switch, tcp};
 use crate::rabbitmqctl::plugins::listeners_of;
 
 pub(super) struct PluginListener {

@@ -14,9 +14,9 @@ use http::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::data_volume::{Volume, is_bootstrapping};
-use super::definitions::DefinitionsFile;
-use super::settings::{Account, Settings};
+use super::import_definitions::DefinitionsFile;
+use super::prepare_data_dir::{Volume, is_bootstrapping};
+use super::rabbitmq_conf_mapping::{Account, Settings};
 use super::{MEMBER, PEER_ADDRESS};
 use crate::pre_stop::local_client;
 use crate::rabbitmqctl::CommandError;

@@ -16,9 +16,9 @@ use holdfast_server::threads::runtimes::long_work;
 use serde_json::{Value as Json, json};
 
 use crate::requests::authentication::Caller;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, whole};
-use crate::responses::field_tables;
 use crate::responses::pagination::{Listing, QueryParams, list, long_list, long_list_permit, one};
 use crate::topology::queues::rates_json;
 use crate::{ApiResult, Management, Shared, done};
@@ -63,17 +63,17 @@ impl Management {
     async fn list_connections(
         &self,
         caller: &Caller,
-        asked: &QueryParams,
+        query: &QueryParams,
         is_wanted: impl Fn(&ClientReport) -> bool,
     ) -> ApiResult {
         let wanted = async { Ok(self.seen_by(caller).await?.into_iter().filter(|(_, it)| is_wanted(it)).collect()) };
-        long_list(asked, wanted, write_connection).await
+        long_list(query, wanted, write_connection).await
     }
 
     /// Lists parts of the connections that the caller sees: of those to this virtual host, or of all.
-    async fn list_parts(&self, caller: &Caller, asked: &QueryParams, vhost: Option<&str>, parts: Parts) -> ApiResult {
-        let listing = Listing::of(&asked.0)?;
-        let _turn = long_list_permit().await;
+    async fn list_parts(&self, caller: &Caller, query: &QueryParams, vhost: Option<&str>, parts: Parts) -> ApiResult {
+        let listing = Listing::of(&query.0)?;
+        let _permit = long_list_permit().await;
         let mut clients = self.seen_by(caller).await?;
         clients.retain(|(_, client)| vhost.is_none_or(|vhost| client.vhost == vhost));
         long_work(|| match parts {
@@ -103,12 +103,12 @@ impl Management {
     async fn add_paths(
         &self,
         caller: &Caller,
-        asked: &QueryParams,
+        query: &QueryParams,
         (member, client): &MemberClient,
         channels: &mut [Json],
     ) -> Result<(), Refusal> {
         let end = PathEnd::Connection { conn: client.conn };
-        let Some(paths) = self.paths(caller, asked, &["publishes", "fills", "deliveries"], end).await? else {
+        let Some(paths) = self.paths(caller, query, &["publishes", "fills", "deliveries"], end).await? else {
             return Ok(());
         };
         for json in channels {
@@ -172,7 +172,7 @@ fn write_connection(known: &MemberClient, out: &mut Fields) {
     out.add("type", || "network");
     out.add("state", || if client.blocked { "blocked" } else { "running" });
     out.add("channels", || client.channels.len());
-    out.add_json("client_properties", || field_tables::to_json(&client.properties));
+    out.add_json("client_properties", || amqp_table_json::to_json(&client.properties));
     out.add("connected_at", || client.connected_ms);
     out.add_json("message_stats", || {
         rates_json([
@@ -281,7 +281,7 @@ fn write_consumer(&((member, client), channel, consumer): &Consumer, out: &mut F
         })
     });
     out.add_json("arguments", || {
-        consumer.details.as_ref().and_then(|it| it.arguments.as_ref()).map(field_tables::to_json)
+        consumer.details.as_ref().and_then(|it| it.arguments.as_ref()).map(amqp_table_json::to_json)
     });
     out.add_some("offset", || consumer.details.as_ref()?.place?.offset);
     out.add_some("offset_lag", || consumer.details.as_ref()?.place?.lag);
@@ -310,37 +310,37 @@ fn consumers_among(clients: &[MemberClient]) -> impl Iterator<Item = Consumer<'_
     channels_among(clients).flat_map(|(known, channel)| channel.consumers.iter().map(move |it| (known, channel, it)))
 }
 
-async fn connections(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    management.list_connections(&caller, &asked, |_| true).await
+async fn connections(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    management.list_connections(&caller, &query, |_| true).await
 }
 
 async fn connections_in(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     caller.sees(&vhost)?;
-    management.list_connections(&caller, &asked, |client| client.vhost == vhost).await
+    management.list_connections(&caller, &query, |client| client.vhost == vhost).await
 }
 
 async fn connection(
     State(management): Shared,
     caller: Caller,
     Path(name): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let known = management.named(&caller, &name).await?;
-    one(whole(|out| write_connection(&known, out)), &asked)
+    one(whole(|out| write_connection(&known, out)), &query)
 }
 
 async fn connections_of(
     State(management): Shared,
     caller: Caller,
     Path(user): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
-    management.list_connections(&caller, &asked, |client| client.user == user).await
+    management.list_connections(&caller, &query, |client| client.user == user).await
 }
 
 /// Refuses users who want to close other users' connections, unless they are administrators.
@@ -381,34 +381,34 @@ async fn close_all_of(
     done()
 }
 
-async fn channels(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    management.list_parts(&caller, &asked, None, Parts::Channels).await
+async fn channels(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    management.list_parts(&caller, &query, None, Parts::Channels).await
 }
 
 async fn channels_in(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     caller.sees(&vhost)?;
-    management.list_parts(&caller, &asked, Some(&vhost), Parts::Channels).await
+    management.list_parts(&caller, &query, Some(&vhost), Parts::Channels).await
 }
 
 async fn channels_of(
     State(management): Shared,
     caller: Caller,
     Path(name): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let known = management.named(&caller, &name).await?;
     let channels = channels_among(std::slice::from_ref(&known));
     let mut channels: Vec<Json> = channels.map(|channel| whole(|out| write_channel(&channel, out))).collect();
-    management.add_paths(&caller, &asked, &known, &mut channels).await?;
-    list(channels, &asked)
+    management.add_paths(&caller, &query, &known, &mut channels).await?;
+    list(channels, &query)
 }
 
-async fn channel(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: QueryParams) -> ApiResult {
+async fn channel(State(management): Shared, caller: Caller, Path(name): Path<String>, query: QueryParams) -> ApiResult {
     let (connection, _) = name.rsplit_once(" (").ok_or_else(Refusal::missing)?;
     let known = management.named(&caller, connection).await?;
     let found = known.1.channels.iter().find(|channel| channel_name(&known, channel) == name);
@@ -416,20 +416,20 @@ async fn channel(State(management): Shared, caller: Caller, Path(name): Path<Str
     let mut json = whole(|out| write_channel(&(&known, found), out));
     let consumers = found.consumers.iter().map(|consumer| whole(|out| write_consumer(&(&known, found, consumer), out)));
     json["consumer_details"] = consumers.collect();
-    management.add_paths(&caller, &asked, &known, std::slice::from_mut(&mut json)).await?;
-    one(json, &asked)
+    management.add_paths(&caller, &query, &known, std::slice::from_mut(&mut json)).await?;
+    one(json, &query)
 }
 
-async fn consumers(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    management.list_parts(&caller, &asked, None, Parts::Consumers).await
+async fn consumers(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    management.list_parts(&caller, &query, None, Parts::Consumers).await
 }
 
 async fn consumers_in(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     caller.sees(&vhost)?;
-    management.list_parts(&caller, &asked, Some(&vhost), Parts::Consumers).await
+    management.list_parts(&caller, &query, Some(&vhost), Parts::Consumers).await
 }

@@ -25,26 +25,26 @@ pub(crate) fn router() -> Router<Arc<Management>> {
         .route("/holdfast/holdings/{vhost}/{kind}/{user}", delete(free_user))
 }
 
-async fn of_all(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    listed(&management, &caller, None, &asked).await
+async fn of_all(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    listed(&management, &caller, None, &query).await
 }
 
 async fn of_vhost(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     caller.sees(&vhost)?;
-    listed(&management, &caller, Some(&vhost), &asked).await
+    listed(&management, &caller, Some(&vhost), &query).await
 }
 
-async fn listed(management: &Management, caller: &Caller, only: Option<&str>, asked: &QueryParams) -> ApiResult {
+async fn listed(management: &Management, caller: &Caller, only: Option<&str>, query: &QueryParams) -> ApiResult {
     caller.need_monitor()?;
     let all = management.ask(manage::Holdings {}).await?;
     let is_shown = |held: &OwnerMemoryUsage| held.vhost != CANARY_VHOST && only.is_none_or(|vhost| held.vhost == vhost);
     let shown: Vec<_> = all.into_iter().filter(|(_, held)| is_shown(held)).collect();
-    Listing::of(&asked.0)?.respond(&shown, |(member, OwnerMemoryUsage { kind, vhost, user, bytes }), out| {
+    Listing::of(&query.0)?.respond(&shown, |(member, OwnerMemoryUsage { kind, vhost, user, bytes }), out| {
         let known = MemoryKind::named(kind);
         out.add_all(&json!({
             "name": kind, "vhost": vhost, "user": user, "member": member, "bytes": bytes,

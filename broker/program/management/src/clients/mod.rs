@@ -3,4 +3,4 @@
 pub(crate) mod close_connections;
 pub(crate) mod connections;
 pub(crate) mod memory_usage;
-mod message_flow;
+mod message_flow_stats;

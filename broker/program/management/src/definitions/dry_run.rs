@@ -16,15 +16,15 @@ use crate::definitions::files;
 use crate::definitions::importer::Import;
 use crate::links::shovel_preflight;
 use crate::requests::authentication::Caller;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
-use crate::responses::field_tables;
 use crate::responses::pagination::QueryParams;
 use crate::{ApiResult, Management, Shared, json as answer};
 
 pub(super) async fn check(
     State(real): Shared,
     caller: Caller,
-    asked: QueryParams,
+    query: QueryParams,
     headers: HeaderMap,
     body: Bytes,
 ) -> ApiResult {
@@ -32,7 +32,7 @@ pub(super) async fn check(
     let definitions = files::from_request(&headers, body).await?;
     let copy = Arc::new(Mutex::new(DryRun(*real.ask(manage::CopyMetadata {}).await?)));
     let management = Arc::new(Management { dry_run: Some(copy.clone()), ..Management::clone(&real) });
-    let imported = Import::new(&management, &caller, &asked, &headers)?.run(&definitions).await?;
+    let imported = Import::new(&management, &caller, &query, &headers)?.run(&definitions).await?;
     let mut copy = copy.lock().unwrap_or_else(PoisonError::into_inner);
     let (queues, warnings) =
         (queues(copy.metadata()), [shovel_preflight::warnings(&mut copy), imported.warnings].concat());
@@ -49,9 +49,9 @@ fn queues(meta: &MetaMachine) -> Vec<Json> {
             let policy = meta.policy_of(id);
             json!({
                 "vhost": queue.vhost, "name": queue.name, "durable": queue.durable, "auto_delete": queue.auto_delete,
-                "exclusive": queue.exclusive.is_some(), "arguments": field_tables::to_json(&queue.arguments),
+                "exclusive": queue.exclusive.is_some(), "arguments": amqp_table_json::to_json(&queue.arguments),
                 "policy": policy.and_then(|policy| policy.user.as_ref()),
-                "effective_policy_definition": policy.map_or_else(|| json!({}), |it| field_tables::to_json(&it.definition)),
+                "effective_policy_definition": policy.map_or_else(|| json!({}), |it| amqp_table_json::to_json(&it.definition)),
             })
         });
     described.collect()

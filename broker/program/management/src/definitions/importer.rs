@@ -1,4 +1,4 @@
-//! Imports definitions, kind by kind. A rejected object does not stop the rest, except as [`fail_closed`] says.
+//! Imports definitions, kind by kind. A rejected object does not stop the rest, except as [`fail_closed_permissions`] says.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -11,22 +11,22 @@ use holdfast_engine::admin::{AdminAction, ManagementAction, NameSelector, Permis
 use holdfast_machines::meta::{Component, Pause, PolicyKind, TopicPermission, VhostDetails};
 use serde_json::{Map, Value as Json, json};
 
-use crate::definitions::fail_closed::{self, RejectedRestrictions, is_vhost_limits};
+use crate::definitions::fail_closed_permissions::{self, RejectedRestrictions, is_vhost_limits};
 use crate::definitions::guest_user::{self, GuestAccess};
 use crate::definitions::lazy_parser::Definitions;
 use crate::definitions::mqtt_user_conflicts::NameClashes;
 use crate::definitions::object_parser::{declared, has_list, read, text};
 use crate::requests::authentication::Caller;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
-use crate::responses::field_tables;
 use crate::responses::pagination::{QueryParams, flag};
 use crate::settings::global_parameters::INTERNAL_ID;
 use crate::settings::parameters::of_link;
 use crate::settings::policies::PolicyBody;
 use crate::streams::topic_config;
-use crate::users::access_control::UserBody;
 use crate::users::inline_permissions::UserExtras;
 use crate::users::limits_and_topic_permissions::details_from;
+use crate::users::vhosts_users_permissions::UserBody;
 use crate::{ApiResult, Management, done};
 
 /// This many objects of a kind are imported at the same time, because each import waits until the change is stored.
@@ -136,10 +136,10 @@ impl Import {
     pub(crate) fn new(
         management: &Arc<Management>,
         caller: &Caller,
-        asked: &QueryParams,
+        query: &QueryParams,
         headers: &HeaderMap,
     ) -> Result<Self, Refusal> {
-        let pause = match asked.get("links").map(String::as_str) {
+        let pause = match query.get("links").map(String::as_str) {
             None => None,
             Some("paused") => Some(Pause::Import),
             Some(_) => return Err(Refusal::bad("`links` in the query can only be `paused`")),
@@ -150,7 +150,7 @@ impl Import {
             management: management.clone(),
             vhost: None,
             importer: caller.identity.stored_name().map(str::to_owned),
-            reports_differences: flag(asked, "report_differences") || headers.contains_key(TOKEN_HEADER),
+            reports_differences: flag(query, "report_differences") || headers.contains_key(TOKEN_HEADER),
         })
     }
 
@@ -275,7 +275,7 @@ impl Import {
             return Ok(ExistingObjects::default());
         }
         let loopback_failure = match kind {
-            "users" => fail_closed::add_loopback_users(definitions, &self.management).await.err(),
+            "users" => fail_closed_permissions::add_loopback_users(definitions, &self.management).await.err(),
             _ => None,
         };
         let vhosts = self.management.access_of(NameSelector::None, NameSelector::All).await?.vhosts;
@@ -324,7 +324,7 @@ impl Import {
         if let Some(details) = details.filter(|details| *details != described) {
             changes.push(ManagementAction::SetVhostDetails { vhost: vhost.clone(), details });
         }
-        let is_on = field_tables::boolean(object, "tracing")?;
+        let is_on = amqp_table_json::boolean(object, "tracing")?;
         if !object["tracing"].is_null() && is_on != known.is_some_and(|known| known.is_traced) {
             changes.push(ManagementAction::SetTracing { vhost, is_on });
         }

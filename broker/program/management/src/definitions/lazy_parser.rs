@@ -10,7 +10,7 @@ use serde::de::{Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use serde_json::{Deserializer, Value as Json};
 
-use crate::requests::json_size::{self, MAX_EXTRA_BYTES};
+use crate::requests::json_memory_estimate::{self, MAX_EXTRA_BYTES};
 
 /// An export has about twenty keys.
 const MAX_KEYS: usize = 1000;
@@ -37,7 +37,7 @@ pub(crate) enum InvalidEntry {
     #[error("has more than {} KiB", MAX_OBJECT_BYTES >> 10)]
     TooLarge,
     #[error(transparent)]
-    TooManyValues(#[from] json_size::TooManyValues),
+    TooManyValues(#[from] json_memory_estimate::TooManyValues),
     #[error("cannot be read: {0}")]
     Malformed(serde_json::Error),
 }
@@ -64,13 +64,13 @@ impl Definitions {
     }
 
     /// The objects of a kind in their order, up to `most` at a time. There are none if the kind is no list.
-    pub(crate) fn batches<'a>(&'a self, kind: &str, most: usize) -> impl Iterator<Item = Vec<Json>> + use<'a> {
+    pub(crate) fn batches<'a>(&'a self, kind: &str, max: usize) -> impl Iterator<Item = Vec<Json>> + use<'a> {
         let mut entries = self.entries(kind);
         std::iter::from_fn(move || {
             let (mut batch, mut bytes) = (Vec::new(), 0);
-            while batch.len() < most && bytes < MAX_EXTRA_BYTES {
+            while batch.len() < max && bytes < MAX_EXTRA_BYTES {
                 let Some(entry) = entries.next() else { break };
-                bytes += json_size::estimate(entry.as_bytes());
+                bytes += json_memory_estimate::estimate(entry.as_bytes());
                 batch.push(serde_json::from_str(entry).unwrap_or_default());
             }
             Some(batch).filter(|batch| !batch.is_empty())
@@ -94,7 +94,7 @@ fn check(entry: &str) -> Result<(), InvalidEntry> {
     if entry.len() > MAX_OBJECT_BYTES {
         return Err(InvalidEntry::TooLarge);
     }
-    json_size::check(entry.as_bytes())?;
+    json_memory_estimate::check(entry.as_bytes())?;
     serde_json::from_str::<Json>(entry).map(drop).map_err(InvalidEntry::Malformed)
 }
 

@@ -2,7 +2,7 @@
 //! RabbitMQ exports and imports it.
 
 mod dry_run;
-mod fail_closed;
+mod fail_closed_permissions;
 pub(crate) mod files;
 mod guest_user;
 mod importer;
@@ -21,18 +21,18 @@ use axum::routing::{get, post};
 use holdfast_engine::admin::{QueueDetail, Vhosts};
 use holdfast_machines::meta::{Destination, PolicyKind, QueueOperation};
 use holdfast_server::RABBITMQ_VERSION;
-use holdfast_server::admin::policies::policy as policy_json;
+use holdfast_server::admin::policies_and_queues::policy as policy_json;
 use serde_json::{Map, Value as Json, json};
 
 use crate::definitions::importer::Import;
 use crate::requests::authentication::Caller;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
-use crate::responses::field_tables;
 use crate::responses::pagination::QueryParams;
 use crate::topology::bindings::binding_json;
 use crate::topology::exchanges::exchange_json;
-use crate::users::access_control::user_json;
 use crate::users::limits_and_topic_permissions::{topic_json, vhost_json};
+use crate::users::vhosts_users_permissions::user_json;
 use crate::{ApiResult, Management, Shared, json as answer};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
@@ -106,7 +106,7 @@ impl Management {
         let kept = kept.map(|QueueDetail { info, topic_settings, .. }| {
             let mut queue = json!({
                 "name": info.name, "vhost": info.vhost, "durable": info.durable, "auto_delete": info.auto_delete,
-                "arguments": field_tables::to_json(&info.arguments),
+                "arguments": amqp_table_json::to_json(&info.arguments),
             });
             if !topic_settings.values.is_empty() {
                 queue[crate::streams::topic_config::FIELD] = json!(topic_settings.values);
@@ -130,13 +130,13 @@ impl Management {
 async fn import(
     State(management): Shared,
     caller: Caller,
-    asked: QueryParams,
+    query: QueryParams,
     headers: HeaderMap,
     body: Bytes,
 ) -> ApiResult {
     caller.need_administrator()?;
     let definitions = files::from_request(&headers, body).await?;
-    let import = Import::new(&management, &caller, &asked, &headers)?;
+    let import = Import::new(&management, &caller, &query, &headers)?;
     import.run(&definitions).await?.response()
 }
 
@@ -144,13 +144,13 @@ async fn import_vhost(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
     headers: HeaderMap,
     body: Bytes,
 ) -> ApiResult {
     caller.need_administrator()?;
     caller.sees(&vhost)?;
     let definitions = files::from_request(&headers, body).await?;
-    let import = Import { vhost: Some(vhost), ..Import::new(&management, &caller, &asked, &headers)? };
+    let import = Import { vhost: Some(vhost), ..Import::new(&management, &caller, &query, &headers)? };
     import.run(&definitions).await?.response()
 }

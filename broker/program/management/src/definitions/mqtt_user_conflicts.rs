@@ -10,7 +10,7 @@ use crate::Management;
 use crate::definitions::lazy_parser::Definitions;
 use crate::definitions::object_parser::read;
 use crate::responses::errors::Refusal;
-use crate::users::access_control::UserBody;
+use crate::users::vhosts_users_permissions::UserBody;
 
 const ADMINISTRATOR: &str = "administrator";
 const LOOKUPS_AT_ONCE: usize = 100;

@@ -6,8 +6,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
 use crate::definitions::lazy_parser::Definitions;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
-use crate::responses::field_tables;
 
 /// Fields with a default, which a wrong spelling would otherwise select.
 const OPTIONAL: [&str; 5] = ["arguments", "destination_type", "durable", "internal", "routing_key"];
@@ -41,10 +41,10 @@ pub(crate) fn declared(kind: &str, object: &Json) -> Result<Option<ImportedObjec
     if let Json::Object(fields) = object {
         OPTIONAL.iter().try_for_each(|name| check_spelling(fields.keys(), name))?;
     }
-    let arguments = field_tables::from_json(&object["arguments"]);
+    let arguments = amqp_table_json::from_json(&object["arguments"]);
     let arguments = arguments.map_err(|refusal| Refusal::bad(format!("`arguments`: {}", refusal.reason())))?;
-    let durable = object["durable"].is_null() || field_tables::boolean(object, "durable")?;
-    let auto_delete = field_tables::boolean(object, "auto_delete")?;
+    let durable = object["durable"].is_null() || amqp_table_json::boolean(object, "durable")?;
+    let auto_delete = amqp_table_json::boolean(object, "auto_delete")?;
     if kind == "bindings" {
         let name = text(object, "destination")?;
         let destination = match text_or(object, "destination_type", "queue")?.as_str() {
@@ -62,7 +62,7 @@ pub(crate) fn declared(kind: &str, object: &Json) -> Result<Option<ImportedObjec
     Ok(match kind {
         "exchanges" if name.is_empty() || name.starts_with("amq.") => None,
         "exchanges" => {
-            let (kind, internal) = (text(object, "type")?, field_tables::boolean(object, "internal")?);
+            let (kind, internal) = (text(object, "type")?, amqp_table_json::boolean(object, "internal")?);
             Some(ImportedObject::Exchange { name, kind, durable, auto_delete, internal, arguments })
         }
         _ if !QueueKindRules::of(&name).is_imported => None,

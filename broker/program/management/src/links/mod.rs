@@ -1,9 +1,9 @@
 //! Routes for shovels and federation: `parameters` checks, stores and shows their definitions; `status` describes each
-//! link; `control` restarts, deletes, pauses and resumes; `ownership_transfer` changes their author; `shovel_preflight`
+//! link; `restart_pause_delete` restarts, deletes, pauses and resumes; `ownership_transfer` changes their author; `shovel_preflight`
 //! finds out beforehand why a shovel cannot run.
 
-pub(crate) mod control;
 pub(crate) mod ownership_transfer;
 pub(crate) mod parameters;
+pub(crate) mod restart_pause_delete;
 pub(crate) mod shovel_preflight;
 pub(crate) mod status;

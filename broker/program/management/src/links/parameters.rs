@@ -106,9 +106,9 @@ impl Management {
     fn check_link(&self, name: &ParameterName, json: &str, author: Option<&Caller>) -> Result<(), Refusal> {
         let refused = |why: String| Refusal::bad(format!("{name} is refused: {why}"));
         let is_administrator = author.is_none_or(Caller::is_administrator);
-        let standing = if is_administrator { AuthorRole::Administrator } else { AuthorRole::Policymaker };
+        let role = if is_administrator { AuthorRole::Administrator } else { AuthorRole::Policymaker };
         for (key, uri) in uris_of(name, json).map_err(|invalid| refused(invalid.0))? {
-            let allowed = self.guard.check_uri(&uri, standing);
+            let allowed = self.guard.check_uri(&uri, role);
             allowed.map_err(|problem| refused(format!("`{key}`: {}: {}", problem.cause, problem.advice)))?;
             let vhost = uri.vhost();
             match author.filter(|author| uri.host.is_none() && !author.may_enter(vhost)) {

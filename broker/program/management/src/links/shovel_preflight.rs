@@ -9,8 +9,8 @@ use holdfast_shovel::parameters;
 use serde_json::{Value as Json, json};
 
 use crate::Management;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
-use crate::responses::field_tables;
 
 /// The virtual host and name of an end's queue, if that is in this cluster.
 fn local_queue(end: &End) -> Option<(&str, &str)> {
@@ -52,7 +52,7 @@ fn preflight(shovel: &Shovel, value: &Json, copy: &mut DryRun) -> Result<(), Str
             return Err(format!("there is no vhost '{vhost}'"));
         }
         if may_be_rejected(end) && find(copy, vhost, name).is_none() {
-            let arguments = field_tables::from_json(&value[key]).unwrap_or_default();
+            let arguments = amqp_table_json::from_json(&value[key]).unwrap_or_default();
             let what = ImportedObject::Queue { name: name.to_owned(), durable: true, auto_delete: false, arguments };
             let declared =
                 copy.change(AdminAction::Manage(ManagementAction::Declare { vhost: vhost.to_owned(), what }));

@@ -29,10 +29,10 @@ pub(crate) fn router() -> Router<Arc<Management>> {
     let is_federation = |link: &LinkReport| link.name.kind != LinkKind::Shovel;
     let listing = |is_listed: fn(&LinkReport) -> bool, describe: fn(&LinkReport) -> Option<Json>| {
         get(
-            move |State(management): Shared, caller: Caller, vhost: Option<Path<String>>, asked: QueryParams| async move {
+            move |State(management): Shared, caller: Caller, vhost: Option<Path<String>>, query: QueryParams| async move {
                 let vhosts = vhost.map_or_else(|| Ok(caller.visible()), |Path(vhost)| caller.sees(&vhost))?;
                 let listed = async { Ok(management.links(vhosts).await?.into_iter().filter(is_listed).collect()) };
-                long_list(&asked, listed, |link: &LinkReport, out| out.add_all(&describe(link).unwrap_or_default()))
+                long_list(&query, listed, |link: &LinkReport, out| out.add_all(&describe(link).unwrap_or_default()))
                     .await
             },
         )
@@ -60,14 +60,14 @@ async fn shovel(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let vhosts = caller.sees(&vhost)?;
     let name = ParameterName { vhost, component: Component::Shovel, name };
     let parameter = management.link_parameter(&name).await?.ok_or_else(Refusal::missing)?;
     let status =
         management.links(vhosts).await?.iter().filter(|link| link.name.name == name.name).find_map(shovel_json);
-    one(joined([parameter_json(&name, &masked(&parameter.json)), status.unwrap_or_default()]), &asked)
+    one(joined([parameter_json(&name, &masked(&parameter.json)), status.unwrap_or_default()]), &query)
 }
 
 /// The fields of all objects, except those that are null.

@@ -20,11 +20,11 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use crate::messages::amqp_session::{AmqpSession, Content, short};
-use crate::messages::batches::{Destination, PublishOutcome, UnackedMessage};
+use crate::messages::batch_consume_publish::{Destination, PublishOutcome, UnackedMessage};
 use crate::messages::message_group_order::{MessageGroup, MessageGroupOrder, rounds};
-use crate::messages::move_routing::{self, Mover};
+use crate::messages::moved_message_routing::{self, Mover};
 use crate::messages::publish_get_purge::{payload_of, properties_json};
-use crate::messages::selection::{SelectedMessages, id_of, without_count};
+use crate::messages::select_by_id::{SelectedMessages, id_of, without_count};
 use crate::requests::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::QueryParams;
@@ -50,10 +50,10 @@ async fn messages(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     caller.sees(&vhost)?;
-    let number = |key: &str, default: u64| match asked.get(key) {
+    let number = |key: &str, default: u64| match query.get(key) {
         None => Ok(default),
         Some(text) => text.parse().map_err(|_| Refusal::bad(format!("`{key}` must be a number"))),
     };
@@ -207,7 +207,7 @@ impl MoveBody {
         // With the default exchange, the key only names the queue that the message leaves.
         let own = (keeps && !exchange.is_empty())
             .then(|| Destination { exchange: exchange.clone(), routing_key: routing_key.clone() });
-        move_routing::for_mqtt(queue, taken, headers).or(own)
+        moved_message_routing::for_mqtt(queue, taken, headers).or(own)
     }
 
     /// Returns where the message goes, or `None` if it stays.
@@ -266,13 +266,13 @@ async fn move_messages(
     {
         wanted.keep_routing_key.get_or_insert(true);
     }
-    let mut errand = MessageOperation::Move(wanted);
-    if errand.chosen().is_none() {
+    let mut operation = MessageOperation::Move(wanted);
+    if operation.chosen().is_none() {
         queue.check_groups_are_whole().await?;
     }
-    let Progress { gone, kept, unroutable, is_done, .. } = queue.carry_out(&mut errand).await?;
+    let Progress { gone, kept, unroutable, is_done, .. } = queue.carry_out(&mut operation).await?;
     let mut json = json!({ "moved": gone, "kept": kept, "unroutable": unroutable, "done": is_done });
-    if let Some(missing) = errand.missing() {
+    if let Some(missing) = operation.missing() {
         json["missing"] = json!(missing);
     }
     answer(json)
@@ -287,10 +287,10 @@ async fn delete_messages(
 ) -> ApiResult {
     caller.sees(&vhost)?;
     let DeleteBody { messages } = parse(&body)?;
-    let mut errand = MessageOperation::Delete(messages);
+    let mut operation = MessageOperation::Delete(messages);
     let queue = Queue { management: &management, caller: &caller, vhost: &vhost, name: &name };
-    let Progress { gone, is_done, .. } = queue.carry_out(&mut errand).await?;
-    answer(json!({ "deleted": gone, "missing": errand.missing(), "done": is_done }))
+    let Progress { gone, is_done, .. } = queue.carry_out(&mut operation).await?;
+    answer(json!({ "deleted": gone, "missing": operation.missing(), "done": is_done }))
 }
 
 /// The queue with the messages, and who moves or deletes them.
@@ -326,7 +326,7 @@ impl Queue<'_> {
     }
 
     /// Goes through the messages that are in the queue now, until nothing is left to do or the time has run out.
-    async fn carry_out(&self, errand: &mut MessageOperation) -> Result<Progress, Refusal> {
+    async fn carry_out(&self, operation: &mut MessageOperation) -> Result<Progress, Refusal> {
         QueueOperation::Consume
             .check(self.vhost, self.name)
             .map_err(|refusal| Refusal::not_authorised(refusal.text))?;
@@ -335,24 +335,24 @@ impl Queue<'_> {
             return Err(Refusal::bad(format!("'{}' is a stream, whose messages stay: {advice}", self.name)));
         }
         // A `user_id` says who has sent a message to its queue. So only administrators may send it to another one.
-        let goes_back = matches!(errand, MessageOperation::Move(MoveBody { to_origin: true, .. }));
+        let goes_back = matches!(operation, MessageOperation::Move(MoveBody { to_origin: true, .. }));
         let Queue { management, caller, vhost, .. } = *self;
         let takes_any_user_id = goes_back || caller.is_administrator();
         let mut mover = Mover { management, caller, vhost, takes_any_user_id, into: None };
         let mut session = mover.open(None).await?;
         let there = session.count_messages(self.name).await?;
         let (until, mut progress) = (Instant::now() + RESPOND_AFTER, Progress::default());
-        let most =
-            if let MessageOperation::Move(MoveBody { count: Some(most), .. }) = errand { *most } else { u64::MAX };
+        let max =
+            if let MessageOperation::Move(MoveBody { count: Some(max), .. }) = operation { *max } else { u64::MAX };
         let (mut left, mut together, mut is_first) = (there, 1, true);
         loop {
-            progress.is_done = left == 0 || progress.gone >= most || errand.missing() == Some(0);
+            progress.is_done = left == 0 || progress.gone >= max || operation.missing() == Some(0);
             if progress.is_done || progress.is_refused || Instant::now() >= until {
                 break;
             }
             let mut batch = Batch::default();
             let mut see = |taken: UnackedMessage| {
-                batch.add(errand.step(&taken), taken);
+                batch.add(operation.step(&taken), taken);
                 batch.bytes <= LARGE_BATCH_BYTES && Instant::now() < until
             };
             // The first message is taken with `basic.get`. If the queue lets nobody else take messages, for example
@@ -362,12 +362,12 @@ impl Queue<'_> {
             let taken = if was_first {
                 session.take_one(self.name).await?.map(&mut see).into_iter().count() as u64
             } else {
-                let next = u64::from(together).min(left).min(most - progress.gone);
+                let next = u64::from(together).min(left).min(max - progress.gone);
                 session.take(self.name, next as u16, see).await?
             };
             left = left.saturating_sub(taken);
             // A batch leaves out the messages in front of chosen ones, so any number of them can be taken together.
-            together = match errand.missing() {
+            together = match operation.missing() {
                 Some(_) => u16::MAX,
                 None if batch.bytes > LARGE_BATCH_BYTES => (together / 2).max(1),
                 None => (together * 4).min(TOGETHER),
@@ -375,7 +375,7 @@ impl Queue<'_> {
             session.settle(self.name, batch, &mut mover, &mut progress).await?;
             if was_first || taken == 0 || left == 0 {
                 // Others may have taken messages, or returned some to the front of the queue.
-                left = match self.reach(errand).await? {
+                left = match self.reach(operation).await? {
                     Some(reach) => reach,
                     None => left.min(session.count_messages(self.name).await?),
                 };
@@ -390,8 +390,8 @@ impl Queue<'_> {
 
     /// Returns how many messages there are up to the last chosen one that was not found yet, so that none behind it is
     /// taken. `None` if no messages were chosen.
-    async fn reach(&self, errand: &mut MessageOperation) -> Result<Option<u64>, Refusal> {
-        let Some(messages) = errand.chosen().map(|chosen| chosen.places()) else { return Ok(None) };
+    async fn reach(&self, operation: &mut MessageOperation) -> Result<Option<u64>, Refusal> {
+        let Some(messages) = operation.chosen().map(|chosen| chosen.places()) else { return Ok(None) };
         let (vhost, name, user) = (self.vhost.to_owned(), self.name.to_owned(), self.caller.identity.clone());
         let reach = self.management.ask(manage::Reach { vhost, name, user, messages }).await?;
         Ok(Some(reach))
@@ -610,8 +610,8 @@ mod tests {
                 [Step::Passes, Step::IsDeleted, Step::Passes],
             ),
         ];
-        for (number, (mut errand, expected)) in cases.into_iter().enumerate() {
-            assert_eq!(["bills", "orders", "orders"].map(|queue| errand.step(&taken(queue))), expected, "{number}");
+        for (number, (mut operation, expected)) in cases.into_iter().enumerate() {
+            assert_eq!(["bills", "orders", "orders"].map(|queue| operation.step(&taken(queue))), expected, "{number}");
         }
         for bad in [json!({}), json!({ "messages": null }), json!({ "messages": [id], "count": 1 })] {
             assert!(serde_json::from_value::<DeleteBody>(bad.clone()).is_err(), "{bad}");

@@ -11,8 +11,8 @@ use holdfast_machines::meta;
 use holdfast_machines::queue::GroupBy;
 
 use crate::messages::amqp_session::Content;
-use crate::messages::batches::Destination;
-use crate::messages::move_routing::Mover;
+use crate::messages::batch_consume_publish::Destination;
+use crate::messages::moved_message_routing::Mover;
 use crate::responses::errors::Refusal;
 
 /// A message group of the source or of a destination.

@@ -2,10 +2,10 @@
 //! inspecting the deliveries of a queue.
 
 pub(crate) mod amqp_session;
-mod batches;
+mod batch_consume_publish;
 pub(crate) mod browse_move_delete;
-pub(crate) mod delivery_control;
 mod message_group_order;
-mod move_routing;
+mod moved_message_routing;
+pub(crate) mod pause_and_inspect_deliveries;
 pub(crate) mod publish_get_purge;
-mod selection;
+mod select_by_id;

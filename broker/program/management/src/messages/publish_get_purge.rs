@@ -14,10 +14,10 @@ use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
 use crate::messages::amqp_session::{AmqpSession, Content, short};
-use crate::messages::batches::{Destination, PublishOutcome};
+use crate::messages::batch_consume_publish::{Destination, PublishOutcome};
 use crate::requests::authentication::Caller;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
-use crate::responses::field_tables;
 use crate::topology::exchanges::exchange_name;
 use crate::{ApiResult, Management, Shared, done, json as answer, parse};
 
@@ -96,7 +96,7 @@ fn properties_of(json: &Json) -> Result<Properties, Refusal> {
         match name.as_str() {
             "content_type" => properties.content_type = text()?,
             "content_encoding" => properties.content_encoding = text()?,
-            "headers" => properties.headers = Some(field_tables::to_wire(&field_tables::from_json(value)?)?),
+            "headers" => properties.headers = Some(amqp_table_json::to_wire(&amqp_table_json::from_json(value)?)?),
             "delivery_mode" => properties.delivery_mode = small()?,
             "priority" => properties.priority = small()?,
             "correlation_id" => properties.correlation_id = text()?,
@@ -139,7 +139,7 @@ pub(crate) fn properties_json(properties: &Properties) -> Json {
     let headers = view
         .headers
         .iter()
-        .map(|headers| ("headers", field_tables::wire_to_json(&headers.without(holdfast_engine::ORIGIN_HEADER))));
+        .map(|headers| ("headers", amqp_table_json::wire_to_json(&headers.without(holdfast_engine::ORIGIN_HEADER))));
     Json::Object(texts.chain(numbers).chain(headers).map(|(name, value)| (name.to_owned(), value)).collect())
 }
 
@@ -210,7 +210,7 @@ async fn get(
 
 /// Returns the payload and its encoding. A text is cut between two characters, so that it stays a text.
 pub(crate) fn payload_of(body: &Bytes, truncate: Option<usize>, as_text: bool) -> (String, &'static str) {
-    let cut = &body[..truncate.map_or(body.len(), |most| most.min(body.len()))];
+    let cut = &body[..truncate.map_or(body.len(), |max| max.min(body.len()))];
     match std::str::from_utf8(body) {
         Ok(whole) if as_text => {
             let mut end = cut.len();

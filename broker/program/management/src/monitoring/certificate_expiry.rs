@@ -37,11 +37,11 @@ pub(crate) fn tls_listeners(config: &Config) -> Vec<TlsListener> {
         ("admin", listeners.admin, false),
     ];
     let listener = |(protocol, listen, is_for_clients): (&'static str, Listen, bool)| {
-        let (certificate, authorities) = match clients.filter(|_| is_for_clients) {
+        let (certificate, cas) = match clients.filter(|_| is_for_clients) {
             Some(own) => (own.cert.clone(), own.ca_path().map(PathBuf::from)),
             None => (members.cert.clone(), Some(members.ca.clone())),
         };
-        Some(TlsListener { protocol, address: listen.address()?, certificate, ca_file: authorities, is_for_clients })
+        Some(TlsListener { protocol, address: listen.address()?, certificate, ca_file: cas, is_for_clients })
     };
     let others =
         config.extra_listeners().filter(|it| it.kind.has_tls).map(|it| (it.kind.shown, Listen::At(it.address), true));
@@ -72,8 +72,8 @@ fn early(ends: &[i64], until: i64) -> Vec<String> {
 
 /// Describes the listener if one of its certificates ends before `until`.
 fn expiring(node: &str, listener: &TlsListener, ends: &CertificateExpiries, until: i64) -> Option<Json> {
-    let (own, authorities) = (early(&ends.own, until), early(&ends.cas, until));
-    let is_expiring = !own.is_empty() || !authorities.is_empty();
+    let (own, cas) = (early(&ends.own, until), early(&ends.cas, until));
+    let is_expiring = !own.is_empty() || !cas.is_empty();
     is_expiring.then(|| {
         json!({
             "node": node,
@@ -83,7 +83,7 @@ fn expiring(node: &str, listener: &TlsListener, ends: &CertificateExpiries, unti
             "certfile": listener.certificate,
             "cacertfile": listener.ca_file,
             "certfile_expires_on": own,
-            "cacertfile_expires_on": authorities,
+            "cacertfile_expires_on": cas,
         })
     })
 }

@@ -10,7 +10,7 @@ use holdfast_machines::meta::Permission::{Configure, Read, Write};
 use serde_json::json;
 
 use crate::requests::authentication::Caller;
-use crate::users::access_control::permission_json;
+use crate::users::vhosts_users_permissions::permission_json;
 use crate::{ApiResult, Management, Shared, json as answer};
 
 /// The operator names a cluster's headless Service after the cluster, and adds this at the end.

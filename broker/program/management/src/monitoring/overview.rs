@@ -47,9 +47,9 @@ impl Management {
     }
 }
 
-async fn overview(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
+async fn overview(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     let (totals, counters) =
-        tokio::try_join!(management.vhost_totals(caller.visible(), &asked), management.counters())?;
+        tokio::try_join!(management.vhost_totals(caller.visible(), &query), management.counters())?;
     let counters: Vec<&MemberCounters> = counters.iter().map(|(_, counters)| counters).collect();
     let exchanges = management.exchanges(caller.visible(), false).await?.len();
     let mut clients = management.clients().await?.clients;
@@ -71,7 +71,7 @@ async fn overview(State(management): Shared, caller: Caller, asked: QueryParams)
     }
     if caller.is_monitor() {
         // The samples cover all virtual hosts, also those that other callers may not see.
-        management.add_history(&asked, None, &sum, &mut queue_totals, &mut stats).await?;
+        management.add_history(&query, None, &sum, &mut queue_totals, &mut stats).await?;
     }
     let kinds = [
         "direct",
@@ -108,7 +108,7 @@ async fn overview(State(management): Shared, caller: Caller, asked: QueryParams)
     if !counters.is_empty() {
         overview["churn_rates"] = churn_json(&counters);
     }
-    one(overview, &asked)
+    one(overview, &query)
 }
 
 fn total(members: &[&MemberCounters], of: fn(&MemberCounters) -> Rate) -> Rate {
@@ -162,15 +162,15 @@ async fn node_list(management: &Management) -> Result<Vec<Json>, Refusal> {
     Ok(members.collect())
 }
 
-async fn nodes(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
+async fn nodes(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     caller.need_monitor()?;
-    list(node_list(&management).await?, &asked)
+    list(node_list(&management).await?, &query)
 }
 
-async fn node(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: QueryParams) -> ApiResult {
+async fn node(State(management): Shared, caller: Caller, Path(name): Path<String>, query: QueryParams) -> ApiResult {
     caller.need_monitor()?;
     let nodes = node_list(&management).await?;
-    one(nodes.into_iter().find(|node| node["name"] == name.as_str()).ok_or_else(Refusal::missing)?, &asked)
+    one(nodes.into_iter().find(|node| node["name"] == name.as_str()).ok_or_else(Refusal::missing)?, &query)
 }
 
 /// The parts into which RabbitMQ divides the memory of a node.
@@ -203,7 +203,7 @@ const MEMORY_PARTS: [&str; 25] = [
 ];
 
 /// The memory of a member. Tools expect all of RabbitMQ's parts; what a member uses is in `other_system`.
-async fn memory(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: QueryParams) -> ApiResult {
+async fn memory(State(management): Shared, caller: Caller, Path(name): Path<String>, query: QueryParams) -> ApiResult {
     caller.need_monitor()?;
     let report = management.members_report().await?;
     let member = report.members.iter().find(|member| member.name == name).ok_or_else(Refusal::missing)?;
@@ -213,5 +213,5 @@ async fn memory(State(management): Shared, caller: Caller, Path(name): Path<Stri
     memory.insert("other_system".into(), json!(bytes));
     memory.insert("strategy".into(), json!("rss"));
     memory.insert("total".into(), json!({ "erlang": 0, "rss": bytes, "allocated": bytes }));
-    one(json!({ "memory": memory }), &asked)
+    one(json!({ "memory": memory }), &query)
 }

@@ -111,14 +111,14 @@ pub(crate) async fn admit(State(admission): State<Arc<Admission>>, request: Requ
 async fn carry_out(admission: Arc<Admission>, request: Request, next: Next) -> ApiResult {
     let (mut parts, body) = request.into_parts();
     let path: Vec<&str> = parts.uri.path().split('/').skip(1).collect();
-    let (need, limit) = rules_of(&parts.method, &path);
+    let (required, limit) = rules_of(&parts.method, &path);
     // The messages of a get are in its answer, so they must stay in their queue if nobody waits for it any more.
     let needs_connection = matches!(path[..], ["queues", _, _, "get"]);
-    admission.management.check(need, &mut parts).await?;
+    admission.management.check(required, &mut parts).await?;
     let running = admission.running.clone().acquire_owned().await.map_err(|_| Refusal::unexpected_reply())?;
     let work = async move {
         let _running = running;
-        let (body, _room) = admission.bodies.read(body, limit).await?;
+        let (body, _permit) = admission.bodies.read(body, limit).await?;
         Ok(next.run(Request::from_parts(parts, body.into())).await)
     };
     match needs_connection {
@@ -128,24 +128,24 @@ async fn carry_out(admission: Arc<Admission>, request: Request, next: Next) -> A
 }
 
 impl Management {
-    async fn check(self: &Arc<Self>, need: RequiredAccess, parts: &mut Parts) -> Result<(), Refusal> {
+    async fn check(self: &Arc<Self>, required: RequiredAccess, parts: &mut Parts) -> Result<(), Refusal> {
         let user = LoggedIn::from_request_parts(parts, self).await?;
         parts.extensions.insert(user.clone());
-        match need {
+        match required {
             RequiredAccess::LogIn => return Ok(()),
             RequiredAccess::Administrator => return user.need_administrator(),
             _ => {}
         }
         let names = Path::<Vec<String>>::from_request_parts(parts, self).await;
         let Path(names) = names.map_err(|rejection| Refusal::bad(rejection.body_text()))?;
-        let names = &names[usize::from(need == RequiredAccess::PoliciesOfParameter)..];
+        let names = &names[usize::from(required == RequiredAccess::PoliciesOfParameter)..];
         let [vhost, name, more @ ..] = names else { return Err(Refusal::unexpected_reply()) };
         let caller = user.in_vhost(self, vhost).await?;
-        if matches!(need, RequiredAccess::Policies | RequiredAccess::PoliciesOfParameter) {
+        if matches!(required, RequiredAccess::Policies | RequiredAccess::PoliciesOfParameter) {
             return caller.makes_policies_in(vhost);
         }
         caller.sees(vhost)?;
-        match (need, more) {
+        match (required, more) {
             (RequiredAccess::Queue(operation), _) => self.may(&caller, vhost, operation, ObjectKind::Queue, name).await,
             (RequiredAccess::Exchange(operation), _) => {
                 self.may(&caller, vhost, operation, ObjectKind::Exchange, name).await
@@ -184,9 +184,9 @@ impl Management {
         if self.ask(may).await? {
             return Ok(());
         }
-        let (wish, kind) = (operation.permission().map_or("", Permission::name), kind.name());
+        let (permission, kind) = (operation.permission().map_or("", Permission::name), kind.name());
         Err(Refusal::not_authorised(format!(
-            "Access refused. {wish} access to {kind} '{name}' in vhost '{vhost}' refused for user '{user}'"
+            "Access refused. {permission} access to {kind} '{name}' in vhost '{vhost}' refused for user '{user}'"
         )))
     }
 }

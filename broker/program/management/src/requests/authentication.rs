@@ -15,7 +15,7 @@ use holdfast_engine::admin::typed_request::manage;
 use holdfast_engine::admin::{AccessReport, NameSelector, Vhosts};
 use holdfast_machines::meta::UserInfo;
 use holdfast_server::clock::Clock;
-use holdfast_server::monitoring::audited_requests::AuditedRequest;
+use holdfast_server::monitoring::http_request_audit::AuditedRequest;
 use holdfast_server::network::http_server::{ByCertificate, HttpConnection};
 use holdfast_server::security::passwords::LoginPort;
 
@@ -55,8 +55,8 @@ impl RefusedCallers {
         Self { clock, counted: Mutex::default() }
     }
 
-    pub(crate) fn log(&self, user: &str, visitor: Option<&HttpConnection>, refusal: &LoginRefusal) {
-        let from = visitor.map(|visitor| visitor.from.to_string()).unwrap_or_default();
+    pub(crate) fn log(&self, user: &str, connection: Option<&HttpConnection>, refusal: &LoginRefusal) {
+        let from = connection.map(|connection| connection.from.to_string()).unwrap_or_default();
         let now_ms = self.clock.now().0 / 1000;
         let line = self.counted.lock().unwrap_or_else(PoisonError::into_inner).line(user, &from, now_ms);
         if let Some(line) = line {
@@ -93,18 +93,18 @@ impl FromRequestParts<Arc<Management>> for LoggedIn {
         if parts.headers.contains_key(CONSOLE) && parts.uri.path() == "/whoami" && parts.uri.query().is_none() {
             AuditedRequest::begins_session(parts);
         }
-        let visitor = parts.extensions.get::<HttpConnection>();
+        let connection = parts.extensions.get::<HttpConnection>();
         let access = management.access_of(NameSelector::named(&name), NameSelector::None).await?;
         let wrong_host =
-            access.loopback_users.as_ref().and_then(|users| users.refusal(&name, visitor.map(|it| it.from.ip())));
+            access.loopback_users.as_ref().and_then(|users| users.refusal(&name, connection.map(|it| it.from.ip())));
         let mut attempt = login_attempt(&name, password, access);
-        attempt.origin.address = visitor.map(|it| it.from.ip());
+        attempt.origin.address = connection.map(|it| it.from.ip());
         let logins = &management.clients.metrics().http_logins;
         // The line is logged before the delay, which an unauthenticated client need not wait for.
         let log = |refusal: &LoginRefusal| {
             logins.count(false);
             AuditedRequest::login_refused(parts, &name, refusal);
-            management.refused.log(&name, visitor, refusal);
+            management.refused.log(&name, connection, refusal);
         };
         let identity =
             management.authenticator.authenticate(LoginPort::Http, attempt, log).await.map_err(|refusal| {
@@ -120,8 +120,8 @@ impl FromRequestParts<Arc<Management>> for LoggedIn {
         if !caller.is(Role::Management) {
             return Err(Refusal::not_authorised("Not management user"));
         }
-        if let Some(visitor) = visitor {
-            visitor.mark_logged_in();
+        if let Some(connection) = connection {
+            connection.mark_logged_in();
         }
         Ok(Self(caller))
     }

@@ -9,7 +9,7 @@ use http_body_util::BodyExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::requests::json_size::{self, MAX_EXTRA_BYTES};
+use crate::requests::json_memory_estimate::{self, MAX_EXTRA_BYTES};
 use crate::responses::errors::Refusal;
 
 /// A request takes this many times the size of its body, and up to [`MAX_EXTRA_BYTES`] more.
@@ -77,30 +77,30 @@ impl BodyBudget {
     /// Returns the whole body, and the memory that its request may use until it drops the permit.
     pub(crate) async fn read(&self, mut body: Body, limit: Limit) -> Result<(Bytes, OwnedSemaphorePermit), Refusal> {
         let announced = body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
-        let most = announced.unwrap_or(limit.max_bytes());
-        if most > limit.max_bytes() {
+        let max_bytes = announced.unwrap_or(limit.max_bytes());
+        if max_bytes > limit.max_bytes() {
             return Err(limit.exceeded());
         }
-        let (mut bytes, mut room) = (Vec::new(), None);
+        let (mut bytes, mut permit) = (Vec::new(), None);
         let until = Instant::now() + BODY_WITHIN;
         while let Some(piece) = next_piece(&mut body, until).await? {
             let length = bytes.len() + piece.len();
             if length > limit.max_bytes() {
                 return Err(limit.exceeded());
             }
-            if length > SHORT_BYTES && room.is_none() {
-                room = Some(reserve(&self.long, FACTOR * most + MAX_EXTRA_BYTES).await?);
+            if length > SHORT_BYTES && permit.is_none() {
+                permit = Some(reserve(&self.long, FACTOR * max_bytes + MAX_EXTRA_BYTES).await?);
                 bytes.reserve_exact(announced.unwrap_or_default().saturating_sub(bytes.len()));
             }
             bytes.extend_from_slice(&piece);
         }
         let bytes = Bytes::from(bytes);
         let tree_bytes = tree_bytes(bytes.clone(), limit).await?;
-        let room = match room {
-            Some(room) => room,
+        let permit = match permit {
+            Some(permit) => permit,
             None => reserve(&self.short, FACTOR * bytes.len() + tree_bytes).await?,
         };
-        Ok((bytes, room))
+        Ok((bytes, permit))
     }
 }
 
@@ -115,7 +115,7 @@ async fn next_piece(body: &mut Body, until: Instant) -> Result<Option<Bytes>, Re
 
 async fn reserve(memory: &Arc<Semaphore>, bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
     match timeout(BUDGET_TIMEOUT, memory.clone().acquire_many_owned(bytes as u32)).await {
-        Ok(Ok(room)) => Ok(room),
+        Ok(Ok(permit)) => Ok(permit),
         _ => Err(Refusal::unavailable("other requests use all memory for bodies; nothing was done, send it again")),
     }
 }
@@ -123,17 +123,17 @@ async fn reserve(memory: &Arc<Semaphore>, bytes: usize) -> Result<OwnedSemaphore
 /// Returns the memory that parsing takes, or refuses a body that takes too much.
 async fn tree_bytes(body: Bytes, limit: Limit) -> Result<usize, Refusal> {
     if limit == Limit::Definitions {
-        return Ok(json_size::estimate(&body[..body.len().min(SHORT_BYTES)]).min(MAX_EXTRA_BYTES));
+        return Ok(json_memory_estimate::estimate(&body[..body.len().min(SHORT_BYTES)]).min(MAX_EXTRA_BYTES));
     }
     // The error of the parser would quote all of it.
     if body.trim_ascii_start().starts_with(b"\"") {
         return Err(Refusal::bad("the body does not fit: it is a text, not an object"));
     }
     let checked = match body.len() > SHORT_BYTES {
-        true => tokio::task::spawn_blocking(move || json_size::check(&body))
+        true => tokio::task::spawn_blocking(move || json_memory_estimate::check(&body))
             .await
             .map_err(|_| Refusal::unexpected_reply())?,
-        false => json_size::check(&body),
+        false => json_memory_estimate::check(&body),
     };
     checked.map_err(|why| too_large(format!("the body {why}")))
 }
@@ -155,10 +155,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_may_be_as_long_as_its_limit_whether_or_not_its_length_is_announced() {
-        let (bodies, most) = (BodyBudget::new(), Limit::Small.max_bytes());
+        let (bodies, max_bytes) = (BodyBudget::new(), Limit::Small.max_bytes());
         for send in [Body::from as fn(Bytes) -> Body, in_pieces] {
-            assert_eq!(bodies.read(send(text(most)), Limit::Small).await.unwrap().0, text(most));
-            let refusal = bodies.read(send(text(most + 1)), Limit::Small).await.unwrap_err();
+            assert_eq!(bodies.read(send(text(max_bytes)), Limit::Small).await.unwrap().0, text(max_bytes));
+            let refusal = bodies.read(send(text(max_bytes + 1)), Limit::Small).await.unwrap_err();
             assert!(refusal.reason().contains("at most 256 KiB"), "{refusal:?}");
         }
         assert_eq!(bodies.long.available_permits(), FOR_LONG_BYTES, "nothing stays reserved");

@@ -4,5 +4,5 @@ pub(crate) mod admission;
 pub(crate) mod authentication;
 mod body_limits;
 pub(crate) mod csrf;
-mod http_auth_backend;
-pub(crate) mod json_size;
+mod external_authorization;
+pub(crate) mod json_memory_estimate;

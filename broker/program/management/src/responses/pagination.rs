@@ -40,19 +40,19 @@ const LONG_LISTS: usize = 4;
 pub(crate) type QueryParams = Query<BTreeMap<String, String>>;
 
 /// Answers with the part of `items` that the query asks for.
-pub(crate) fn list(items: Vec<Json>, asked: &QueryParams) -> ApiResult {
-    Listing::of(&asked.0)?.respond(&items, |item, out| out.add_all(item))
+pub(crate) fn list(items: Vec<Json>, params: &QueryParams) -> ApiResult {
+    Listing::of(&params.0)?.respond(&items, |item, out| out.add_all(item))
 }
 
 /// The same for a list that may be long. `items` gets the objects when it is this request's turn, and `write` writes
 /// one of them.
 pub(crate) async fn long_list<T>(
-    asked: &QueryParams,
+    params: &QueryParams,
     items: impl Future<Output = Result<Vec<T>, Refusal>>,
     write: impl Fn(&T, &mut Fields),
 ) -> ApiResult {
-    let listing = Listing::of(&asked.0)?;
-    let _turn = long_list_permit().await;
+    let listing = Listing::of(&params.0)?;
+    let _permit = long_list_permit().await;
     let items = items.await?;
     long_work(move || listing.respond(&items, write)).await
 }
@@ -64,25 +64,25 @@ pub(crate) async fn long_list_permit() -> Option<SemaphorePermit<'static>> {
 }
 
 /// Answers with an empty list. For objects that RabbitMQ has and Holdfast does not, such as extensions.
-pub(crate) async fn no_objects(_: Caller, asked: QueryParams) -> ApiResult {
-    list(Vec::new(), &asked)
+pub(crate) async fn no_objects(_: Caller, params: QueryParams) -> ApiResult {
+    list(Vec::new(), &params)
 }
 
 /// Answers with the columns of one object that the query asks for.
-pub(crate) fn one(item: Json, asked: &QueryParams) -> ApiResult {
-    answer(match asked.0.get("columns") {
+pub(crate) fn one(item: Json, params: &QueryParams) -> ApiResult {
+    answer(match params.0.get("columns") {
         Some(columns) => only(&item, &paths(columns)),
         None => item,
     })
 }
 
-pub(crate) fn flag(asked: &QueryParams, name: &str) -> bool {
-    asked.0.get(name).is_some_and(|value| value == "true")
+pub(crate) fn flag(params: &QueryParams, name: &str) -> bool {
+    params.0.get(name).is_some_and(|value| value == "true")
 }
 
 /// Whether the answer needs one of these fields, or a part of one.
-pub(crate) fn needs(asked: &QueryParams, fields: &[&str]) -> bool {
-    asked.0.get("columns").is_none_or(|columns| paths(columns).iter().any(|path| fields.contains(&path[0])))
+pub(crate) fn needs(params: &QueryParams, fields: &[&str]) -> bool {
+    params.0.get("columns").is_none_or(|columns| paths(columns).iter().any(|path| fields.contains(&path[0])))
 }
 
 /// What a query asks of a list.
@@ -112,14 +112,14 @@ pub(crate) struct Counts {
 }
 
 impl<'a> Listing<'a> {
-    pub(crate) fn of(asked: &'a BTreeMap<String, String>) -> Result<Self, Refusal> {
-        let given = |name: &str| asked.get(name).map(String::as_str).filter(|value| !value.is_empty());
-        let page = page(asked)?;
+    pub(crate) fn of(params: &'a BTreeMap<String, String>) -> Result<Self, Refusal> {
+        let given = |name: &str| params.get(name).map(String::as_str).filter(|value| !value.is_empty());
+        let page = page(params)?;
         let name = given("name").filter(|_| page.is_some());
         Ok(Self {
             order: given("sort").into_iter().chain(BY_NAME).collect(),
             is_reversed: given("sort_reverse") == Some("true"),
-            columns: asked.get("columns").map(|columns| paths(columns)),
+            columns: params.get("columns").map(|columns| paths(columns)),
             page,
             name: name.map(|name| NameFilter::new(name, given("use_regex") == Some("true"))).transpose()?,
             words: given("search").filter(|_| page.is_some()).map(str::to_lowercase),
@@ -208,8 +208,8 @@ impl<'a> Listing<'a> {
 }
 
 /// The number and size of the page, if one is asked for.
-fn page(asked: &BTreeMap<String, String>) -> Result<Option<(usize, usize)>, Refusal> {
-    let number = |name: &str| asked.get(name).map(|text| text.parse::<usize>().unwrap_or(0));
+fn page(params: &BTreeMap<String, String>) -> Result<Option<(usize, usize)>, Refusal> {
+    let number = |name: &str| params.get(name).map(|text| text.parse::<usize>().unwrap_or(0));
     let Some(page) = number("page") else { return Ok(None) };
     let size = number("page_size").unwrap_or(PAGE_SIZE);
     if page == 0 || size == 0 || size > MAX_PAGE_SIZE {
@@ -318,8 +318,8 @@ mod tests {
         query: impl IntoIterator<Item = (&'a str, &'a str)>,
         write: impl Fn(&T, &mut Fields),
     ) -> Result<Json, Refusal> {
-        let asked = query.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        let listing = Listing::of(&asked)?;
+        let params = query.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let listing = Listing::of(&params)?;
         let chosen = listing.choose(items, &write)?;
         Ok(serde_json::from_slice(&listing.text(chosen.counts, chosen.items, write)).expect("JSON"))
     }

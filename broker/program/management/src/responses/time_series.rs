@@ -23,8 +23,8 @@ struct Span {
 }
 
 /// Returns what the query asks for under this name.
-fn span(asked: &QueryParams, name: &str) -> Result<Option<Span>, Refusal> {
-    let part = |part: &str| asked.0.get(&format!("{name}_{part}"));
+fn span(query: &QueryParams, name: &str) -> Result<Option<Span>, Refusal> {
+    let part = |part: &str| query.0.get(&format!("{name}_{part}"));
     let (Some(age), Some(step)) = (part("age"), part("incr")) else { return Ok(None) };
     match (age.parse::<u64>(), step.parse::<u64>()) {
         (Ok(age), Ok(step)) if step > 0 && age / step <= MAX => {
@@ -39,13 +39,13 @@ impl Management {
     /// `lengths`, and samples of message rates to `stats`. Does nothing if the query asks for no samples.
     pub(crate) async fn add_history(
         &self,
-        asked: &QueryParams,
+        query: &QueryParams,
         queue: Option<(String, String)>,
         values: &LeaderQueueStats,
         lengths: &mut Json,
         stats: &mut Json,
     ) -> Result<(), Refusal> {
-        let (of_lengths, of_stats) = (span(asked, "lengths")?, span(asked, "msg_rates")?);
+        let (of_lengths, of_stats) = (span(query, "lengths")?, span(query, "msg_rates")?);
         if of_lengths.is_none() && of_stats.is_none() {
             return Ok(());
         }

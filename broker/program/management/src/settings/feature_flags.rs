@@ -69,8 +69,8 @@ fn flags(machine_version: Option<u32>) -> Vec<Json> {
     own.into_iter().chain(features).chain(between).chain(missing).collect()
 }
 
-async fn feature_flags(State(management): Shared, _: Caller, asked: QueryParams) -> ApiResult {
-    list(flags(management.health().await?.machine_version), &asked)
+async fn feature_flags(State(management): Shared, _: Caller, query: QueryParams) -> ApiResult {
+    list(flags(management.health().await?.machine_version), &query)
 }
 
 /// Changes nothing: every flag that can be enabled is always enabled. Fails for all other flags.

@@ -16,7 +16,7 @@ use serde_json::{Map, Value as Json, json};
 use crate::requests::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{QueryParams, list, one};
-use crate::users::access_control::unsupported;
+use crate::users::vhosts_users_permissions::unsupported;
 use crate::{ApiResult, Management, Shared, done, json as answer, parse, put};
 
 /// The parameter in which RabbitMQ keeps the cluster's id. Holdfast has no such parameter: nobody can set it, and
@@ -89,20 +89,20 @@ fn field(body: &[u8], name: &str) -> Result<Json, Refusal> {
     parse::<Map<String, Json>>(body)?.remove(name).ok_or_else(|| Refusal::bad(format!("`{name}` is missing")))
 }
 
-async fn parameters(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
+async fn parameters(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     caller.reads_global_parameters()?;
-    list(management.global_parameters().await?, &asked)
+    list(management.global_parameters().await?, &query)
 }
 
 async fn parameter(
     State(management): Shared,
     caller: Caller,
     Path(name): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     caller.reads_global_parameters()?;
     let found = management.global_parameters().await?.into_iter().find(|it| it["name"] == name.as_str());
-    one(found.ok_or_else(Refusal::missing)?, &asked)
+    one(found.ok_or_else(Refusal::missing)?, &query)
 }
 
 async fn put_parameter(State(management): Shared, caller: Caller, Path(name): Path<String>, body: Bytes) -> ApiResult {

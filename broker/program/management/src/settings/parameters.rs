@@ -9,7 +9,7 @@ use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_engine::admin::{AdminAction, ManagementAction, PolicyReport, VhostReport, Vhosts};
 use holdfast_machines::meta::{Component, Limits, ParameterName, PolicyKind};
-use holdfast_server::admin::policies::policy as policy_json;
+use holdfast_server::admin::policies_and_queues::policy as policy_json;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -18,8 +18,8 @@ use crate::requests::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{QueryParams, list, one};
 use crate::settings::policies::PolicyBody;
-use crate::users::access_control::unsupported;
 use crate::users::limits_and_topic_permissions::{limits_json, vhost_limits_from};
+use crate::users::vhosts_users_permissions::unsupported;
 use crate::{ApiResult, Management, Shared, done, parse, put};
 
 const OPERATOR_POLICY: &str = "operator_policy";
@@ -107,30 +107,30 @@ impl Management {
     }
 }
 
-async fn parameters(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    list(management.parameters(&caller, &caller.visible()).await?, &asked)
+async fn parameters(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    list(management.parameters(&caller, &caller.visible()).await?, &query)
 }
 
 async fn parameters_of(
     State(management): Shared,
     caller: Caller,
     Path(of): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let mut found = management.parameters(&caller, &caller.visible()).await?;
     found.retain(|parameter| parameter["component"] == of.as_str());
-    list(found, &asked)
+    list(found, &query)
 }
 
 async fn parameters_in(
     State(management): Shared,
     caller: Caller,
     Path((component, vhost)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let mut found = management.parameters(&caller, &caller.sees(&vhost)?).await?;
     found.retain(|parameter| parameter["component"] == component.as_str());
-    list(found, &asked)
+    list(found, &query)
 }
 
 type Named = Path<(String, String, String)>;
@@ -139,10 +139,10 @@ async fn parameter(
     State(management): Shared,
     caller: Caller,
     Path((component, vhost, name)): Named,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let found = management.parameter(&caller, &component, &vhost, &name).await?;
-    one(found.ok_or_else(Refusal::missing)?, &asked)
+    one(found.ok_or_else(Refusal::missing)?, &query)
 }
 
 #[derive(Deserialize)]

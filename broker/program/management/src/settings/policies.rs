@@ -8,7 +8,7 @@ use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_engine::admin::{AdminAction, PolicyReport, typed_request};
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
-use holdfast_server::admin::policies::{definition_of, policy as policy_json};
+use holdfast_server::admin::policies_and_queues::{definition_of, policy as policy_json};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
@@ -21,12 +21,12 @@ pub(crate) fn router() -> Router<Arc<Management>> {
     let mut router = Router::new();
     for (path, kind) in [("/policies", PolicyKind::User), ("/operator-policies", PolicyKind::Operator)] {
         let all =
-            move |management: Shared, caller: Caller, asked: QueryParams| policies(kind, management, caller, asked);
-        let in_vhost = move |management: Shared, caller: Caller, path: Path<String>, asked: QueryParams| {
-            policies_in(kind, management, caller, path, asked)
+            move |management: Shared, caller: Caller, query: QueryParams| policies(kind, management, caller, query);
+        let in_vhost = move |management: Shared, caller: Caller, path: Path<String>, query: QueryParams| {
+            policies_in(kind, management, caller, path, query)
         };
-        let read = move |management: Shared, caller: Caller, path: Path<(String, String)>, asked: QueryParams| {
-            policy(kind, management, caller, path, asked)
+        let read = move |management: Shared, caller: Caller, path: Path<(String, String)>, query: QueryParams| {
+            policy(kind, management, caller, path, query)
         };
         let write = move |management: Shared, caller: Caller, path: Path<(String, String)>, body: Bytes| {
             put_policy(kind, management, caller, path, body)
@@ -71,10 +71,10 @@ impl Management {
     }
 }
 
-async fn policies(kind: PolicyKind, State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
+async fn policies(kind: PolicyKind, State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     let mut policies = management.policies(kind).await?;
     policies.retain(|policy| caller.is_monitor() || caller.may_enter(&policy.vhost));
-    list(policies.iter().map(policy_json).collect(), &asked)
+    list(policies.iter().map(policy_json).collect(), &query)
 }
 
 async fn policies_in(
@@ -82,11 +82,11 @@ async fn policies_in(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     caller.sees(&vhost)?;
     let policies = management.policies(kind).await?;
-    list(policies.iter().filter(|policy| policy.vhost == vhost).map(policy_json).collect(), &asked)
+    list(policies.iter().filter(|policy| policy.vhost == vhost).map(policy_json).collect(), &query)
 }
 
 async fn policy(
@@ -94,12 +94,12 @@ async fn policy(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     caller.sees(&vhost)?;
     let policies = management.policies(kind).await?;
     let found = policies.iter().find(|policy| policy.vhost == vhost && policy.name == name);
-    one(policy_json(found.ok_or_else(Refusal::missing)?), &asked)
+    one(policy_json(found.ok_or_else(Refusal::missing)?), &query)
 }
 
 /// Refuses callers who may not change policies of this kind. Only administrators may change operator policies.

@@ -87,59 +87,59 @@ fn rows_of(stream: &QueueDetail) -> impl Iterator<Item = Row> {
 }
 
 impl Management {
-    async fn list_streams(&self, vhosts: Vhosts, asked: &QueryParams) -> ApiResult {
+    async fn list_streams(&self, vhosts: Vhosts, query: &QueryParams) -> ApiResult {
         let live = self.reachable_members().await?;
-        long_list(asked, self.ask(manage::Streams { vhosts }), |stream, out| write_queue(stream, &live, true, out))
+        long_list(query, self.ask(manage::Streams { vhosts }), |stream, out| write_queue(stream, &live, true, out))
             .await
     }
 
-    async fn list_named_consumers(&self, vhosts: Vhosts, asked: &QueryParams) -> ApiResult {
+    async fn list_named_consumers(&self, vhosts: Vhosts, query: &QueryParams) -> ApiResult {
         let rows = async { Ok(self.ask(manage::Streams { vhosts }).await?.iter().flat_map(rows_of).collect()) };
-        long_list(asked, rows, write_row).await
+        long_list(query, rows, write_row).await
     }
 }
 
 /// RabbitMQ lists the clients of its stream protocol here, which Holdfast does not speak.
-async fn no_clients(_: Caller, asked: QueryParams) -> ApiResult {
-    list(Vec::new(), &asked)
+async fn no_clients(_: Caller, query: QueryParams) -> ApiResult {
+    list(Vec::new(), &query)
 }
 
-async fn no_clients_in(caller: Caller, Path(vhost): Path<String>, asked: QueryParams) -> ApiResult {
+async fn no_clients_in(caller: Caller, Path(vhost): Path<String>, query: QueryParams) -> ApiResult {
     caller.sees(&vhost)?;
-    list(Vec::new(), &asked)
+    list(Vec::new(), &query)
 }
 
-async fn streams(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    management.list_streams(caller.visible(), &asked).await
+async fn streams(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    management.list_streams(caller.visible(), &query).await
 }
 
 async fn streams_in(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
-    management.list_streams(caller.sees(&vhost)?, &asked).await
+    management.list_streams(caller.sees(&vhost)?, &query).await
 }
 
-async fn consumers(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    management.list_named_consumers(caller.visible(), &asked).await
+async fn consumers(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    management.list_named_consumers(caller.visible(), &query).await
 }
 
 async fn consumers_in(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
-    management.list_named_consumers(caller.sees(&vhost)?, &asked).await
+    management.list_named_consumers(caller.sees(&vhost)?, &query).await
 }
 
 async fn consumers_of(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let rows = async {
         let found = management.queues(caller.sees(&vhost)?, Some(name), true).await?;
@@ -150,5 +150,5 @@ async fn consumers_of(
             None => Err(Refusal::unavailable("the stream's leader has not answered: ask again")),
         }
     };
-    long_list(&asked, rows, write_row).await
+    long_list(&query, rows, write_row).await
 }

@@ -2,5 +2,5 @@
 //! are.
 
 pub(crate) mod lists;
-pub(crate) mod offsets;
+pub(crate) mod read_seek_trim;
 pub(crate) mod topic_config;

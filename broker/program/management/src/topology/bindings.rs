@@ -12,8 +12,8 @@ use axum::routing::get;
 use holdfast_amqp_codec::{Method, ShortStr};
 use holdfast_engine::admin::Vhosts;
 use holdfast_engine::admin::typed_request::manage;
-use holdfast_machines::arguments::Arguments;
 use holdfast_machines::codec::Codec;
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::meta::{Binding, Destination};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use serde_json::Value as Json;
@@ -21,17 +21,17 @@ use sha2::{Digest, Sha256};
 
 use crate::messages::amqp_session::{AmqpSession, short};
 use crate::requests::authentication::Caller;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, whole};
-use crate::responses::field_tables;
 use crate::responses::pagination::{QueryParams, long_list, one};
 use crate::topology::exchanges::exchange_name;
 use crate::{ApiResult, Management, Shared, done, parse};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     let to = |side: Side| {
-        get(move |management: Shared, caller: Caller, path: Path<(String, String)>, asked: QueryParams| {
-            bindings_of(side, management, caller, path, asked)
+        get(move |management: Shared, caller: Caller, path: Path<(String, String)>, query: QueryParams| {
+            bindings_of(side, management, caller, path, query)
         })
     };
     Router::new()
@@ -122,23 +122,23 @@ fn write_binding(vhost: &str, binding: &Binding, out: &mut Fields) {
     out.add("destination", || destination);
     out.add("destination_type", || kind);
     out.add("routing_key", || String::from_utf8_lossy(&binding.routing_key));
-    out.add_json("arguments", || field_tables::to_json(&binding.arguments));
+    out.add_json("arguments", || amqp_table_json::to_json(&binding.arguments));
     out.add("properties_key", || properties_key(&binding.routing_key, &binding.arguments));
 }
 
 async fn list(
-    asked: &QueryParams,
+    query: &QueryParams,
     bindings: impl Future<Output = Result<Vec<(String, Binding)>, Refusal>>,
 ) -> ApiResult {
-    long_list(asked, bindings, |(vhost, binding), out| write_binding(vhost, binding, out)).await
+    long_list(query, bindings, |(vhost, binding), out| write_binding(vhost, binding, out)).await
 }
 
-async fn all(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    list(&asked, management.bindings(caller.visible(), None)).await
+async fn all(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    list(&query, management.bindings(caller.visible(), None)).await
 }
 
-async fn all_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: QueryParams) -> ApiResult {
-    list(&asked, management.bindings(caller.sees(&vhost)?, None)).await
+async fn all_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, query: QueryParams) -> ApiResult {
+    list(&query, management.bindings(caller.sees(&vhost)?, None)).await
 }
 
 async fn bindings_of(
@@ -146,14 +146,14 @@ async fn bindings_of(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let vhosts = caller.sees(&vhost)?;
     let exchange = exchange_name(&name).to_owned();
     if let Side::DestinationQueue = side {
         // Every queue has a binding to the default exchange, so a queue without bindings does not exist.
         let bindings = management.bindings(vhosts, Some(Destination::Queue { name })).await?;
-        return if bindings.is_empty() { Err(Refusal::missing()) } else { list(&asked, async { Ok(bindings) }).await };
+        return if bindings.is_empty() { Err(Refusal::missing()) } else { list(&query, async { Ok(bindings) }).await };
     }
     if management.exchanges(vhosts.clone(), false).await?.iter().all(|known| known.name != exchange) {
         return Err(Refusal::missing());
@@ -165,7 +165,7 @@ async fn bindings_of(
     let is_listed = |binding: &Binding| !matches!(side, Side::Source) || binding.source == exchange;
     let mut bindings = management.bindings(vhosts, destination).await?;
     bindings.retain(|(_, binding)| is_listed(binding));
-    list(&asked, async { Ok(bindings) }).await
+    list(&query, async { Ok(bindings) }).await
 }
 
 type Between = Path<(String, String, String, String)>;
@@ -175,12 +175,12 @@ async fn between(
     State(management): Shared,
     caller: Caller,
     Path((vhost, source, kind, destination)): Between,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let ends = Ends::new(&source, &kind, &destination)?;
     let mut bindings = management.bindings(caller.sees(&vhost)?, Some(ends.destination)).await?;
     bindings.retain(|(_, binding)| binding.source == ends.source);
-    list(&asked, async { Ok(bindings) }).await
+    list(&query, async { Ok(bindings) }).await
 }
 
 async fn bind(
@@ -193,8 +193,8 @@ async fn bind(
     let ends = Ends::new(&source, &kind, &destination)?;
     let body: Json = parse(&body)?;
     let key = body["routing_key"].as_str().unwrap_or_default();
-    let arguments = field_tables::from_json(&body["arguments"])?;
-    let (source, routing_key, table) = (short(&ends.source)?, short(key)?, field_tables::to_wire(&arguments)?);
+    let arguments = amqp_table_json::from_json(&body["arguments"])?;
+    let (source, routing_key, table) = (short(&ends.source)?, short(key)?, amqp_table_json::to_wire(&arguments)?);
     let method = match &ends.destination {
         Destination::Queue { name } => {
             let (queue, exchange) = (short(name)?, source);
@@ -247,10 +247,10 @@ async fn binding(
     State(management): Shared,
     caller: Caller,
     Path((vhost, source, kind, destination, key)): Named,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let binding = management.binding(&caller, &vhost, &source, &kind, &destination, &key).await?;
-    one(binding_json(&vhost, &binding), &asked)
+    one(binding_json(&vhost, &binding), &query)
 }
 
 async fn unbind(
@@ -260,7 +260,7 @@ async fn unbind(
 ) -> ApiResult {
     let binding = management.binding(&caller, &vhost, &source, &kind, &destination, &key).await?;
     let routing_key = ShortStr::new(binding.routing_key).map_err(|error| Refusal::bad(error.to_string()))?;
-    let (source, arguments) = (short(&binding.source)?, field_tables::to_wire(&binding.arguments)?);
+    let (source, arguments) = (short(&binding.source)?, amqp_table_json::to_wire(&binding.arguments)?);
     let method = match &binding.destination {
         Destination::Queue { name } => {
             Method::QueueUnbind { queue: short(name)?, exchange: source, routing_key, arguments }
@@ -276,7 +276,7 @@ async fn unbind(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_machines::arguments::Value;
+    use holdfast_machines::field_table::Value;
 
     #[test]
     fn a_properties_key_identifies_one_binding() {

@@ -13,9 +13,9 @@ use serde_json::Value as Json;
 
 use crate::messages::amqp_session::{AmqpSession, short};
 use crate::requests::authentication::Caller;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, whole};
-use crate::responses::field_tables;
 use crate::responses::pagination::{QueryParams, flag, long_list, one};
 use crate::topology::queues::rates_json;
 use crate::{ApiResult, Management, Shared, done, parse, put};
@@ -62,39 +62,39 @@ fn write_exchange(exchange: &ExchangeDetail, out: &mut Fields) {
     out.add("durable", || info.durable);
     out.add("auto_delete", || info.auto_delete);
     out.add("internal", || info.internal);
-    out.add_json("arguments", || field_tables::to_json(&info.arguments));
+    out.add_json("arguments", || amqp_table_json::to_json(&info.arguments));
     out.add_some("policy", || exchange.policy.as_ref());
     out.add_json("message_stats", || {
         exchange.stats.map(|it| rates_json([("publish_in", it.published), ("publish_out", it.routed)]))
     });
 }
 
-async fn exchanges(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    long_list(&asked, management.exchanges(caller.visible(), !flag(&asked, "disable_stats")), write_exchange).await
+async fn exchanges(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    long_list(&query, management.exchanges(caller.visible(), !flag(&query, "disable_stats")), write_exchange).await
 }
 
 async fn exchanges_in(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
-    long_list(&asked, management.exchanges(caller.sees(&vhost)?, !flag(&asked, "disable_stats")), write_exchange).await
+    long_list(&query, management.exchanges(caller.sees(&vhost)?, !flag(&query, "disable_stats")), write_exchange).await
 }
 
 async fn exchange(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let found = management.exchange(&caller, &vhost, &name, true).await?.ok_or_else(Refusal::missing)?;
     let mut json = exchange_json(&found);
     let end = PathEnd::Exchange { vhost, name: found.name };
-    if let Some(paths) = management.paths(&caller, &asked, &["incoming", "outgoing"], end).await? {
+    if let Some(paths) = management.paths(&caller, &query, &["incoming", "outgoing"], end).await? {
         paths.add_to_exchange(&mut json);
     }
-    one(json, &asked)
+    one(json, &query)
 }
 
 async fn put_exchange(
@@ -109,11 +109,11 @@ async fn put_exchange(
         exchange: short(exchange_name(&name))?,
         kind: short(body["type"].as_str().unwrap_or("direct"))?,
         passive: false,
-        durable: field_tables::boolean(&body, "durable")?,
-        auto_delete: field_tables::boolean(&body, "auto_delete")?,
-        internal: field_tables::boolean(&body, "internal")?,
+        durable: amqp_table_json::boolean(&body, "durable")?,
+        auto_delete: amqp_table_json::boolean(&body, "auto_delete")?,
+        internal: amqp_table_json::boolean(&body, "internal")?,
         no_wait: false,
-        arguments: field_tables::to_wire(&field_tables::from_json(&body["arguments"])?)?,
+        arguments: amqp_table_json::to_wire(&amqp_table_json::from_json(&body["arguments"])?)?,
     };
     AmqpSession::call_once(&management, &caller, &vhost, declare).await?;
     put(was_there)
@@ -123,10 +123,10 @@ async fn delete_exchange(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     management.exchange(&caller, &vhost, &name, false).await?.ok_or_else(Refusal::missing)?;
-    let (exchange, if_unused) = (short(exchange_name(&name))?, flag(&asked, "if-unused"));
+    let (exchange, if_unused) = (short(exchange_name(&name))?, flag(&query, "if-unused"));
     AmqpSession::call_once(
         &management,
         &caller,

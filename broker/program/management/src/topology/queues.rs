@@ -21,9 +21,9 @@ use serde_json::{Value as Json, json};
 
 use crate::messages::amqp_session::{AmqpSession, short};
 use crate::requests::authentication::Caller;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, rate_json, whole};
-use crate::responses::field_tables;
 use crate::responses::pagination::{Listing, QueryParams, flag, long_list, long_list_permit, needs, one};
 use crate::streams::lists::write_stream;
 use crate::{ApiResult, Management, Shared, done, parse, put};
@@ -49,8 +49,8 @@ impl Management {
     }
 
     /// The number of queues in each virtual host, and the sums of their counts unless the query leaves out statistics.
-    pub(crate) async fn vhost_totals(&self, vhosts: Vhosts, asked: &QueryParams) -> Result<Vec<VhostTotals>, Refusal> {
-        self.ask(manage::Totals { vhosts, counted: with_totals(asked) }).await
+    pub(crate) async fn vhost_totals(&self, vhosts: Vhosts, query: &QueryParams) -> Result<Vec<VhostTotals>, Refusal> {
+        self.ask(manage::Totals { vhosts, counted: with_totals(query) }).await
     }
 
     pub(crate) async fn members(&self) -> Result<Vec<KnownMember>, Refusal> {
@@ -63,15 +63,15 @@ impl Management {
         Ok(members.filter(|member| member.live).map(|member| member.name).collect())
     }
 
-    async fn list_queues(&self, vhosts: Vhosts, asked: &QueryParams) -> ApiResult {
-        let (counted, listing, live) = (with_totals(asked), Listing::of(&asked.0)?, self.reachable_members().await?);
+    async fn list_queues(&self, vhosts: Vhosts, query: &QueryParams) -> ApiResult {
+        let (counted, listing, live) = (with_totals(query), Listing::of(&query.0)?, self.reachable_members().await?);
         let write = |queue: &QueueDetail, out: &mut Fields| write_queue(queue, &live, counted, out);
         if !listing.is_page_by(&NAMING) {
-            return long_list(asked, self.queues(vhosts, None, counted), write).await;
+            return long_list(query, self.queues(vhosts, None, counted), write).await;
         }
         // The names decide which queues are on the page, so nobody needs to describe or count the others.
         let (queues, counts) = {
-            let _turn = long_list_permit().await;
+            let _permit = long_list_permit().await;
             let names = self.ask(manage::QueueNames { vhosts }).await?;
             let chosen = long_work(|| listing.choose(&names, write_name)).await?;
             (chosen.items.iter().map(|it| it.queue).collect(), chosen.counts)
@@ -85,8 +85,8 @@ impl Management {
     }
 }
 
-fn with_totals(asked: &QueryParams) -> bool {
-    !flag(asked, "disable_stats") || flag(asked, "enable_queue_totals")
+fn with_totals(query: &QueryParams) -> bool {
+    !flag(query, "disable_stats") || flag(query, "enable_queue_totals")
 }
 
 /// The fields that [`write_name`] writes.
@@ -117,7 +117,7 @@ pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted:
     out.add("durable", || info.durable);
     out.add("auto_delete", || info.auto_delete);
     out.add("exclusive", || info.exclusive.is_some());
-    out.add_json("arguments", || field_tables::to_json(&info.arguments));
+    out.add_json("arguments", || amqp_table_json::to_json(&info.arguments));
     out.add("type", || QueueType::of(&info.arguments).name());
     out.add_some("node", || report.leader.as_ref());
     out.add_some("leader", || report.leader.as_ref());
@@ -132,7 +132,7 @@ pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted:
     out.add_some("policy", || policy?.user.as_ref());
     out.add_some("operator_policy", || policy?.operator.as_ref());
     out.add_json("effective_policy_definition", || {
-        policy.map_or_else(|| json!({}), |it| field_tables::to_json(&it.definition))
+        policy.map_or_else(|| json!({}), |it| amqp_table_json::to_json(&it.definition))
     });
     if let Some(reported) = reported {
         write_lengths(reported, out);
@@ -202,24 +202,24 @@ pub(crate) fn rates_json<const N: usize>(stats: [(&str, Rate); N]) -> Json {
     whole(|out| stats.into_iter().for_each(|(name, rate)| out.add_rate(name, rate)))
 }
 
-async fn queues(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    management.list_queues(caller.visible(), &asked).await
+async fn queues(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    management.list_queues(caller.visible(), &query).await
 }
 
 async fn queues_in(
     State(management): Shared,
     caller: Caller,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
-    management.list_queues(caller.sees(&vhost)?, &asked).await
+    management.list_queues(caller.sees(&vhost)?, &query).await
 }
 
 async fn queue(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let found = management.queues(caller.sees(&vhost)?, Some(name.clone()), true).await?;
     let live = management.reachable_members().await?;
@@ -230,24 +230,24 @@ async fn queue(
     });
     if let Some(reported) = &found.stats {
         let mut stats = json["message_stats"].take();
-        management.add_history(&asked, Some((vhost.clone(), name.clone())), reported, &mut json, &mut stats).await?;
+        management.add_history(&query, Some((vhost.clone(), name.clone())), reported, &mut json, &mut stats).await?;
         json["message_stats"] = stats;
     }
     let consumers = async {
         match found.stats.filter(|_| found.stale_since_ms.is_none()) {
-            _ if !needs(&asked, &["consumer_details"]) => Ok(Vec::new()),
+            _ if !needs(&query, &["consumer_details"]) => Ok(Vec::new()),
             Some(reported) if reported.consumers == 0 => Ok(Vec::new()),
             _ => management.consumers_of(&caller, &vhost, &name).await,
         }
     };
     let end = PathEnd::Queue { vhost: vhost.clone(), name: name.clone() };
-    let paths = management.paths(&caller, &asked, &["incoming", "publishers", "deliveries"], end);
+    let paths = management.paths(&caller, &query, &["incoming", "publishers", "deliveries"], end);
     let (consumers, paths) = tokio::try_join!(consumers, paths)?;
     json["consumer_details"] = Json::Array(consumers);
     if let Some(paths) = paths {
         paths.add_to_queue(&mut json);
     }
-    one(json, &asked)
+    one(json, &query)
 }
 
 async fn put_queue(
@@ -261,11 +261,11 @@ async fn put_queue(
     let declare = Method::QueueDeclare {
         queue: short(&name)?,
         passive: false,
-        durable: field_tables::boolean(&body, "durable")?,
+        durable: amqp_table_json::boolean(&body, "durable")?,
         exclusive: false,
-        auto_delete: field_tables::boolean(&body, "auto_delete")?,
+        auto_delete: amqp_table_json::boolean(&body, "auto_delete")?,
         no_wait: false,
-        arguments: field_tables::to_wire(&field_tables::from_json(&body["arguments"])?)?,
+        arguments: amqp_table_json::to_wire(&amqp_table_json::from_json(&body["arguments"])?)?,
     };
     AmqpSession::call_once(&management, &caller, &vhost, declare).await?;
     put(was_there)
@@ -275,12 +275,12 @@ async fn delete_queue(
     State(management): Shared,
     caller: Caller,
     Path((vhost, name)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     if !management.has_queue(&caller, &vhost, &name).await? {
         return Err(Refusal::missing());
     }
-    let (if_unused, if_empty) = (flag(&asked, "if-unused"), flag(&asked, "if-empty"));
+    let (if_unused, if_empty) = (flag(&query, "if-unused"), flag(&query, "if-empty"));
     AmqpSession::call_once(
         &management,
         &caller,

@@ -10,8 +10,8 @@ use holdfast_machines::meta::{NewSuperStream, Partitions};
 use serde_json::Value as Json;
 
 use crate::requests::authentication::Caller;
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
-use crate::responses::field_tables;
 use crate::{ApiResult, Management, Shared, done, parse};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
@@ -41,12 +41,12 @@ async fn create(
 ) -> ApiResult {
     caller.sees(&vhost)?;
     let body: Json = parse(&body)?;
-    let (partitions, mut arguments) = (partitions_of(&body)?, field_tables::from_json(&body["arguments"])?);
+    let (partitions, mut arguments) = (partitions_of(&body)?, amqp_table_json::from_json(&body["arguments"])?);
     // RabbitMQ takes the names without `x-` here.
     for (name, _) in arguments.0.iter_mut().filter(|(name, _)| !name.starts_with("x-")) {
         name.insert_str(0, "x-");
     }
-    field_tables::to_wire(&arguments)?;
+    amqp_table_json::to_wire(&arguments)?;
     let new = NewSuperStream { vhost, name, partitions, arguments };
     management.change(ManagementAction::CreateSuperStream { user: caller.identity, new }).await?;
     done()

@@ -13,8 +13,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
 use crate::requests::authentication::{Administrator, Caller, LoggedIn};
+use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
-use crate::responses::field_tables;
 use crate::responses::pagination::{QueryParams, list};
 use crate::{ApiResult, Management, Shared, done, parse, put as answer_put};
 
@@ -43,8 +43,8 @@ pub(crate) fn topic_json(permission: &TopicPermission) -> Json {
     json!({ "vhost": vhost, "user": user, "exchange": exchange, "write": write, "read": read })
 }
 
-fn list_topics(permissions: &[TopicPermission], asked: &QueryParams) -> ApiResult {
-    list(permissions.iter().map(topic_json).collect(), asked)
+fn list_topics(permissions: &[TopicPermission], query: &QueryParams) -> ApiResult {
+    list(permissions.iter().map(topic_json).collect(), query)
 }
 
 impl Management {
@@ -55,36 +55,36 @@ impl Management {
     }
 }
 
-async fn topic_permissions(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
+async fn topic_permissions(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     caller.need_administrator()?;
-    list_topics(&management.access().await?.topic_permissions, &asked)
+    list_topics(&management.access().await?.topic_permissions, &query)
 }
 
 async fn topics_in_vhost(
     State(management): Shared,
     _: Administrator,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
-    list_topics(&management.access_to_vhost(NameSelector::All, &vhost).await?.topic_permissions, &asked)
+    list_topics(&management.access_to_vhost(NameSelector::All, &vhost).await?.topic_permissions, &query)
 }
 
 async fn topics_of_user(
     State(management): Shared,
     _: Administrator,
     Path(user): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
-    list_topics(&management.access_of_user(&user, NameSelector::All).await?.topic_permissions, &asked)
+    list_topics(&management.access_of_user(&user, NameSelector::All).await?.topic_permissions, &query)
 }
 
 async fn topics_of(
     State(management): Shared,
     _: Administrator,
     Path((vhost, user)): Path<(String, String)>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
-    list_topics(&management.topics(&vhost, &user).await?, &asked)
+    list_topics(&management.topics(&vhost, &user).await?, &query)
 }
 
 #[derive(Deserialize)]
@@ -216,19 +216,19 @@ struct LimitBody {
     value: Json,
 }
 
-async fn vhost_limits(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
-    list(management.limited_vhosts(NameSelector::All, &caller).await?, &asked)
+async fn vhost_limits(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
+    list(management.limited_vhosts(NameSelector::All, &caller).await?, &query)
 }
 
 async fn limits_of_vhost(
     State(management): Shared,
     user: LoggedIn,
     Path(vhost): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
     let caller = user.in_vhost(&management, &vhost).await?;
     caller.sees(&vhost)?;
-    list(management.limited_vhosts(NameSelector::Named(vhost), &caller).await?, &asked)
+    list(management.limited_vhosts(NameSelector::Named(vhost), &caller).await?, &query)
 }
 
 async fn put_vhost_limit(
@@ -248,21 +248,21 @@ async fn delete_vhost_limit(
     management.change_vhost_limit(vhost, &name, &json!(-1)).await
 }
 
-fn list_user_limits(limited: &[(String, Limits)], asked: &QueryParams) -> ApiResult {
-    list(limited.iter().map(|(user, limits)| json!({ "user": user, "value": limits_json(limits) })).collect(), asked)
+fn list_user_limits(limited: &[(String, Limits)], query: &QueryParams) -> ApiResult {
+    list(limited.iter().map(|(user, limits)| json!({ "user": user, "value": limits_json(limits) })).collect(), query)
 }
 
-async fn user_limits(State(management): Shared, _: LoggedIn, asked: QueryParams) -> ApiResult {
-    list_user_limits(&management.access_of(NameSelector::All, NameSelector::None).await?.user_limits, &asked)
+async fn user_limits(State(management): Shared, _: LoggedIn, query: QueryParams) -> ApiResult {
+    list_user_limits(&management.access_of(NameSelector::All, NameSelector::None).await?.user_limits, &query)
 }
 
 async fn limits_of_user(
     State(management): Shared,
     _: LoggedIn,
     Path(user): Path<String>,
-    asked: QueryParams,
+    query: QueryParams,
 ) -> ApiResult {
-    list_user_limits(&management.access_of_user(&user, NameSelector::None).await?.user_limits, &asked)
+    list_user_limits(&management.access_of_user(&user, NameSelector::None).await?.user_limits, &query)
 }
 
 async fn put_user_limit(
@@ -283,7 +283,7 @@ async fn delete_user_limit(
 }
 
 /// Use against quota. Only monitors see that of other users.
-async fn quotas(State(management): Shared, caller: Caller, asked: QueryParams) -> ApiResult {
+async fn quotas(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     let mut uses = management.ask(manage::Quotas {}).await?;
     uses.retain(|it| match &it.tenant {
         Tenant::Vhost { name } => caller.sees(name).is_ok(),
@@ -292,7 +292,7 @@ async fn quotas(State(management): Shared, caller: Caller, asked: QueryParams) -
     let rows = uses
         .iter()
         .map(|it| json!({ it.tenant.kind(): it.tenant.name(), "name": it.quota, "limit": it.limit, "used": it.used }));
-    list(rows.collect(), &asked)
+    list(rows.collect(), &query)
 }
 
 const DETAILS: [&str; 3] = ["description", "tags", "default_queue_type"];
@@ -344,7 +344,7 @@ impl Management {
         if object["tracing"].is_null() {
             return Ok(());
         }
-        let is_on = field_tables::boolean(object, "tracing")?;
+        let is_on = amqp_table_json::boolean(object, "tracing")?;
         match self.vhost(&vhost).await?.is_some_and(|known| known.is_traced == is_on) {
             true => Ok(()),
             false => self.change(ManagementAction::SetTracing { vhost, is_on }).await,

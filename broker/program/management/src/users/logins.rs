@@ -10,7 +10,7 @@ use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use holdfast_access::{LoginRefusal, MAX_TOKEN_BYTES};
 use holdfast_engine::admin::NameSelector;
-use holdfast_server::monitoring::audited_requests::AuditedRequest;
+use holdfast_server::monitoring::http_request_audit::AuditedRequest;
 use holdfast_server::network::http_server::HttpConnection;
 use holdfast_server::security::passwords::LoginPort;
 use holdfast_server::security::providers::single_sign_on::Grant;

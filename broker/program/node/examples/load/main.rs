@@ -222,12 +222,12 @@ fn publish(
 impl Window {
     /// Waits while the window is full, then takes at most `most` places in it. Returns their number, which is 0 if no
     /// confirm came for a while.
-    fn reserve(&self, size: usize, most: usize) -> usize {
+    fn reserve(&self, size: usize, max: usize) -> usize {
         let waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let full = |state: &mut (u64, VecDeque<Option<Instant>>)| state.1.len() >= size;
         let waited = self.moved.wait_timeout_while(waiting, Duration::from_millis(200), full);
         let (mut waiting, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let count = most.min(size.saturating_sub(waiting.1.len()));
+        let count = max.min(size.saturating_sub(waiting.1.len()));
         let now = Instant::now();
         waiting.1.extend(std::iter::repeat_n(Some(now), count));
         count
@@ -277,9 +277,9 @@ fn measure(brokers: &[Broker], counts: &Counts, queues: usize, time: Duration) -
     let syncs = per_message(growth(&before, &after, "holdfast_disk_sync_seconds_count"));
     let bytes = per_message(growth(&before, &after, "holdfast_disk_written_bytes_total"));
     let cpu_us = per_message(cpu * 1e6);
-    let (p50, p95, p99, p999, most) = (at(0.5), at(0.95), at(0.99), at(0.999), at(1.0));
+    let (p50, p95, p99, p999, max) = (at(0.5), at(0.95), at(0.99), at(0.999), at(1.0));
     println!("{queues} queues: published {}, confirmed {}, consumed {} msg/s", rates[0], rates[1], rates[2]);
-    println!("  confirm ms: median {p50:.1}, 95th {p95:.1}, 99th {p99:.1}, 99.9th {p999:.1}, longest {most:.1}");
+    println!("  confirm ms: median {p50:.1}, 95th {p95:.1}, 99th {p99:.1}, 99.9th {p999:.1}, longest {max:.1}");
     println!("  per message, all members: {syncs:.4} fdatasyncs, {bytes:.0} bytes written, {cpu_us:.1} us of CPU");
     let mut stages = serde_json::Map::new();
     for stage in [
@@ -298,7 +298,7 @@ fn measure(brokers: &[Broker], counts: &Counts, queues: usize, time: Duration) -
     Ok(json!({
         "queues": queues,
         "published_per_s": rates[0], "confirmed_per_s": rates[1], "consumed_per_s": rates[2],
-        "confirm_latency_ms": { "p50": p50, "p95": p95, "p99": p99, "p99.9": p999, "max": most },
+        "confirm_latency_ms": { "p50": p50, "p95": p95, "p99": p99, "p99.9": p999, "max": max },
         "fdatasyncs_per_message": syncs, "written_bytes_per_message": bytes, "cpu_us_per_message": cpu_us,
         "stages": stages,
     }))

@@ -124,9 +124,9 @@ fn per_thousand(before: &[Usage], after: &[Usage], declares: u64) -> Vec<f64> {
 fn misses(result: &Value) -> Vec<String> {
     let worst = |key: &str| result[key].as_array().into_iter().flatten().filter_map(Value::as_f64).fold(0.0, f64::max);
     let mut misses = Vec::new();
-    let mut at_most = |what: &str, seen: f64, most: f64| {
-        if seen > most {
-            misses.push(format!("{what}: {seen:.1}, at most {most:.1}"));
+    let mut at_most = |what: &str, seen: f64, max: f64| {
+        if seen > max {
+            misses.push(format!("{what}: {seen:.1}, at most {max:.1}"));
         }
     };
     at_most("resident MiB", worst("resident_mib"), MAX_RESIDENT_MIB);

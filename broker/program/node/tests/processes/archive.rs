@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use holdfast_e2e::ledger::Ledger;
-use holdfast_e2e::load::{
+use holdfast_e2e::producers_and_consumers::{
     Consumer, Endpoints, Producer, ProducerConnections, declare_durable_queue, fixed_endpoints, take_all,
 };
 use jiff::Timestamp;
@@ -45,11 +45,11 @@ pub fn produce(
     (id, queue, total): (u32, &str, u64),
     endpoints: &Endpoints,
     ledger: &Arc<Ledger>,
-    whereabouts: Option<&Arc<ProducerConnections>>,
+    connections: Option<&Arc<ProducerConnections>>,
 ) -> JoinHandle<anyhow::Result<()>> {
-    let (rate, whereabouts) = whereabouts.map_or((0, Arc::default()), |it| (100, it.clone()));
+    let (rate, connections) = connections.map_or((0, Arc::default()), |it| (100, it.clone()));
     let (member, queue, published) = (id as usize, queue.into(), Arc::default());
-    let producer = Producer { id, member, queue, total, rate, body_bytes: 300, published, connections: whereabouts };
+    let producer = Producer { id, member, queue, total, rate, body_bytes: 300, published, connections };
     tokio::spawn(producer.run(endpoints.clone(), ledger.clone(), Instant::now() + 2 * TIMEOUT))
 }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use holdfast_e2e::ledger::Ledger;
-use holdfast_e2e::load::{
+use holdfast_e2e::producers_and_consumers::{
     Consumer, Producer, ProducerConnections, declare_durable_queue, fixed_endpoints, wait_until_drained,
 };
 use holdfast_e2e::tcp_proxy::{Encryption, TcpProxy};
@@ -60,10 +60,10 @@ struct Signed {
 }
 
 impl Signed {
-    fn by_new_authority(dir: &Path) -> Self {
-        let authority = LocalCa::load_or_create(dir).unwrap();
-        let member = authority.issue("member", &["127.0.0.1", "localhost"]).unwrap();
-        Self { ca: std::fs::read(&member.ca).unwrap(), member, admin: authority.issue("admin", &["admin"]).unwrap() }
+    fn by_new_ca(dir: &Path) -> Self {
+        let local_ca = LocalCa::load_or_create(dir).unwrap();
+        let member = local_ca.issue("member", &["127.0.0.1", "localhost"]).unwrap();
+        Self { ca: std::fs::read(&member.ca).unwrap(), member, admin: local_ca.issue("admin", &["admin"]).unwrap() }
     }
 }
 
@@ -82,7 +82,7 @@ struct World {
 impl World {
     async fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let (old, new) = ["old", "new"].map(|name| Signed::by_new_authority(&dir.path().join(name))).into();
+        let (old, new) = ["old", "new"].map(|name| Signed::by_new_ca(&dir.path().join(name))).into();
         let bundle = dir.path().join("bundle.crt");
         std::fs::write(&bundle, [old.ca.as_slice(), &new.ca].concat()).unwrap();
         let (mut mounts, mut links, mut clients) = (Vec::new(), Vec::new(), Vec::new());
@@ -159,13 +159,12 @@ async fn a_new_certificate_authority_costs_no_message_or_connection() {
     declare_durable_queue(&endpoints, QUEUE, TIMEOUT).await.unwrap();
     let before = world.connections();
     let (ledger, stop) = (Arc::new(Ledger::default()), Arc::new(AtomicBool::new(false)));
-    let (published, whereabouts) = (Arc::new(AtomicU64::new(0)), Arc::new(ProducerConnections::default()));
+    let (published, connections) = (Arc::new(AtomicU64::new(0)), Arc::new(ProducerConnections::default()));
     let clients = (0..MEMBERS).map(|member| {
         let (id, queue) = (member as u32 + 1, QUEUE.to_string());
-        let (published, whereabouts) = (published.clone(), whereabouts.clone());
+        let (published, connections) = (published.clone(), connections.clone());
         let (total, rate, body_bytes) = (u64::MAX / 2, 100, 1024);
-        let producer =
-            Producer { id, member, queue: queue.clone(), total, rate, body_bytes, published, connections: whereabouts };
+        let producer = Producer { id, member, queue: queue.clone(), total, rate, body_bytes, published, connections };
         let consumer = Consumer { id, member, queue, prefetch: 100 };
         let deadline = Instant::now() + 4 * TIMEOUT;
         (
@@ -192,7 +191,7 @@ async fn a_new_certificate_authority_costs_no_message_or_connection() {
     world.members.ready(MEMBERS).await;
     confirmed_reaches(&ledger, ledger.confirmed_count() + 300).await;
 
-    whereabouts.stop_sending();
+    connections.stop_sending();
     for producer in producers {
         producer.await.unwrap().unwrap();
     }

@@ -26,7 +26,7 @@ const SERVICE_ACCOUNT: &str = "system:serviceaccount:shop:orders";
 struct Broker {
     members: NewMembers,
     amqps: SocketAddr,
-    authority: LocalCa,
+    local_ca: LocalCa,
     dir: tempfile::TempDir,
 }
 
@@ -34,8 +34,8 @@ impl Broker {
     async fn start(login: Option<CertificateLogin>, login_from: LoginFrom) -> Self {
         let dir = tempfile::tempdir().unwrap();
         // The members' own certificates are of another CA, which clients do not know.
-        let authority = LocalCa::load_or_create(dir.path()).unwrap();
-        let TlsFiles { ca, cert, key } = authority.issue("listener", &["localhost"]).unwrap();
+        let local_ca = LocalCa::load_or_create(dir.path()).unwrap();
+        let TlsFiles { ca, cert, key } = local_ca.issue("listener", &["localhost"]).unwrap();
         let default_user = login.map(|_| "guest".to_owned());
         let tls = ClientTls { cert, key, ca: Some(ca), login_from, login, default_user };
         let amqps = ports(1)[0];
@@ -49,7 +49,7 @@ impl Broker {
         let body = json!({ "clusterId": "external", "members": members.listed(), "user": user, "defaultReplicationFactor": 1 });
         members.call(0, Method::POST, "/v1/bootstrap", Some(&body)).await.unwrap();
         members.ready(1).await;
-        let broker = Self { members, amqps, authority, dir };
+        let broker = Self { members, amqps, local_ca, dir };
         broker.add_user("machine", "").await;
         broker.add_user("person", "secret").await;
         broker.add_user(SERVICE_ACCOUNT, "").await;
@@ -82,7 +82,7 @@ impl Broker {
     async fn certified_users(&self) -> Vec<&'static str> {
         let mut users = Vec::new();
         for user in ["guest", "machine", "nobody", "person", SERVICE_ACCOUNT] {
-            if self.takes_certificate(&self.authority.issue(user, &["client"]).unwrap()).await {
+            if self.takes_certificate(&self.local_ca.issue(user, &["client"]).unwrap()).await {
                 users.push(user);
             }
         }
@@ -128,7 +128,7 @@ async fn a_distinguished_name_logs_in_in_its_present_and_its_former_form() {
     let key = KeyPair::from_pem(&std::fs::read_to_string(broker.dir.path().join("ca.key")).unwrap()).unwrap();
     let issuer = Issuer::new(named(&[(DnType::CommonName, "holdfast-broker dev")]), key);
     for (common_name, user) in [("orders", "CN=orders,O=Shop"), ("bills", "O=Shop,CN=bills")] {
-        let files = broker.authority.issue(common_name, &["localhost"]).unwrap();
+        let files = broker.local_ca.issue(common_name, &["localhost"]).unwrap();
         let key = KeyPair::from_pem(&std::fs::read_to_string(&files.key).unwrap()).unwrap();
         let subject = named(&[(DnType::OrganizationName, "Shop"), (DnType::CommonName, common_name)]);
         std::fs::write(&files.cert, subject.signed_by(&key, &issuer).unwrap().pem()).unwrap();

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use holdfast_admin::{AdminClient, CallError};
-use holdfast_e2e::load::Endpoints;
+use holdfast_e2e::producers_and_consumers::Endpoints;
 use holdfast_server::config::TlsFiles;
 use holdfast_server::security::tls::Certificates;
 use holdfast_support::broker_launcher::Dev;
@@ -130,7 +130,7 @@ impl Cluster {
     /// The members' AMQP addresses, for the load generator of the end-to-end cases.
     pub fn endpoints(&self) -> Endpoints {
         let uris = self.members().iter().map(|member| uri(member.amqp)).collect();
-        holdfast_e2e::load::fixed_endpoints(uris)
+        holdfast_e2e::producers_and_consumers::fixed_endpoints(uris)
     }
 
     /// The program with these arguments, and those with which it reaches the admin API of all members.

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use holdfast_e2e::ledger::Ledger;
-use holdfast_e2e::load::{Consumer, Producer, declare_durable_queue, wait_until_drained};
 use holdfast_e2e::pika;
+use holdfast_e2e::producers_and_consumers::{Consumer, Producer, declare_durable_queue, wait_until_drained};
 use lapin::options::{BasicAckOptions, BasicConsumeOptions, BasicGetOptions, BasicPublishOptions, QueueDeclareOptions};
 use lapin::types::FieldTable;
 use lapin::{BasicProperties, Channel, Connection, ConnectionProperties};

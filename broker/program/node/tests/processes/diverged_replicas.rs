@@ -103,11 +103,11 @@ async fn is_recovered_and_not_discarded(group: usize, name: &str) {
     members.publish(0, QUEUE, 0..30).await;
     members.wait_for_copies().await;
     (0..3).for_each(|member| members.kill(member));
-    let surveys =
+    let inventories =
         [0, 1, 2].map(|member| program().args(["recover", "survey"]).arg(&members.members[member].dir).output());
-    for (member, survey) in surveys.into_iter().enumerate() {
-        let survey: Value = serde_json::from_slice(&survey.unwrap().stdout).unwrap();
-        let generation = survey["survey"]["copies"][group]["generation"].as_u64().unwrap();
+    for (member, inventory) in inventories.into_iter().enumerate() {
+        let inventory: Value = serde_json::from_slice(&inventory.unwrap().stdout).unwrap();
+        let generation = inventory["survey"]["copies"][group]["generation"].as_u64().unwrap();
         mark_diverged(&members.members[member].dir, group, generation.try_into().unwrap(), name);
         members.start(member);
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use holdfast_e2e::ledger::Ledger;
-use holdfast_e2e::load::{declare_durable_queue, fixed_endpoints};
+use holdfast_e2e::producers_and_consumers::{declare_durable_queue, fixed_endpoints};
 use http::Method;
 use serde_json::{Value, json};
 

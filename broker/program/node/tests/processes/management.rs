@@ -90,7 +90,7 @@ async fn tools_of_rabbitmq_manage_a_cluster_through_any_member() {
     users_and_their_tags(&at).await;
     what_provisioning_tools_ask(&at).await;
     what_belongs_to_the_whole_cluster(&at).await;
-    declared_things(&at).await;
+    declared_objects(&at).await;
     messages(&at).await;
     messages_move_in_order(&at).await;
     a_moved_message_has_one_destination_and_keeps_its_user(&at).await;
@@ -251,7 +251,7 @@ async fn what_belongs_to_the_whole_cluster(at: &[SocketAddr]) {
     assert_eq!(root.get("definitions").await["global_parameters"].as_array().map(Vec::len), Some(1));
 }
 
-async fn declared_things(at: &[SocketAddr]) {
+async fn declared_objects(at: &[SocketAddr]) {
     let root = guest(at[1]);
     let durable = json!({"durable": true, "arguments": {"x-max-length": 100}});
     root.steps(&[

@@ -47,8 +47,8 @@ const PORTS: std::ops::Range<u16> = 32_000..32_768;
 
 /// Returns free ports. They are handed out in turn, so no other test takes one before its member listens.
 pub fn ports(count: usize) -> Vec<SocketAddr> {
-    static TURN: AtomicUsize = AtomicUsize::new(0);
-    let next = || (std::process::id() as usize + TURN.fetch_add(1, Ordering::Relaxed)) % PORTS.len();
+    static NEXT_PORT: AtomicUsize = AtomicUsize::new(0);
+    let next = || (std::process::id() as usize + NEXT_PORT.fetch_add(1, Ordering::Relaxed)) % PORTS.len();
     let addresses = PORTS.map(|_| SocketAddr::from(([127, 0, 0, 1], PORTS.start + next() as u16)));
     addresses.filter(|address| TcpListener::bind(address).is_ok()).take(count).collect()
 }
@@ -62,7 +62,7 @@ impl NewMembers {
     /// As [`NewMembers::prepare`], but first applies `change` to each configuration.
     pub fn prepare_with(cluster_id: &str, count: usize, mut change: impl FnMut(&mut Config)) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let authority = LocalCa::load_or_create(&dir.path().join("certificates")).unwrap();
+        let ca = LocalCa::load_or_create(&dir.path().join("certificates")).unwrap();
         let addresses = ports(3 * count);
         let member = |number: usize| {
             let name = format!("new-{number}");
@@ -92,7 +92,7 @@ impl NewMembers {
                 shovels: None,
                 peer_compression: None,
                 advertise: Advertise { peer: peer.to_string(), ..Advertise::default() },
-                tls: authority.issue(&name, &["127.0.0.1", "localhost"]).unwrap(),
+                tls: ca.issue(&name, &["127.0.0.1", "localhost"]).unwrap(),
                 limits: Limits { journal_segment_mib: 16, ..Limits::default() },
             };
             change(&mut config);
@@ -102,7 +102,7 @@ impl NewMembers {
             NewMember { dir: config.data_dir, name, amqp, peer, admin, config: file, child: None }
         };
         let members = (0..count).map(member).collect();
-        let tls = authority.issue("admin", &["admin.localhost"]).unwrap();
+        let tls = ca.issue("admin", &["admin.localhost"]).unwrap();
         Self { members, tls, _dir: dir }
     }
 

@@ -233,7 +233,7 @@ async fn a_recovery_of_separate_disks_can_be_applied_in_parts() {
     (0..4).for_each(|member| members.kill(member));
     members.lose(0);
     members.lose(1);
-    let survey_of = |members: &Members, member: usize| {
+    let inventory_of = |members: &Members, member: usize| {
         let file = members.dir.path().join(format!("survey-{member}.json"));
         let output = program().args(["recover", "survey"]).arg(&members.members[member].dir).output().unwrap();
         std::fs::write(&file, output.stdout).unwrap();
@@ -247,15 +247,15 @@ async fn a_recovery_of_separate_disks_can_be_applied_in_parts() {
     let name = &disks.iter().find(|disk| disk["member"] == *source).unwrap()["name"];
     let metadata_on = members.members.iter().position(|member| name == member.name.as_str()).unwrap();
     let other = 5 - metadata_on;
-    let (survey, others_survey) = (survey_of(&members, metadata_on), survey_of(&members, other));
-    let args = ["--plan-hash", hash, "--survey", &survey, "--output", "json"];
+    let (inventory, others_inventory) = (inventory_of(&members, metadata_on), inventory_of(&members, other));
+    let args = ["--plan-hash", hash, "--survey", &inventory, "--output", "json"];
     let output = members.recover("apply", &[other], &args);
     let applied: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
     assert_eq!(applied["elsewhere"].as_array().map(Vec::len), Some(1), "{applied:#}");
     // After the first part, a new plan has the same hash, so it continues the same recovery.
     assert_eq!(members.plan(&[2, 3])["planHash"], hash);
     // The inventory for the second part was made before the first part was applied. It is still accepted.
-    let args = ["--plan-hash", hash, "--survey", &others_survey];
+    let args = ["--plan-hash", hash, "--survey", &others_inventory];
     let output = members.recover("apply", &[metadata_on], &args);
     assert!(output.status.success(), "{output:?}");
     let again = members.recover("apply", &[2, 3], &["--plan-hash", hash]);
@@ -278,10 +278,10 @@ async fn a_recovery_of_separate_disks_can_be_applied_in_parts() {
     let dir = &members.members[other].dir;
     std::fs::rename(dir.join("journal"), dir.join("lost")).unwrap();
     std::fs::rename(dir.join("journal-of-epoch-1"), dir.join("journal")).unwrap();
-    let anew = members.plan(&[2, 3]);
-    let roles = anew["plan"]["disks"].as_array().unwrap().iter().map(|disk| (&disk["epoch"], &disk["role"]));
-    assert!(roles.clone().any(|role| role == (&1.into(), &"stale".into())), "{anew:#}");
-    assert_eq!(anew["plan"]["epoch"], 2);
+    let new_plan = members.plan(&[2, 3]);
+    let roles = new_plan["plan"]["disks"].as_array().unwrap().iter().map(|disk| (&disk["epoch"], &disk["role"]));
+    assert!(roles.clone().any(|role| role == (&1.into(), &"stale".into())), "{new_plan:#}");
+    assert_eq!(new_plan["plan"]["epoch"], 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -306,8 +306,8 @@ async fn a_member_without_a_majority_is_recovered_through_the_admin_api() {
     // The member learns that there is no majority when its lease of the metadata has run out.
     let frozen = || async { members.post(1, "/v1/recovery/freeze", &freeze).await.ok() };
     eventually("the member to know that it has no majority", frozen).await;
-    let surveyed = members.get(1, "/v1/recovery/survey").await.expect("a survey");
-    let found = serde_json::json!({ "found": [surveyed] });
+    let dir_inventory = members.get(1, "/v1/recovery/survey").await.expect("a survey");
+    let found = serde_json::json!({ "found": [dir_inventory] });
     let plan = members.post(1, "/v1/recovery/plan", &found).await.unwrap();
     let group = group_of(&plan, QUEUE);
     assert_eq!(
@@ -317,7 +317,8 @@ async fn a_member_without_a_majority_is_recovered_through_the_admin_api() {
     let person = &plan["personNeeded"];
     assert_eq!(person["onFailure"], Value::Null, "the queue's policy lets the operator go ahead");
     assert!(person["onShutdown"].as_str().is_some_and(|why| why.contains(QUEUE)), "{person}");
-    let part = |hash: &Value| serde_json::json!({ "planHash": hash, "nonce": "00000000000000a7", "found": [surveyed] });
+    let part =
+        |hash: &Value| serde_json::json!({ "planHash": hash, "nonce": "00000000000000a7", "found": [dir_inventory] });
     let other =
         members.post(1, "/v1/recovery/apply", &part(&"0123".into())).await.expect_err("another plan").to_string();
     assert!(other.contains("nothing was changed"), "{other}");
@@ -331,18 +332,18 @@ async fn a_member_without_a_majority_is_recovered_through_the_admin_api() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn simultaneous_surveys_leave_no_freeze_behind() {
-    const SURVEY: &str = "/v1/recovery/survey";
+    const INVENTORY: &str = "/v1/recovery/survey";
     let mut members = Members::bootstrap(2).await;
     members.declare(0, QUEUE, 2).await;
     members.publish(0, QUEUE, 0..10).await;
     members.kill(1);
-    eventually("the member to know that it has no majority", || members.get(0, SURVEY)).await;
+    eventually("the member to know that it has no majority", || members.get(0, INVENTORY)).await;
     // Several requests at the same time, as from a caller that gives up and asks again.
-    let ask = || members.get(0, SURVEY);
+    let ask = || members.get(0, INVENTORY);
     let (first, second, third, fourth) = tokio::join!(ask(), ask(), ask(), ask());
     assert!([first, second, third, fourth].iter().any(Option::is_some), "one of them is answered");
     // This inventory would fail if the earlier ones had left the member frozen.
-    eventually("a survey", || members.get(0, SURVEY)).await;
+    eventually("a survey", || members.get(0, INVENTORY)).await;
     members.start(1);
     members.publish(0, QUEUE, 10..20).await;
     assert_eq!(members.drain(1, QUEUE).await, numbers(0..20));

@@ -27,7 +27,7 @@ async fn freeze(members: &Members) {
     }
 }
 
-async fn surveys(members: &Members) -> Value {
+async fn inventories(members: &Members) -> Value {
     let mut found = Vec::new();
     for member in [2, 3] {
         found.push(eventually("a survey", || members.get(member, "/v1/recovery/survey")).await);
@@ -73,7 +73,7 @@ async fn is_in_epoch(members: &Members, member: usize, epoch: u64) {
 async fn a_member_waits_for_its_part_of_a_recovery_in_the_old_epoch() {
     let mut members = halved().await;
     freeze(&members).await;
-    let (plan, part) = plan(&members, &surveys(&members).await).await;
+    let (plan, part) = plan(&members, &inventories(&members).await).await;
     let (first, last) = in_order(&members, &plan);
     for member in [first, last] {
         let prepared = members.post(member, "/v1/recovery/prepare", &part).await.unwrap();
@@ -97,7 +97,7 @@ async fn a_member_waits_for_its_part_of_a_recovery_in_the_old_epoch() {
 async fn an_interrupted_recovery_continues_after_members_restarted() {
     let mut members = halved().await;
     freeze(&members).await;
-    let (begun, part) = plan(&members, &surveys(&members).await).await;
+    let (begun, part) = plan(&members, &inventories(&members).await).await;
     let (first, last) = in_order(&members, &begun);
     apply(&mut members, first, &part).await;
     // The caller that ran the recovery is gone. The member that still waits for its part restarts. This ends the
@@ -107,7 +107,7 @@ async fn an_interrupted_recovery_continues_after_members_restarted() {
     is_in_epoch(&members, first, 2).await;
     is_in_epoch(&members, last, 1).await;
     tokio::time::sleep(LONG_ENOUGH).await;
-    let (again, part) = plan(&members, &surveys(&members).await).await;
+    let (again, part) = plan(&members, &inventories(&members).await).await;
     assert_eq!(again["planHash"], begun["planHash"], "it is the same recovery");
     let other = json!({ "planHash": part["planHash"], "nonce": "00000000000000c6", "found": part["found"] });
     let refused = members.post(last, "/v1/recovery/apply", &other).await.expect_err("another recovery").to_string();

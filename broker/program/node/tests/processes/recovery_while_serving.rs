@@ -39,8 +39,8 @@ async fn half_lost(members: &mut Members) -> (usize, usize, usize) {
     members.start(lost);
     let joined = || async {
         let health = members.get(lost, "/v1/health").await?;
-        let standing = members.get(kept, "/v1/health").await?;
-        (health["ready"] == true && standing["groups"]["withoutLeader"] == 1).then_some(())
+        let status = members.get(kept, "/v1/health").await?;
+        (health["ready"] == true && status["groups"]["withoutLeader"] == 1).then_some(())
     };
     eventually("the blank disk to join, and the queue to stand still", joined).await;
     (lost, kept, other)

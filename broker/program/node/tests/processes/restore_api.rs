@@ -174,7 +174,7 @@ async fn a_member_can_be_bootstrapped_after_an_abandoned_restore() {
 /// A restore can also fail for other reasons than a damaged backup. The same request must succeed once the cause is
 /// gone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restore_can_be_repeated_after_problem_with_the_new_disk() {
+async fn a_restore_can_be_repeated_after_a_failure_of_the_new_disk() {
     if lacks(&[Prerequisite::Pika]) {
         return;
     }

@@ -84,12 +84,12 @@ async fn a_shovel_survives_its_member_and_shows_neither_its_password_nor_a_stran
     survive_a_kill(&near, &upstream).await;
     near.ready().await;
 
-    let stranger = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    put_shovel(&root, "stranger", format!("amqp://link:{PASSWORD}@{}", stranger.local_addr().unwrap())).await;
+    let other_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    put_shovel(&root, "stranger", format!("amqp://link:{PASSWORD}@{}", other_listener.local_addr().unwrap())).await;
     put_shovel(&root, "refused", format!("amqp://nobody:{PASSWORD}@{}", upstream.amqp)).await;
     let greeting = tokio::spawn(async move {
         let mut open = Vec::new();
-        while let Ok((mut socket, _)) = stranger.accept().await {
+        while let Ok((mut socket, _)) = other_listener.accept().await {
             let _ = socket.write_all(b"220 private-banner ready\r\n").await;
             open.push(socket);
         }

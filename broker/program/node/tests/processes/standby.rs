@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use holdfast_e2e::ledger::Ledger;
-use holdfast_e2e::load::{connect, declare_durable_queue, fixed_endpoints, wait_until_drained};
+use holdfast_e2e::producers_and_consumers::{connect, declare_durable_queue, fixed_endpoints, wait_until_drained};
 use serde_json::json;
 
 use crate::archive::{QUEUE, archived, assert_holds, consume_slowly, json_of, produce, publish, run, text};

@@ -9,8 +9,8 @@ use axum::http::HeaderMap;
 use holdfast_admin::{ArchiveBackupRequest, HandOverRequest, calls};
 use holdfast_engine::admin::{AdminAction, typed_request};
 
-use super::dispatch::{CallResult, Serve, done, reply_in_full};
 use super::routes::{Admin, Shared, parse};
+use super::typed_handlers::{CallResult, Serve, done, reply_in_full};
 
 pub(super) fn router() -> Router<Arc<Admin>> {
     Router::new().serve(get_status).serve(put_backup).serve(release_backup).serve(put_hand_over)

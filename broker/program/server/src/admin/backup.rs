@@ -21,12 +21,12 @@ use holdfast_engine::admin::{AdminErrorKind, typed_request};
 use holdfast_engine::backup::{BarrierReport, BarrierRequest, Manifest, Totals, is_hold_name};
 use holdfast_recovery::holds::HoldRecord;
 
-use super::dispatch::{CallResult, Refusal, Serve, done, reply};
 use super::routes::{Admin, parse};
-use crate::backup::hold_manager::{HoldManager, HoldState};
+use super::typed_handlers::{CallResult, Refusal, Serve, done, reply};
+use crate::backup::retain_files_until_copied::{HoldManager, HoldState};
 use crate::clock::wall_ms;
 use crate::storage::disk_metrics::MeasuredFiles;
-use crate::threads::inbox::Inbox;
+use crate::threads::event_loop_inbox::Inbox;
 
 /// The longest time that one request can ask for.
 const LONGEST_HOLD_SECONDS: u64 = 24 * 3600;

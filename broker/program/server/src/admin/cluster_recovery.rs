@@ -29,14 +29,14 @@ use holdfast_admin::{Freeze, Frozen, PartDone, PartRequest, PlanRequest, calls};
 use holdfast_engine::admin::{AdminErrorKind, typed_request};
 use holdfast_recovery::forced_recovery::PlanError;
 
-use super::dispatch::{CallResult, Refusal, Serve, panicked, reply, reply_in_full};
 use super::routes::{Admin, parse};
+use super::typed_handlers::{CallResult, Refusal, Serve, panicked, reply, reply_in_full};
 use crate::fatal_error::{ExitKind, Failure};
 use crate::recovery::data_dirs::{DirInventory, StoppedDir};
 use crate::recovery::plan::HashedPlan;
 use crate::storage::journal_pause::{PauseError, WorkPause};
 use crate::storage::journal_thread::JournalPauser;
-use crate::threads::inbox::Inbox;
+use crate::threads::event_loop_inbox::Inbox;
 
 /// Enough for inventories of tens of thousands of queues on several members.
 const BODY_LIMIT: usize = 256 << 20;
@@ -81,13 +81,9 @@ type Shared = State<Arc<Recovery>>;
 
 /// The routes, for a server that has verified the caller's certificate. `end_process` ends this process with the
 /// failure's exit code.
-pub fn router(inbox: Inbox, data_dir: PathBuf, brake: JournalPauser, end_process: fn(Failure)) -> Router {
-    let recovery = Arc::new(Recovery {
-        admin: Admin::new(inbox, data_dir),
-        pauser: brake,
-        end_process,
-        prepared: Mutex::default(),
-    });
+pub fn router(inbox: Inbox, data_dir: PathBuf, pauser: JournalPauser, end_process: fn(Failure)) -> Router {
+    let recovery =
+        Arc::new(Recovery { admin: Admin::new(inbox, data_dir), pauser, end_process, prepared: Mutex::default() });
     Router::new()
         .serve(freeze)
         .serve(inventory)
@@ -170,16 +166,16 @@ impl Recovery {
         self.discard_prepared();
         let dir = self.read()?;
         let HashedPlan { plan, hash, begun_as, .. } = &part.made;
-        if let Some(record) = dir.surveyed.made_by(begun_as) {
+        if let Some(record) = dir.dir_inventory.made_by(begun_as) {
             return same_recovery(record.nonce, part.nonce).map(|()| None);
         }
-        if !part.found.iter().any(|one| one.survey == dir.surveyed.survey) {
+        if !part.found.iter().any(|one| one.survey == dir.dir_inventory.survey) {
             return Err(conflict(
                 "this member's disk has changed since the plan was made: nothing was changed",
                 "freeze all members, survey them again, and make a new plan",
             ));
         }
-        if !plan.parts().any(|uuid| uuid == dir.surveyed.survey.uuid) {
+        if !plan.parts().any(|uuid| uuid == dir.dir_inventory.survey.uuid) {
             return Err(conflict("this member is not part of the plan", "give it an empty volume: it joins anew"));
         }
         let at = dir.prepare(plan, &part.made.record(part.nonce)).map_err(failed)?;
@@ -242,10 +238,10 @@ async fn freeze(State(recovery): Shared, headers: HeaderMap, body: Bytes) -> Cal
     }
 }
 
-async fn inventory(State(recovery): Shared, headers: HeaderMap) -> CallResult<calls::SurveyDisk> {
+async fn inventory(State(recovery): Shared, headers: HeaderMap) -> CallResult<calls::TakeInventory> {
     recovery.refuse_quorum(&headers, recovery.pauser.is_frozen()).await?;
-    let surveyed = recovery.while_paused(|this, _| Ok(this.read()?.surveyed)).await?;
-    reply_in_full(surveyed)
+    let dir_inventory = recovery.while_paused(|this, _| Ok(this.read()?.dir_inventory)).await?;
+    reply_in_full(dir_inventory)
 }
 
 fn make(found: &[DirInventory], hash: Option<&str>) -> Result<HashedPlan, Refusal> {

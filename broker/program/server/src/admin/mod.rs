@@ -2,14 +2,14 @@
 //! and their JSON are in [`holdfast_admin`], and their handlers here.
 
 mod archive;
-pub mod archive_source;
 pub mod backup;
+pub mod bootstrap_from_archive;
 pub mod cluster_recovery;
-mod dispatch;
-mod health;
-pub mod policies;
+mod health_report_fields;
+pub mod policies_and_queues;
 pub mod process_control;
 mod queue_recovery;
 pub mod restore;
 pub mod restore_in_place;
 pub mod routes;
+mod typed_handlers;

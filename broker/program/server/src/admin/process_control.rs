@@ -15,8 +15,8 @@ use holdfast_admin::{WantedWatermark as Wanted, calls};
 use holdfast_engine::admin::AdminErrorKind;
 use rustix::process::{Signal, getpid, kill_process};
 
-use super::dispatch::{CallResult, Refusal, Serve, done, panicked, reply};
 use super::routes::parse;
+use super::typed_handlers::{CallResult, Refusal, Serve, done, panicked, reply};
 use crate::monitoring::memory::Watermark;
 use crate::reconfiguration::Reconfiguration;
 

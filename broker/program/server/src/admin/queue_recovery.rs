@@ -17,8 +17,8 @@ use holdfast_engine::admin::{AdminAction, AdminErrorKind, typed_request};
 use holdfast_engine::queue_recovery::{QueueScope, RaftGroupRecoveryPlan};
 use serde_json::json;
 
-use super::dispatch::{CallResult, Refusal, Serve, done, reply};
 use super::routes::{Admin, Shared, parse};
+use super::typed_handlers::{CallResult, Refusal, Serve, done, reply};
 
 fn scope(body: &QueueRecovery) -> Result<QueueScope, Refusal> {
     let queue = match (&body.vhost, &body.queue) {

@@ -22,23 +22,23 @@ use holdfast_admin::{
 };
 use holdfast_engine::admin::{AdminErrorKind, Health, typed_request};
 use holdfast_engine::backup::FileEntry;
-use holdfast_engine::identity::MemberUuid;
+use holdfast_engine::member_identity::MemberUuid;
 use holdfast_machines::meta::NewUser;
 use holdfast_recovery::restore::{Coverage, NewCluster};
 use http_body_util::BodyExt;
 use tokio::sync::{Semaphore, mpsc};
 
-use super::dispatch::{CallResult, Refusal, Serve, done, panicked, reply};
 use super::routes::{Admin, credentials, expected, parse, token};
+use super::typed_handlers::{CallResult, Refusal, Serve, done, panicked, reply};
 use crate::archive::source::Source;
 use crate::backup::archive_restore_state::Orders;
+use crate::backup::restore_from_files::{self, RestoreRecord};
 use crate::backup::restore_staging::{IncomingFile, SendDecision, StagedRestore, StagingError};
-use crate::backup::restored_journal::{self, RestoreRecord};
 use crate::clock::{random_u64, random_u128};
 use crate::fatal_error::{ExitKind, Failure};
 use crate::storage::journal_pause::PauseError;
 use crate::storage::journal_thread::JournalPauser;
-use crate::threads::inbox::Inbox;
+use crate::threads::event_loop_inbox::Inbox;
 
 /// Enough for a manifest with tens of thousands of queues on several members.
 const MANIFEST_LIMIT: usize = 256 << 20;
@@ -112,17 +112,17 @@ type Shared = State<Arc<Restore>>;
 pub fn router(
     inbox: Inbox,
     data_dir: PathBuf,
-    brake: JournalPauser,
+    pauser: JournalPauser,
     end_process: fn(Failure),
 ) -> Result<Router, Failure> {
-    let made_by = restored_journal::record_of(&data_dir)?;
+    let made_by = restore_from_files::record_of(&data_dir)?;
     let received = StagedRestore::open(&data_dir).map_err(|error| {
         let problem = format!("what was received of a backup in {} cannot be read: {error}", data_dir.display());
         Failure::new(ExitKind::Io, problem, "check the volume")
     })?;
     let state = Mutex::new(RestoreState { received, work: Work::None, made_by });
-    let (admin, room) = (Admin::new(inbox, data_dir), Semaphore::new(FILES_AT_ONCE));
-    let restore = Arc::new(Restore { admin, pauser: brake, end_process, state, permits: room });
+    let (admin, permits) = (Admin::new(inbox, data_dir), Semaphore::new(FILES_AT_ONCE));
+    let restore = Arc::new(Restore { admin, pauser, end_process, state, permits });
     Ok(Router::new()
         .serve(begin)
         // A layer applies to the routes before it.
@@ -269,7 +269,7 @@ async fn begin(
     let work = move |this: &Restore, state: &mut RestoreState| {
         state.refuse_work()?;
         if Orders::are_any(this.admin.data_dir()) {
-            return Err(super::archive_source::reads_an_archive());
+            return Err(super::bootstrap_from_archive::reads_an_archive());
         }
         if let Some(other) = &state.received {
             if other.backup == backup && other.manifest_sha256.eq_ignore_ascii_case(&sha256) {
@@ -293,13 +293,13 @@ async fn files(
         let received = state.of(&backup)?;
         let files = received.files_of(&member).map_err(refused)?;
         let now = Instant::now();
-        let turn = received.send_decision(&member, now);
+        let decision = received.send_decision(&member, now);
         received.record_activity(&member, now);
-        Ok((files, turn))
+        Ok((files, decision))
     };
-    let (files, turn) = restore.with_state(work).await?;
+    let (files, decision) = restore.with_state(work).await?;
     let file = |(file, present): (FileEntry, bool)| ReceivedFile { name: file.name, present };
-    let (needed, later) = (turn != SendDecision::Never, turn == SendDecision::Later);
+    let (needed, later) = (decision != SendDecision::Never, decision == SendDecision::Later);
     reply(ReceivedFiles { needed, later, files: files.into_iter().map(file).collect() })
 }
 
@@ -435,7 +435,7 @@ async fn apply(
     }
     let mut new = new_cluster(&health, &body, token(&headers)?.unwrap_or(0))?;
     new.user = Some(new_user(body.user, &health).await?);
-    super::archive_source::check_bootstrap(source.as_deref(), &restore.admin, &headers).await?;
+    super::bootstrap_from_archive::check_bootstrap(source.as_deref(), &restore.admin, &headers).await?;
     let this = Arc::clone(&restore);
     restore.with_state(move |_, state| this.begin_to_build(state, &backup, new)).await
 }
@@ -459,8 +459,8 @@ impl Restore {
             return Err(conflict(error, "send the files of a member that has them"));
         }
         let members = Coverage::of(&received.manifest).chosen(&received.complete_members());
-        let needed = restored_journal::bytes_needed(&received.manifest, &members);
-        restored_journal::check_free_space(self.admin.data_dir(), needed).map_err(failed)?;
+        let needed = restore_from_files::bytes_needed(&received.manifest, &members);
+        restore_from_files::check_free_space(self.admin.data_dir(), needed).map_err(failed)?;
         let cluster_id = new.cluster_id.clone();
         let building = std::thread::Builder::new().name("restore".into()).spawn(move || self.build(&received, new));
         building.map_err(|error| {
@@ -553,7 +553,7 @@ impl Restore {
             goes_on(Failure::new(ExitKind::Temporary, why, "try again"))
         })?;
         // The disk is read again, since the member may have joined a cluster after the request was checked.
-        let seen = restored_journal::refuse_used(data_dir).map_err(goes_on)?;
+        let seen = restore_from_files::refuse_used(data_dir).map_err(goes_on)?;
         new.admin_token = new.admin_token.max(seen);
         let record = RestoreRecord {
             backup: received.backup.clone(),
@@ -564,9 +564,9 @@ impl Restore {
             goes_on(Failure::new(ExitKind::Io, format!("what was received cannot be read: {error}"), "try again"))
         })?;
         let restored =
-            restored_journal::prepare(data_dir, &received.manifest, &copies, &new, &record).map_err(goes_on)?;
+            restore_from_files::prepare(data_dir, &received.manifest, &copies, &new, &record).map_err(goes_on)?;
         if !pause.never_resume() {
-            let _ = restored_journal::clean_up(data_dir);
+            let _ = restore_from_files::clean_up(data_dir);
             let problem = format!("building the new journal took more than {} seconds", WORK_WITHIN.as_secs());
             return Err(goes_on(Failure::new(
                 ExitKind::Temporary,
@@ -575,12 +575,12 @@ impl Restore {
             )));
         }
         // From here on the disk differs from what this process knows, so this process must end, even after an error.
-        restored_journal::install(data_dir).map_err(|failure| (failure, true))?;
+        restore_from_files::install(data_dir).map_err(|failure| (failure, true))?;
         tracing::info!(queues = restored.queues, messages = restored.messages, "restored a backup");
         if let Some(lack) = restored.describe_missing() {
             tracing::warn!("{lack}");
         }
-        restored_journal::clear_away(data_dir);
+        restore_from_files::clear_away(data_dir);
         Ok(record)
     }
 }

@@ -19,9 +19,9 @@ use holdfast_machines::meta::StreamRestoreCommand;
 use holdfast_machines::queue::LostBatch;
 use holdfast_machines::restore_steps::RestoreStep;
 
-use super::dispatch::{CallResult, Refusal, Serve, reply, reply_in_full};
 use super::routes::{Admin, Shared};
-use crate::threads::inbox::Inbox;
+use super::typed_handlers::{CallResult, Refusal, Serve, reply, reply_in_full};
+use crate::threads::event_loop_inbox::Inbox;
 
 /// The longest message body (RabbitMQ's `max_message_size`, 128 MiB), and some space for the rest.
 const STEP_LIMIT: usize = 144 << 20;

@@ -19,16 +19,16 @@ use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::LinkCommand;
 use serde::de::DeserializeOwned;
 
-use super::dispatch::{CallResult, Refusal, Serve, done, panicked, reply};
-use super::health::with_process;
+use super::health_report_fields::with_process;
+use super::typed_handlers::{CallResult, Refusal, Serve, done, panicked, reply};
 use crate::archive::source::Source;
 use crate::backup::restore_staging::StagedRestore;
 use crate::config::host_and_port;
 use crate::monitoring::metrics::NodeMetrics;
 use crate::reconfiguration::Reconfiguration;
 use crate::security::passwords;
-use crate::storage::disk_stats::DiskStats;
-use crate::threads::inbox::Inbox;
+use crate::storage::disk_space::DiskStats;
+use crate::threads::event_loop_inbox::Inbox;
 
 /// Default number of groups in an answer.
 const GROUPS_LIMIT: usize = 1000;
@@ -63,7 +63,7 @@ pub fn router(inbox: Inbox, data_dir: PathBuf, disk: DiskStats) -> Router {
         .serve(discard_diverged)
         .serve(release_machine_version)
         .merge(super::archive::router())
-        .merge(super::policies::router())
+        .merge(super::policies_and_queues::router())
         .merge(super::queue_recovery::router())
         .fallback(|| async { Refusal::new(AdminErrorKind::NotFound, "there is no such path", "paths start with /v1/") })
         .method_not_allowed_fallback(|| async {
@@ -145,7 +145,7 @@ async fn bootstrap(
             "POST /v1/restore/{backup}/apply founds the cluster out of it; DELETE /v1/restore/{backup} gives it up";
         return Err(Refusal::new(AdminErrorKind::Conflict, "a backup is being restored on this member", hint));
     }
-    super::archive_source::check_bootstrap(source.as_deref(), &admin, &headers).await?;
+    super::bootstrap_from_archive::check_bootstrap(source.as_deref(), &admin, &headers).await?;
     let action = AdminAction::Bootstrap {
         cluster_id: body.cluster_id,
         members: expected(body.members, &[])?,
@@ -321,8 +321,8 @@ pub(super) async fn credentials(name: String, password: String) -> Result<UserCr
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::storage::disk_stats::Disk;
-    use crate::threads::inbox::{Arrival, Lanes};
+    use crate::storage::disk_space::Disk;
+    use crate::threads::event_loop_inbox::{Arrival, Lanes};
     use holdfast_engine::admin::{AdminError, AdminReply, AdminRequest};
     use http_body_util::BodyExt;
     use hyper::Request;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use holdfast_archive::{Archive, Error, Keys, Store, StoreError, object_names};
 
-use crate::archive::threads::salt;
+use crate::archive::io_threads::salt;
 use crate::config::archive::ArchiveConfig;
 
 pub struct Opener {

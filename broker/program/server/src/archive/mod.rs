@@ -3,11 +3,11 @@
 //! | file | holds |
 //! |---|---|
 //! | `lazy_open` | opens the store that the cluster writes to, and reads its keys |
-//! | `settings_profile` | the settings that a standby compares with its own |
+//! | `publish_config_for_standby` | the settings that a standby compares with its own |
 //! | `source` | the archive that a blank member reads: a restore, a standby, its promotion |
-//! | `threads` | the threads that do the engine's jobs |
+//! | `io_threads` | the threads that do the engine's jobs |
 
+pub mod io_threads;
 pub mod lazy_open;
-mod settings_profile;
+mod publish_config_for_standby;
 pub mod source;
-pub mod threads;

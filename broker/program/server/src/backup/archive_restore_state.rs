@@ -8,14 +8,14 @@ use std::path::Path;
 
 use holdfast_admin::{ArchivePoint, NamedQueues, Promotion, SourceOrder, SourceProgress, SourceStage, Until};
 use holdfast_archive::{FencingRecord, PointRef};
-use holdfast_engine::identity::MemberUuid;
+use holdfast_engine::member_identity::MemberUuid;
 use holdfast_journal::FileSystem;
 use holdfast_machines::meta::{ExpectedMember, NewUser};
 use holdfast_recovery::restore::{ArchiveRestore, Contents, NewCluster, queue_names};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::restored_journal::to_failure;
+use super::restore_from_files::to_failure;
 use crate::fatal_error::Failure;
 use crate::storage::data_dir::private_mode;
 

@@ -2,9 +2,9 @@
 //! or from an archive.
 
 pub(crate) mod archive_restore_state;
-pub mod hold_copies;
-pub(crate) mod hold_manager;
-mod hold_scanner;
+pub mod open_backup_files;
 pub mod restore_from_archive;
+pub mod restore_from_files;
 pub(crate) mod restore_staging;
-pub mod restored_journal;
+pub(crate) mod retain_files_until_copied;
+mod scan_files_for_manifest;

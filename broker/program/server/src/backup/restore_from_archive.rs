@@ -1,6 +1,6 @@
 //! Builds the journal of a new cluster's bootstrap member from an archive, in an empty data directory.
 //!
-//! As with a backup ([`super::restored_journal`]), it is built beside the empty journal, and replaces that at the end.
+//! As with a backup ([`super::restore_from_files`]), it is built beside the empty journal, and replaces that at the end.
 //! But what was read outlives the process.
 
 use std::path::Path;
@@ -14,7 +14,7 @@ use holdfast_recovery::restore::{
 };
 
 use super::archive_restore_state::{BootstrapOrder, Orders, Record, progress_of};
-use super::restored_journal::{REPLACED, clean_up, clear_away, to_failure};
+use super::restore_from_files::{REPLACED, clean_up, clear_away, to_failure};
 use crate::clock::random_u64;
 use crate::fatal_error::{ExitKind, Failure};
 use crate::storage::journal_replacement::replace_journal;
@@ -89,7 +89,7 @@ pub fn plan(archive: &Archive, target: &Target, allow_partial: bool) -> Result<P
 }
 
 /// Makes an empty data directory that of the bootstrap member of `new`, at the point of `plan`. The caller holds the
-/// directory's lock, and has called [`super::restored_journal::refuse_used`]. After an error, a call for the same point
+/// directory's lock, and has called [`super::restore_from_files::refuse_used`]. After an error, a call for the same point
 /// goes on with what was read.
 ///
 /// # Errors

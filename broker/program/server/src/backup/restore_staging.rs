@@ -15,7 +15,7 @@ use holdfast_recovery::restore::{Coverage, HoldCopy, usable};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::backup::hold_copies::sha256_hex;
+use crate::backup::open_backup_files::sha256_hex;
 
 /// The directory within the data directory.
 const RESTORE: &str = "restore";
@@ -444,7 +444,7 @@ mod tests {
         }
     }
 
-    fn turns(received: &StagedRestore, now: Instant) -> [SendDecision; 3] {
+    fn send_decisions(received: &StagedRestore, now: Instant) -> [SendDecision; 3] {
         ["a", "b", "c"].map(|member| received.send_decision(member, now))
     }
 
@@ -452,13 +452,13 @@ mod tests {
     fn a_second_copy_is_received_when_the_first_sender_is_silent() {
         let all: &[&str] = &["a", "b", "c"];
         let (mut received, start) = (received(Path::new("nowhere"), &[all, all]), Instant::now());
-        assert_eq!(turns(&received, start), [SendDecision::Now; 3], "nobody has come yet");
+        assert_eq!(send_decisions(&received, start), [SendDecision::Now; 3], "nobody has come yet");
         received.record_activity("b", start);
         let later = start + Duration::from_secs(4);
         for member in ["a", "b", "c"] {
             received.record_activity(member, later);
         }
-        assert_eq!(turns(&received, later), [SendDecision::Later, SendDecision::Now, SendDecision::Later]);
+        assert_eq!(send_decisions(&received, later), [SendDecision::Later, SendDecision::Now, SendDecision::Later]);
         // b is silent, and c has begun later than a.
         let silent = start + Duration::from_secs(9);
         for member in ["a", "c"] {
@@ -467,7 +467,7 @@ mod tests {
         assert_eq!(received.send_decision("c", silent), SendDecision::Later);
         assert_eq!(received.send_decision("a", silent), SendDecision::Now);
         received.arrived("a", "segment");
-        assert_eq!(turns(&received, silent), [SendDecision::Never; 3]);
+        assert_eq!(send_decisions(&received, silent), [SendDecision::Never; 3]);
     }
 
     #[test]
@@ -477,10 +477,10 @@ mod tests {
         for member in ["a", "b", "c"] {
             received.record_activity(member, now);
         }
-        assert_eq!(turns(&received, now), [SendDecision::Now, SendDecision::Now, SendDecision::Later]);
+        assert_eq!(send_decisions(&received, now), [SendDecision::Now, SendDecision::Now, SendDecision::Later]);
         received.arrived("a", "segment");
         assert_eq!(
-            turns(&received, now),
+            send_decisions(&received, now),
             [SendDecision::Never, SendDecision::Now, SendDecision::Later],
             "either of the two has the last group"
         );

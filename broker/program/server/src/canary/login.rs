@@ -22,8 +22,8 @@ impl CanaryLogin {
     }
 
     pub(super) fn identity(&self) -> Identity {
-        let rights = PermissionSource::Canary { member: self.queue.clone() };
-        Identity { name: USER.into(), source: Source::Broker, permissions: rights, ..Identity::default() }
+        let permissions = PermissionSource::Canary { member: self.queue.clone() };
+        Identity { name: USER.into(), source: Source::Broker, permissions, ..Identity::default() }
     }
 
     /// Digests are compared, so that the time reveals nothing about the secret.

@@ -27,7 +27,7 @@ use self::results::Outcome;
 pub use self::results::Results;
 use crate::config::canary::CanaryConfig;
 use crate::monitoring::metrics::NodeMetrics;
-use crate::threads::inbox::Inbox;
+use crate::threads::event_loop_inbox::Inbox;
 
 /// How often a new queue is checked for its leader.
 const POLL: Duration = Duration::from_millis(50);

@@ -94,13 +94,11 @@ impl ArchiveConfig {
 
     pub(super) fn check(&self, keys: &Node) -> Result<(), ConfigError> {
         check_store(&self.store, "archive.store", keys)?;
-        let within = |key: &str, value: u64, most: u64| match (1..=most).contains(&value) {
+        let within = |key: &str, value: u64, max: u64| match (1..=max).contains(&value) {
             true => Ok(()),
-            false => Err(keys.error_at(
-                key,
-                &format!("{value} is out of range"),
-                &format!("write a number from 1 to {most}"),
-            )),
+            false => {
+                Err(keys.error_at(key, &format!("{value} is out of range"), &format!("write a number from 1 to {max}")))
+            }
         };
         within("archive.retentionDays", self.retention_days, MAX_RETENTION_DAYS)?;
         within("archive.intervalSeconds", self.interval_seconds, MAX_INTERVAL_SECONDS)?;

@@ -6,7 +6,7 @@ use std::num::NonZero;
 use std::sync::Arc;
 
 use holdfast_engine::{Address, ClientIdRule, Listener, OfflineRules, Protocol};
-use holdfast_machines::queue::mqtt::MIN_BACKLOG_BYTES;
+use holdfast_machines::queue::mqtt_state::MIN_BACKLOG_BYTES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 

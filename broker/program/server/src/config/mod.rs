@@ -15,15 +15,15 @@ pub mod archive;
 pub mod audit;
 pub mod authentication;
 pub mod canary;
-pub mod compression;
 pub mod kafka_topics;
 pub mod listeners;
+pub mod peer_compression_env;
 pub mod proxy_protocol;
 pub(crate) mod reloadable;
 pub mod shovels;
 mod yaml_errors;
 
-pub use holdfast_store::text_file;
+pub use holdfast_store::text_decoding;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
@@ -433,7 +433,7 @@ impl Config {
                 "check the path given with --config, and that this user may read the file",
             )
         })?;
-        let text = text_file::decode(&bytes)
+        let text = text_decoding::decode(&bytes)
             .map_err(|problem| ConfigError::new(problem.to_string(), "save the file as UTF-8"));
         text.and_then(|text| Self::parse_with(&text, environment, limits)).map_err(|complaint| complaint.of_file(path))
     }
@@ -462,7 +462,7 @@ impl Config {
         }
         config.add_listeners_of(environment)?;
         config.add_extra_listeners_of(environment)?;
-        config.peer_compression = compression::of_variable(environment)?.or(config.peer_compression);
+        config.peer_compression = peer_compression_env::of_variable(environment)?.or(config.peer_compression);
         config.add_kafka_topics_of(environment)?;
         config.add_proxies_of(environment)?;
         config.add_queue_limit_of(environment)?;
@@ -525,10 +525,10 @@ impl Config {
     /// Takes `limits.queues` from a variable, unless the file has it. The reason is the same as for listeners.
     fn add_queue_limit_of(&mut self, environment: Environment) -> Result<(), ConfigError> {
         let Some(text) = environment("HOLDFAST_QUEUE_LIMIT") else { return Ok(()) };
-        let most = text.trim().parse().ok().filter(|most| *most > 0).ok_or_else(|| {
+        let max = text.trim().parse().ok().filter(|max| *max > 0).ok_or_else(|| {
             ConfigError::new(format!("HOLDFAST_QUEUE_LIMIT: `{text}` is no number of queues"), "write a number above 0")
         })?;
-        self.limits.queues.get_or_insert(most);
+        self.limits.queues.get_or_insert(max);
         Ok(())
     }
 
@@ -569,8 +569,8 @@ impl Config {
         need(self.listeners.peer != Listen::Off, "listeners.peer", "cannot be off", "write \"[::]:5680\"")?;
         if let Some(tls) = self.client_tls().filter(|tls| tls.login.is_some_and(|it| it != CertificateLogin::Off)) {
             let problem = "missing, and `clients.tls.login` needs it";
-            let authorities = "name the file with the authorities that sign the clients' certificates";
-            need(tls.ca.is_some(), "clients.tls.ca", problem, authorities)?;
+            let cas = "name the file with the authorities that sign the clients' certificates";
+            need(tls.ca.is_some(), "clients.tls.ca", problem, cas)?;
             let user = "name the user with whom the cluster was founded; no certificate can log in as that user";
             need(tls.default_user.is_some(), "clients.tls.defaultUser", problem, user)?;
         }
@@ -758,7 +758,7 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
     #[test]
     fn compression_is_set_by_its_key_or_its_variable() {
         let with = |line: &str, value: &str| {
-            let environment = |key: &str| (key == compression::VARIABLE).then(|| value.to_owned());
+            let environment = |key: &str| (key == peer_compression_env::VARIABLE).then(|| value.to_owned());
             Config::parse(&format!("{GOOD}{line}"), &environment).map(|config| config.peer_compression)
         };
         assert!(!Config::parse(GOOD, &nothing).unwrap().to_yaml().contains("peerCompression"));
@@ -766,7 +766,7 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
         assert_eq!(with("peerCompression: none", "Zstd").unwrap(), Some(Compression::Zstd));
         assert_eq!(with("peerCompression: zstd", "none").unwrap(), Some(Compression::None));
         assert!(with("peerCompression: lz4", "").unwrap_err().problem.contains("peerCompression"));
-        assert!(with("", "lz4").unwrap_err().problem.starts_with(compression::VARIABLE));
+        assert!(with("", "lz4").unwrap_err().problem.starts_with(peer_compression_env::VARIABLE));
     }
 
     #[test]

@@ -87,9 +87,9 @@ impl AuditLog {
 
     fn write(&self, record: AuditRecord) {
         // Anybody can cause refusals. They must not crowd out the changes.
-        let room = MAX_WAITING_BYTES / if record.outcome == AuditOutcome::Denied { 2 } else { 1 };
+        let max_bytes = MAX_WAITING_BYTES / if record.outcome == AuditOutcome::Denied { 2 } else { 1 };
         let dropped = self.unreported.swap(0, Ordering::Relaxed);
-        if !self.backlog.offer(self.line(record, dropped).into_bytes(), room) {
+        if !self.backlog.offer(self.line(record, dropped).into_bytes(), max_bytes) {
             self.count_dropped(dropped);
         }
     }

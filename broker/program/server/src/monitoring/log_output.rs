@@ -89,13 +89,13 @@ impl Backlog {
     /// Never waits. Returns false, and drops the line, if `max_bytes` are waiting already.
     pub(super) fn offer(&self, line: Vec<u8>, max_bytes: usize) -> bool {
         let mut waiting = self.lock();
-        let has_room = waiting.bytes < max_bytes;
-        if has_room {
+        let has_capacity = waiting.bytes < max_bytes;
+        if has_capacity {
             waiting.bytes += line.len();
             waiting.lines.push_back(line);
             self.changed.notify_all();
         }
-        has_room
+        has_capacity
     }
 
     pub(super) fn flush(&self) {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_engine::{Input, Memory};
 
-use crate::threads::inbox::{Arrival, Inbox};
+use crate::threads::event_loop_inbox::{Arrival, Inbox};
 
 /// How often the memory use is reported to the engine.
 const EVERY: Duration = Duration::from_secs(1);

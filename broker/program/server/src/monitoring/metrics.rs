@@ -252,7 +252,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
     write_sizes(&mut out, &m.engine().sizes)?;
     let peers = m.peer_traffic.lock().unwrap_or_else(PoisonError::into_inner).clone();
     super::peer_metrics::write(&mut out, &peers, &m.engine().savings)?;
-    super::link_metrics::write_sums(&mut out, &m.engine().links)?;
+    super::shovel_federation_metrics::write_sums(&mut out, &m.engine().links)?;
     super::stream_metrics::write_sums(&mut out, &m.engine())?;
     out.push_str(END);
     out.push('\n');

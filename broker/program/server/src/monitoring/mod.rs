@@ -2,8 +2,7 @@
 
 mod archive_metrics;
 pub(crate) mod audit;
-pub mod audited_requests;
-mod link_metrics;
+pub mod http_request_audit;
 mod log_filter;
 pub mod log_output;
 pub mod logging;
@@ -14,6 +13,7 @@ pub(crate) mod probes;
 pub(crate) mod queue_metrics;
 mod quota_metrics;
 pub(crate) mod resource_usage;
+mod shovel_federation_metrics;
 pub(crate) mod startup_progress;
 mod stream_metrics;
 

@@ -4,8 +4,8 @@ use std::fmt::{self, Write};
 
 use holdfast_engine::{PeerTraffic, TrafficSavings};
 
-use crate::monitoring::link_metrics::describe;
 use crate::monitoring::queue_metrics::escaped;
+use crate::monitoring::shovel_federation_metrics::describe;
 
 pub fn write(out: &mut String, peers: &[PeerTraffic], savings: &TrafficSavings) -> fmt::Result {
     let name = "holdfast_peer_sent_bytes";

@@ -12,8 +12,8 @@ use axum::routing::get;
 use crate::clock::Clock;
 use crate::monitoring::metrics::{self, Endpoint, NodeMetrics};
 use crate::monitoring::quota_metrics;
-use crate::storage::disk_stats::DiskStats;
-use crate::threads::inbox::Inbox;
+use crate::storage::disk_space::DiskStats;
+use crate::threads::event_loop_inbox::Inbox;
 
 /// A core thread that finishes no round for this long hangs, and the process should be restarted.
 const HANGS_AFTER_MS: u64 = 30_000;

@@ -16,9 +16,9 @@ use holdfast_engine::admin::{OwnLink, OwnQueue};
 use tokio::sync::Semaphore;
 
 use crate::monitoring::metrics::{END, Endpoint, NodeMetrics, render, render_identity};
-use crate::monitoring::{link_metrics, stream_metrics};
-use crate::storage::disk_stats::DiskStats;
-use crate::threads::inbox::Inbox;
+use crate::monitoring::{shovel_federation_metrics, stream_metrics};
+use crate::storage::disk_space::DiskStats;
+use crate::threads::event_loop_inbox::Inbox;
 use crate::threads::runtimes::long_work;
 
 /// How many scrapes have the stats of all queues in memory at the same time. Further ones wait.
@@ -99,7 +99,7 @@ const KINDS: &[Kind] = &[
 async fn per_object(State(asked): State<Arc<ScrapeState>>) -> Response {
     let disk_free = asked.disk.get().await.free_bytes;
     asked.inbox.count().await;
-    let _turn = asked.permits.acquire().await;
+    let _permit = asked.permits.acquire().await;
     let Some(queues) = asked.queues().await else { return unavailable() };
     let links = asked.links().await;
     let quotas = super::quota_metrics::series(&asked.inbox).await;
@@ -107,7 +107,7 @@ async fn per_object(State(asked): State<Arc<ScrapeState>>) -> Response {
         let mut text = render(&asked.metrics, disk_free, Endpoint::PerObject)?;
         text.truncate(text.trim_end().trim_end_matches(END).len());
         text += &quotas;
-        link_metrics::write_each(&mut text, &links)?;
+        shovel_federation_metrics::write_each(&mut text, &links)?;
         stream_metrics::write_each(&mut text, &queues)?;
         write_series(&mut text, "rabbitmq_", KINDS.iter(), &queues).map(|()| text)
     });
@@ -122,15 +122,19 @@ async fn detailed(State(asked): State<Arc<ScrapeState>>, Query(query): Query<Vec
     let (families, vhosts) = (values("family"), values("vhost"));
     // The cluster's name is copied with the counters.
     asked.inbox.count().await;
-    let _turn = asked.permits.acquire().await;
+    let _permit = asked.permits.acquire().await;
     let Some(mut queues) = asked.queues().await else { return unavailable() };
-    let mut links = if families.iter().any(|it| it == link_metrics::FAMILY) { asked.links().await } else { Vec::new() };
+    let mut links = if families.iter().any(|it| it == shovel_federation_metrics::FAMILY) {
+        asked.links().await
+    } else {
+        Vec::new()
+    };
     let text = long_work(|| {
         links.retain(|link| vhosts.is_empty() || vhosts.contains(&link.name.vhost));
         queues.retain(|queue| vhosts.is_empty() || vhosts.contains(&queue.vhost));
         let kinds = KINDS.iter().filter(|kind| families.iter().any(|family| kind.families.contains(&family.as_str())));
         let mut text = render_identity(&asked.metrics, Endpoint::Detailed)?;
-        link_metrics::write_each(&mut text, &links)?;
+        shovel_federation_metrics::write_each(&mut text, &links)?;
         if families.iter().any(|it| it == stream_metrics::FAMILY) {
             stream_metrics::write_each(&mut text, &queues)?;
         }

@@ -6,7 +6,7 @@ use holdfast_engine::admin::QuotaUse;
 use holdfast_engine::admin::typed_request::manage;
 
 use crate::monitoring::queue_metrics::escaped;
-use crate::threads::inbox::Inbox;
+use crate::threads::event_loop_inbox::Inbox;
 
 /// The other metrics must be served even if the core thread hangs.
 const TIMEOUT: Duration = Duration::from_secs(1);

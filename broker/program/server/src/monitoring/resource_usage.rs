@@ -10,7 +10,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::monitoring::memory::CONTROL_GROUPS;
 use crate::monitoring::metrics::NodeMetrics;
-use crate::threads::inbox::{Arrival, Inbox};
+use crate::threads::event_loop_inbox::{Arrival, Inbox};
 
 const EVERY: Duration = Duration::from_secs(1);
 /// The CPU limit can change while the process runs. The peers learn of that before they could call themselves slow.

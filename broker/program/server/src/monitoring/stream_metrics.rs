@@ -11,14 +11,14 @@ use super::queue_metrics::escaped;
 pub(super) const FAMILY: &str = "stream_metrics";
 
 pub(super) fn write_sums(out: &mut String, metrics: &Metrics) -> fmt::Result {
-    let (room, lags, producers) = (&metrics.stream_disk_usage, &metrics.stream_lags, &metrics.kafka_producers);
+    let (usage, lags, producers) = (&metrics.stream_disk_usage, &metrics.stream_lags, &metrics.kafka_producers);
     let sums = [
-        ("holdfast_streams", "Streams with a replica on this member", room.streams),
-        ("holdfast_streams_without_limit", "Those with neither max-age nor max-length-bytes", room.without_limit),
-        ("holdfast_streams_bytes", "Size of the messages of the streams with a replica here", room.bytes),
-        ("holdfast_streams_unbounded_bytes", "The same for those without max-length-bytes", room.unbounded_bytes),
-        ("holdfast_streams_claimed_bytes", "Their limits of size, or their sizes if larger", room.claimed_bytes),
-        ("holdfast_disk_size_bytes", "Size of the volume of the journal", room.volume_bytes),
+        ("holdfast_streams", "Streams with a replica on this member", usage.streams),
+        ("holdfast_streams_without_limit", "Those with neither max-age nor max-length-bytes", usage.without_limit),
+        ("holdfast_streams_bytes", "Size of the messages of the streams with a replica here", usage.bytes),
+        ("holdfast_streams_unbounded_bytes", "The same for those without max-length-bytes", usage.unbounded_bytes),
+        ("holdfast_streams_claimed_bytes", "Their limits of size, or their sizes if larger", usage.claimed_bytes),
+        ("holdfast_disk_size_bytes", "Size of the volume of the journal", usage.volume_bytes),
         ("holdfast_streams_named_consumers", "Stored offsets of the streams led by this member", lags.names),
         ("holdfast_streams_max_lag_messages", "The most messages after one of these offsets", lags.max_messages),
         ("holdfast_streams_max_lag_seconds", "Age of the oldest message at one of them", lags.max_ms / 1000),

@@ -35,7 +35,7 @@ use crate::network::tls_handshake_limiter::HandshakeLimiter;
 use crate::network::unauthenticated_limit::{PendingLoginSlot, PendingLogins};
 use crate::security::certificate_reload::CurrentTls;
 use crate::security::certificate_user::user_of;
-use crate::threads::inbox::{Arrival, CoreGone, Inbox};
+use crate::threads::event_loop_inbox::{Arrival, CoreGone, Inbox};
 
 /// At most this many beginnings and ends of connections wait for space in the clients' lane. The bytes of connected
 /// clients overtake the others, which may be thousands.
@@ -98,12 +98,12 @@ pub struct Clients {
 impl Clients {
     /// Allows `limit` connections at a time, including those that the engine refuses because there are too many.
     pub(crate) fn new(inbox: Inbox, metrics: Arc<NodeMetrics>, limit: usize) -> Self {
-        let room = Arc::new(Semaphore::new(limit.min(Semaphore::MAX_PERMITS)));
+        let permits = Arc::new(Semaphore::new(limit.min(Semaphore::MAX_PERMITS)));
         Self {
             inbox,
             metrics,
             next: Arc::new(AtomicU64::new(1)),
-            permits: room,
+            permits,
             pending_logins: PendingLogins::default(),
             memory_limit_bytes: Arc::new(AtomicU64::new(u64::MAX)),
             readers: BusyReaders::default(),
@@ -160,14 +160,16 @@ impl Clients {
             };
             self.metrics.connections_opened.inc();
             let (clients, tls) = (self.clone(), tls.as_ref().map(CurrentTls::from_client));
-            let stranger = self.pending_logins.enter(self.next.fetch_add(1, Ordering::Relaxed));
+            let pending_login = self.pending_logins.enter(self.next.fetch_add(1, Ordering::Relaxed));
             tokio::spawn(async move {
                 let _permit = permit;
-                match (clients.client_behind(from, &mut stream, &stranger).await, tls) {
+                match (clients.client_behind(from, &mut stream, &pending_login).await, tls) {
                     (None, _) => {}
-                    (Some(from), None) => clients.plain(stream, from, stranger).await,
+                    (Some(from), None) => clients.plain(stream, from, pending_login).await,
                     // Boxed, or the task of each plain connection would have space for TLS.
-                    (Some(from), Some(acceptor)) => Box::pin(clients.encrypted(acceptor, stream, from, stranger)).await,
+                    (Some(from), Some(acceptor)) => {
+                        Box::pin(clients.encrypted(acceptor, stream, from, pending_login)).await
+                    }
                 }
                 clients.metrics.connections_closed.inc();
             });
@@ -184,12 +186,12 @@ impl Clients {
         &self,
         peer: SocketAddr,
         stream: &mut TcpStream,
-        stranger: &PendingLoginSlot,
+        pending_login: &PendingLoginSlot,
     ) -> Option<SocketAddr> {
         if !self.proxies.contains(peer.ip()) {
             return Some(peer);
         }
-        match stranger.replaced.run_until_cancelled(proxy_header::client_of(stream)).await? {
+        match pending_login.replaced.run_until_cancelled(proxy_header::client_of(stream)).await? {
             Ok(client) => Some(client.unwrap_or(peer)),
             // Some health checks only connect.
             Err(error) if matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) => None,
@@ -210,18 +212,25 @@ impl Clients {
         }
     }
 
-    async fn plain(&self, stream: TcpStream, from: SocketAddr, stranger: PendingLoginSlot) {
+    async fn plain(&self, stream: TcpStream, from: SocketAddr, pending_login: PendingLoginSlot) {
         let gone = until_dead(stream.as_raw_fd(), UNANSWERED);
         let socket = describe(&stream, None);
         let port = self.port_of(Port::Plain, &stream, None);
         let (reader, writer) = stream.into_split();
-        self.connection(reader, writer, ClientOrigin { from, socket: Some(socket), port }, gone, Some(stranger)).await;
+        self.connection(reader, writer, ClientOrigin { from, socket: Some(socket), port }, gone, Some(pending_login))
+            .await;
     }
 
-    async fn encrypted(&self, acceptor: TlsAcceptor, stream: TcpStream, from: SocketAddr, stranger: PendingLoginSlot) {
+    async fn encrypted(
+        &self,
+        acceptor: TlsAcceptor,
+        stream: TcpStream,
+        from: SocketAddr,
+        pending_login: PendingLoginSlot,
+    ) {
         let gone = until_dead(stream.as_raw_fd(), UNANSWERED);
         let handshake = self.handshakes.run(stream, |stream| acceptor.accept(stream));
-        let Some(handshake) = stranger.replaced.run_until_cancelled(handshake).await else { return };
+        let Some(handshake) = pending_login.replaced.run_until_cancelled(handshake).await else { return };
         match handshake {
             Ok(stream) => {
                 let chain = stream.get_ref().1.peer_certificates();
@@ -234,7 +243,7 @@ impl Clients {
                     writer,
                     ClientOrigin { from, socket: Some(socket), port },
                     gone,
-                    Some(stranger),
+                    Some(pending_login),
                 )
                 .await;
             }
@@ -272,14 +281,14 @@ impl Clients {
         writer: impl AsyncWrite + Send + 'static,
         ClientOrigin { from, socket, port }: ClientOrigin<impl Display>,
         gone: impl Future<Output = ()>,
-        stranger: Option<PendingLoginSlot>,
+        pending_login: Option<PendingLoginSlot>,
     ) {
         let conn = ConnId(self.next.fetch_add(1, Ordering::Relaxed));
         let (out, mut queue) = socket_writer::queue();
         let mut writer = queue.share(writer).await;
         let (paused, pause) = watch::channel(false);
-        let replaced = stranger.as_ref().map(|stranger| stranger.replaced.clone()).unwrap_or_default();
-        let handle = ClientHandle { out, paused, pending_login: stranger, reset: replaced.clone() };
+        let replaced = pending_login.as_ref().map(|pending_login| pending_login.replaced.clone()).unwrap_or_default();
+        let handle = ClientHandle { out, paused, pending_login, reset: replaced.clone() };
         let arrival = Arrival::Client { conn, peer: from.to_string(), port, socket: socket.map(Box::new), handle };
         if self.come_or_go(arrival).await.is_err() {
             return;
@@ -316,7 +325,7 @@ impl Clients {
     }
 
     async fn come_or_go(&self, arrival: Arrival) -> Result<(), CoreGone> {
-        let _turn = self.coming_and_going.acquire().await;
+        let _permit = self.coming_and_going.acquire().await;
         self.inbox.clients.send(arrival, 0).await
     }
 
@@ -422,7 +431,7 @@ mod tests {
     use super::*;
     use crate::security::local_ca::LocalCa;
     use crate::security::tls::Certificates;
-    use crate::threads::inbox::Lanes;
+    use crate::threads::event_loop_inbox::Lanes;
     use bytes::Bytes;
     use rustls::pki_types::ServerName;
     use tokio::io::AsyncReadExt;

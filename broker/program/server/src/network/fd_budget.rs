@@ -37,9 +37,9 @@ pub(crate) struct Budget {
 /// journal needs a descriptor for each segment. A failure is ignored: opening the journal then reports a lack of
 /// descriptors.
 pub fn raise_limit() {
-    let (limits, most) = (getrlimit(Resource::Nofile), holdfast_os::max_open_files());
-    if limits.current != most {
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: most, ..limits });
+    let (limits, max) = (getrlimit(Resource::Nofile), holdfast_os::max_open_files());
+    if limits.current != max {
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: max, ..limits });
     }
 }
 
@@ -87,9 +87,9 @@ mod tests {
     /// Guards against this bug: connections took the file descriptors that the log needed, and the member ended.
     #[test]
     fn clients_leave_file_descriptors_for_the_journal_and_links() {
-        let most = |clients| Budget { clients, refused: 64, http: 256, unproven: 128, spare: MAX_SPARE };
-        assert_eq!(Budget::of(None, 20_000), most(20_000));
-        assert_eq!(Budget::of(Some(1 << 20), 20_000), most(20_000));
+        let max = |clients| Budget { clients, refused: 64, http: 256, unproven: 128, spare: MAX_SPARE };
+        assert_eq!(Budget::of(None, 20_000), max(20_000));
+        assert_eq!(Budget::of(Some(1 << 20), 20_000), max(20_000));
         assert_eq!(
             Budget::of(Some(1024), 20_000),
             Budget { clients: 464, refused: 16, http: 64, unproven: 32, spare: 0 }

@@ -52,7 +52,7 @@ pub struct HttpConnection {
     pub from: SocketAddr,
     known: AuthenticatedFlag,
     /// The permits for authenticated connections, and the one that this connection has.
-    seats: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     permit: Arc<OnceLock<OwnedSemaphorePermit>>,
 }
 
@@ -61,8 +61,8 @@ impl HttpConnection {
     /// are authenticated already; this one then stays unauthenticated.
     pub fn mark_logged_in(&self) -> bool {
         if self.permit.get().is_none() {
-            let Ok(seat) = self.seats.clone().try_acquire_owned() else { return false };
-            self.permit.get_or_init(|| seat);
+            let Ok(permit) = self.permits.clone().try_acquire_owned() else { return false };
+            self.permit.get_or_init(|| permit);
             self.known.mark_authenticated();
         }
         true
@@ -104,19 +104,19 @@ async fn serve_with(
 ) {
     let Limits { connections, fits_tokens } = limits;
     let head_bytes = HEAD_BYTES + if fits_tokens { MAX_TOKEN_BYTES } else { 0 };
-    let seats = Arc::new(Semaphore::new(connections));
-    let mut strangers = UnauthenticatedConnections::new(connections);
+    let permits = Arc::new(Semaphore::new(connections));
+    let mut unauthenticated = UnauthenticatedConnections::new(connections);
     loop {
         let (stream, from) = accept(&listener).await;
-        let (tls, router, seats) = (tls.as_ref().map(|acceptor| acceptor()), router.clone(), seats.clone());
-        strangers.serve(|known| async move {
-            let visitor = HttpConnection { from, known, seats, permit: Arc::default() };
+        let (tls, router, permits) = (tls.as_ref().map(|acceptor| acceptor()), router.clone(), permits.clone());
+        unauthenticated.serve(|known| async move {
+            let http_connection = HttpConnection { from, known, permits, permit: Arc::default() };
             match tls {
-                None => connection(stream, router, visitor, head_bytes).await,
+                None => connection(stream, router, http_connection, head_bytes).await,
                 Some(acceptor) => match timeout(TLS_HANDSHAKE, acceptor.accept(stream)).await {
                     Ok(Ok(stream)) => {
-                        if proof == AuthenticatedBy::Login || visitor.mark_logged_in() {
-                            connection(stream, router, visitor, head_bytes).await;
+                        if proof == AuthenticatedBy::Login || http_connection.mark_logged_in() {
+                            connection(stream, router, http_connection, head_bytes).await;
                         }
                     }
                     Ok(Err(error)) => tracing::info!(%from, %error, "refused an HTTPS connection"),
@@ -130,10 +130,10 @@ async fn serve_with(
 async fn connection(
     mut stream: impl AsyncRead + AsyncWrite + Unpin + Send,
     router: Router,
-    visitor: HttpConnection,
+    http_connection: HttpConnection,
     head_bytes: usize,
 ) {
-    let own = visitor.clone();
+    let own = http_connection.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(own.clone());
         router.clone().oneshot(request)
@@ -189,8 +189,9 @@ mod tests {
         let files = LocalCa::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
         let certificates = Certificates::load(&files).unwrap();
         for has_tls in [false, true] {
-            let log_in =
-                |Extension(visitor): Extension<HttpConnection>| async move { assert!(visitor.mark_logged_in()) };
+            let log_in = |Extension(http_connection): Extension<HttpConnection>| async move {
+                assert!(http_connection.mark_logged_in())
+            };
             let router = Router::new().route("/log-in", get(log_in)).route("/", get(|| async {}));
             let listener = crate::network::listen::listen("127.0.0.1:0".parse().unwrap(), "management").unwrap();
             let (address, current) = (listener.local_addr().unwrap(), CurrentTls::fixed(&certificates).unwrap());
@@ -205,15 +206,15 @@ mod tests {
 
             let mut user = connect(address, tls.clone()).await;
             assert!(answers(&mut user, "/log-in").await);
-            let mut strangers = Vec::new();
+            let mut unauthenticated = Vec::new();
             for _ in 0..6 {
-                let mut stranger = connect(address, tls.clone()).await;
-                assert!(answers(&mut stranger, "/").await);
-                strangers.push(stranger);
+                let mut anonymous = connect(address, tls.clone()).await;
+                assert!(answers(&mut anonymous, "/").await);
+                unauthenticated.push(anonymous);
             }
             assert!(answers(&mut connect(address, tls).await, "/log-in").await);
             assert!(answers(&mut user, "/").await);
-            assert!(timeout(HEADER / 2, &mut strangers[0].1).await.is_ok(), "the oldest stranger was closed");
+            assert!(timeout(HEADER / 2, &mut unauthenticated[0].1).await.is_ok(), "the oldest stranger was closed");
         }
     }
 }

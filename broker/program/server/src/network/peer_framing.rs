@@ -69,9 +69,9 @@ impl FrameReader {
                 return Ok(Some(payload));
             }
             // A frame gets all its space at once, so that it is not copied again and again while it arrives.
-            let room = self.buffer.capacity() - self.buffer.len();
+            let spare = self.buffer.capacity() - self.buffer.len();
             let missing = self.head().map(|(length, _)| HEADER_BYTES + length as usize - self.buffer.len());
-            if room < missing.unwrap_or(MIN_SPARE_BYTES) {
+            if spare < missing.unwrap_or(MIN_SPARE_BYTES) {
                 let mut larger = BytesMut::with_capacity(self.buffer.len() + missing.unwrap_or(0).max(READ_BYTES));
                 larger.extend_from_slice(&self.buffer);
                 self.buffer = larger;

@@ -9,7 +9,7 @@
 //!
 //! A link is cut if the other side does not acknowledge its packets, because the network may be cut. Heartbeats cannot
 //! show this: they use only one of the two links, and a slow member sends them late although it is not gone.
-//! It is also cut if packets are acknowledged but nothing arrives ([`crate::network::keepalive`]).
+//! It is also cut if packets are acknowledged but nothing arrives ([`crate::network::peer_keepalive`]).
 //!
 //! Both sides prove with a certificate that they belong to the cluster. The dialling side checks that the certificate
 //! is valid for the host that it dialled. The accepting side accepts a certificate for the host of any known member. It
@@ -38,20 +38,20 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::random_u64;
 use crate::config::host_and_port;
 use crate::network::dead_connections::until_dead;
-use crate::network::keepalive::{FrameSender, WatchedReader};
 use crate::network::listen::accept;
 use crate::network::peer_framing::{FrameError, HEADER_BYTES, MAX_PAYLOAD_BYTES};
+use crate::network::peer_keepalive::{FrameSender, WatchedReader};
 use crate::network::socket_writer::{self, Writer};
 use crate::network::unauthenticated_limit::{AuthenticatedFlag, UnauthenticatedConnections};
 use crate::security::certificate_reload::CurrentTls;
 use crate::security::tls::is_for_any_host;
-use crate::threads::inbox::{Arrival, Inbox};
+use crate::threads::event_loop_inbox::{Arrival, Inbox};
 
 /// A link is cut if more than this waits for it and the other side has read nothing for [`STUCK`].
 const QUEUED_HIGH_BYTES: usize = 64 << 20;
 /// The highest and the lowest value of [`max_queued`], however much memory there is.
 const QUEUED_MAX_BYTES: u64 = 512 << 20;
-const QUEUED_LEAST_BYTES: u64 = 32 << 20;
+const MIN_QUEUED_BYTES: u64 = 32 << 20;
 const STUCK: Duration = Duration::from_secs(5);
 /// A frame of at least this size holds one large message. Members fill a frame with several messages only up to about
 /// half of this size.
@@ -93,7 +93,7 @@ pub struct LinkHandle {
 /// watermark of 0 means that there is none.
 pub fn max_queued(high_watermark_bytes: u64) -> usize {
     let share = if high_watermark_bytes == 0 { QUEUED_MAX_BYTES } else { high_watermark_bytes / 8 };
-    share.clamp(QUEUED_LEAST_BYTES, QUEUED_MAX_BYTES) as usize
+    share.clamp(MIN_QUEUED_BYTES, QUEUED_MAX_BYTES) as usize
 }
 
 impl LinkHandle {
@@ -189,7 +189,7 @@ impl Peers {
     }
 
     /// Also applies to established connections.
-    pub fn set_most_queued(&self, bytes: usize) {
+    pub fn set_max_queued(&self, bytes: usize) {
         self.max_queued.store(bytes, Ordering::Relaxed);
     }
 
@@ -214,11 +214,11 @@ impl Peers {
     /// Accepts links for ever. At most `unproven` links may be open that have not proven yet that they come from a
     /// member. Anybody can open such a connection, and each one needs a file descriptor.
     pub async fn serve(self, listener: TcpListener, unproven: usize) {
-        let mut strangers = UnauthenticatedConnections::new(unproven);
+        let mut unauthenticated = UnauthenticatedConnections::new(unproven);
         loop {
             let (stream, from) = accept(&listener).await;
             let (peers, acceptor) = (self.clone(), self.tls.from_peer());
-            strangers.serve(|known| async move {
+            unauthenticated.serve(|known| async move {
                 if let Err(error) = peers.accepted(acceptor, stream, from, known).await {
                     tracing::info!(%from, %error, "refused a link");
                 }
@@ -440,7 +440,7 @@ mod tests {
     use super::*;
     use crate::security::local_ca::LocalCa;
     use crate::security::tls::Certificates;
-    use crate::threads::inbox::Lanes;
+    use crate::threads::event_loop_inbox::Lanes;
     use bytes::Bytes;
     use tokio::io::AsyncWriteExt;
 
@@ -450,8 +450,8 @@ mod tests {
         address: String,
     }
 
-    async fn side(authority: &LocalCa, name: &str, host: &str) -> Side {
-        let certificates = Certificates::load(&authority.issue(name, &[host]).unwrap()).unwrap();
+    async fn side(ca: &LocalCa, name: &str, host: &str) -> Side {
+        let certificates = Certificates::load(&ca.issue(name, &[host]).unwrap()).unwrap();
         let (inbox, lanes) = Inbox::new();
         let peers = Peers::new(inbox, CurrentTls::fixed(&certificates).unwrap(), "127.0.0.1", max_queued(0));
         let listener = crate::network::listen::listen("127.0.0.1:0".parse().unwrap(), "peer").unwrap();
@@ -515,8 +515,8 @@ mod tests {
     #[tokio::test]
     async fn frames_pass_both_ways_and_a_cut_link_is_dialled_again() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = LocalCa::load_or_create(dir.path()).unwrap();
-        let (mut a, mut b) = (side(&authority, "a", "127.0.0.1").await, side(&authority, "b", "127.0.0.1").await);
+        let ca = LocalCa::load_or_create(dir.path()).unwrap();
+        let (mut a, mut b) = (side(&ca, "a", "127.0.0.1").await, side(&ca, "b", "127.0.0.1").await);
         a.peers.dial(b.address.clone());
         let (_, mut to_b) = next_handle(&mut a).await;
         let (_, mut to_a) = next_handle(&mut b).await;
@@ -553,12 +553,12 @@ mod tests {
     #[tokio::test]
     async fn a_link_stays_up_while_the_other_member_does_not_read() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = LocalCa::load_or_create(dir.path()).unwrap();
-        let (mut a, mut b) = (side(&authority, "a", "127.0.0.1").await, side(&authority, "b", "127.0.0.1").await);
+        let ca = LocalCa::load_or_create(dir.path()).unwrap();
+        let (mut a, mut b) = (side(&ca, "a", "127.0.0.1").await, side(&ca, "b", "127.0.0.1").await);
         a.peers.dial(b.address.clone());
         let (_, mut to_b) = next_handle(&mut a).await;
         let (_, _to_a) = next_handle(&mut b).await;
-        // More than fits into the sockets and into the other member's [`crate::threads::inbox`].
+        // More than fits into the sockets and into the other member's [`crate::threads::event_loop_inbox`].
         const FRAMES: usize = 400;
         let frame = Bytes::from(vec![7; 100_000]);
         for _ in 0..FRAMES {
@@ -575,8 +575,8 @@ mod tests {
     #[tokio::test]
     async fn a_link_without_answers_is_dropped_and_dialled_again() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = LocalCa::load_or_create(dir.path()).unwrap();
-        let (mut a, b) = (side(&authority, "a", "127.0.0.1").await, side(&authority, "b", "127.0.0.1").await);
+        let ca = LocalCa::load_or_create(dir.path()).unwrap();
+        let (mut a, b) = (side(&ca, "a", "127.0.0.1").await, side(&ca, "b", "127.0.0.1").await);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         a.peers.dial(listener.local_addr().unwrap().to_string());
         let accepted = async {
@@ -603,10 +603,10 @@ mod tests {
     #[tokio::test]
     async fn a_certificate_for_another_host_makes_no_link() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = LocalCa::load_or_create(dir.path()).unwrap();
-        let mut member = side(&authority, "a", "127.0.0.1").await;
-        let stranger = side(&authority, "b", "elsewhere.example").await;
-        stranger.peers.dial(member.address.clone());
+        let ca = LocalCa::load_or_create(dir.path()).unwrap();
+        let mut member = side(&ca, "a", "127.0.0.1").await;
+        let non_member = side(&ca, "b", "elsewhere.example").await;
+        non_member.peers.dial(member.address.clone());
         let waited = timeout(Duration::from_millis(500), member.lanes.peers.recv()).await;
         assert!(waited.is_err(), "no link may come up");
     }

@@ -96,22 +96,22 @@ impl Reader {
     pub async fn read_now(&mut self, socket: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Bytes>> {
         // Even a small message keeps the whole buffer that it was read into in memory. The free part of a buffer is
         // therefore filled before a new one is allocated.
-        let (room, count) = loop {
+        let (capacity, count) = loop {
             // A message like the last one should not take two reads.
             if self.buffer.capacity() <= self.last_count.clamp(self.size / 8, self.size / 2) {
                 self.buffer.reserve(self.size);
                 self.is_large = self.buffer.capacity() > READ_MIN_BYTES;
                 self.busy = self.among.as_ref().filter(|_| self.is_large).map(|readers| Arc::downgrade(&readers.0));
             }
-            let (room, read) = (self.buffer.capacity(), socket.read_buf(&mut self.buffer));
+            let (capacity, read) = (self.buffer.capacity(), socket.read_buf(&mut self.buffer));
             match if self.is_large { timeout(QUIET, read).await } else { Ok(read.await) } {
-                Ok(count) => break (room, count?),
+                Ok(count) => break (capacity, count?),
                 Err(_) => (self.buffer, self.size) = (BytesMut::new(), READ_MIN_BYTES),
             }
         };
         self.last_count = count;
         self.size =
-            if count == room { self.size * 2 } else { self.size / 2 }.clamp(READ_MIN_BYTES, self.largest_read());
+            if count == capacity { self.size * 2 } else { self.size / 2 }.clamp(READ_MIN_BYTES, self.largest_read());
         Ok((count > 0).then(|| self.buffer.split().freeze()))
     }
 }

@@ -16,7 +16,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep;
 
 use crate::network::peer_framing::{HEADER_BYTES, framed};
-use crate::network::shared_socket::{DirectWriter, SharedSocket};
+use crate::network::shared_write_half::{DirectWriter, SharedSocket};
 
 /// Slices written with one system call.
 const SLICES: usize = 256;

@@ -18,7 +18,7 @@ const PAUSE_WHEN_FULL: Duration = Duration::from_millis(1);
 
 /// The unproven connections of one listener.
 pub struct UnauthenticatedConnections {
-    most: usize,
+    max: usize,
     open: VecDeque<(AbortHandle, AuthenticatedFlag)>,
 }
 
@@ -35,8 +35,8 @@ impl AuthenticatedFlag {
 
 impl UnauthenticatedConnections {
     /// Allows `most` connections at a time, and at least one.
-    pub fn new(most: usize) -> Self {
-        Self { most: most.max(1), open: VecDeque::new() }
+    pub fn new(max: usize) -> Self {
+        Self { max: max.max(1), open: VecDeque::new() }
     }
 
     /// Serves a connection in a task of its own.
@@ -45,7 +45,7 @@ impl UnauthenticatedConnections {
         F: Future<Output = ()> + Send + 'static,
     {
         self.open.retain(|(task, known)| !task.is_finished() && !known.0.load(Ordering::Relaxed));
-        while self.open.len() >= self.most {
+        while self.open.len() >= self.max {
             if let Some((oldest, _)) = self.open.pop_front() {
                 oldest.abort();
             }
@@ -109,9 +109,9 @@ mod tests {
     use tokio::sync::oneshot;
 
     /// Opens a connection that sends nothing. The receiver reports when it is dropped.
-    fn silent(strangers: &mut UnauthenticatedConnections, shows_itself: bool) -> oneshot::Receiver<()> {
+    fn silent(unauthenticated: &mut UnauthenticatedConnections, shows_itself: bool) -> oneshot::Receiver<()> {
         let (open, dropped) = oneshot::channel::<()>();
-        strangers.serve(|known| async move {
+        unauthenticated.serve(|known| async move {
             if shows_itself {
                 known.mark_authenticated();
             }
@@ -123,11 +123,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_new_connection_replaces_the_oldest_unidentified_one() {
-        let mut strangers = UnauthenticatedConnections::new(2);
-        let mut known = silent(&mut strangers, true);
+        let mut unauthenticated = UnauthenticatedConnections::new(2);
+        let mut known = silent(&mut unauthenticated, true);
         tokio::task::yield_now().await;
-        let oldest = silent(&mut strangers, false);
-        let mut others = [silent(&mut strangers, false), silent(&mut strangers, false)];
+        let oldest = silent(&mut unauthenticated, false);
+        let mut others = [silent(&mut unauthenticated, false), silent(&mut unauthenticated, false)];
         assert!(oldest.await.is_err(), "it was dropped");
         for other in others.iter_mut().chain([&mut known]) {
             assert_eq!(other.try_recv(), Err(oneshot::error::TryRecvError::Empty));

@@ -15,7 +15,7 @@ use crate::network::peers::{Peers, max_queued};
 use crate::run::disk_free_limit_bytes;
 use crate::security::passwords::Passwords;
 use crate::storage::journal_thread::JournalLimits;
-use crate::threads::inbox::{Arrival, Inbox};
+use crate::threads::event_loop_inbox::{Arrival, Inbox};
 
 pub struct Targets {
     pub inbox: Inbox,
@@ -40,7 +40,7 @@ impl Targets {
         self.journal.set(disk_limit, Duration::from_secs(limits.scrub_interval_seconds));
         self.source_scrub_seconds.store(limits.scrub_interval_seconds, Ordering::Relaxed);
         let configured = limits.memory_high_watermark_bytes;
-        self.peers.set_most_queued(max_queued(memory::high_watermark_bytes(configured, memory_limit)));
+        self.peers.set_max_queued(max_queued(memory::high_watermark_bytes(configured, memory_limit)));
         let live = Box::new(engine_config(config, memory_limit));
         // This fails only if the member has ended.
         let _ = self.inbox.control.send(Arrival::Reconfigure(live), 0).await;

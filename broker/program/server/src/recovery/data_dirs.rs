@@ -9,7 +9,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use holdfast_engine::identity::MemberUuid;
+use holdfast_engine::member_identity::MemberUuid;
 use holdfast_journal::{
     Inspection, InspectionDepth, Journal, JournalConfig, JournalError, JournalReader, RealFileSystem,
     inspect_with_reader,
@@ -67,7 +67,7 @@ pub struct StoppedDir {
     path: PathBuf,
     /// The directory's lock. `None` if this process runs on the directory, and has paused its journal.
     _lock: Option<DataDir>,
-    pub surveyed: DirInventory,
+    pub dir_inventory: DirInventory,
 }
 
 fn to_failure(path: &Path, kind: ExitKind, what: impl std::fmt::Display, remedy: &str) -> Failure {
@@ -101,8 +101,8 @@ impl StoppedDir {
 
     fn with_journal(path: &Path, journal: &Path) -> Result<Option<Self>, Failure> {
         let (found, reader) = read(path, journal)?;
-        let survey = match take_inventory(&found, &reader) {
-            Ok(surveyed) => surveyed,
+        let inventory = match take_inventory(&found, &reader) {
+            Ok(dir_inventory) => dir_inventory,
             Err(InventoryError::Blank) if found.identity.is_none() && !found.groups.is_empty() => {
                 let what = "both copies of its identity are missing, so nobody can tell whose data this is";
                 return Err(to_failure(path, ExitKind::Data, what, "leave this directory out; nothing was changed"));
@@ -113,8 +113,8 @@ impl StoppedDir {
                 return Err(to_failure(path, ExitKind::Data, error, remedy));
             }
         };
-        let surveyed = DirInventory { survey, record: read_record(journal)? };
-        Ok(Some(Self { path: path.to_path_buf(), _lock: None, surveyed }))
+        let dir_inventory = DirInventory { survey: inventory, record: read_record(journal)? };
+        Ok(Some(Self { path: path.to_path_buf(), _lock: None, dir_inventory }))
     }
 
     pub fn path(&self) -> &Path {
@@ -167,7 +167,7 @@ impl StoppedDir {
 
     /// An unused name for the old journal.
     fn name_for_old(&self) -> Result<String, Failure> {
-        let name = format!("{OLD_JOURNAL}{}", self.surveyed.survey.epoch);
+        let name = format!("{OLD_JOURNAL}{}", self.dir_inventory.survey.epoch);
         let more = (2..100).map(|number| format!("{name}-{number}"));
         let free = std::iter::once(name.clone()).chain(more).find(|name| !self.path.join(name).exists());
         free.ok_or_else(|| io_failure(self.path(), "there is no free name for the old journal", "a hundred are taken"))

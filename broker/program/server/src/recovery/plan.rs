@@ -28,46 +28,49 @@ impl HashedPlan {
     /// of these changes may be lost.
     pub fn make(found: &[DirInventory], begun: Option<&str>) -> Result<Self, PlanError> {
         let now = || found.iter().map(|one| &one.survey);
-        let anew = || Self::made_from(now().cloned().collect());
-        let Some(record) = last_recovery(found)? else { return anew() };
+        let new_plan = || Self::made_from(now().cloned().collect());
+        let Some(record) = last_recovery(found)? else { return new_plan() };
         // The name under which the interrupted recovery has kept each old journal.
         let before = format!("{OLD_JOURNAL}{}", record.epoch - 1);
-        let anew = || {
-            anew().map_err(|error| match error {
+        let new_plan = || {
+            new_plan().map_err(|error| match error {
                 PlanError::NoMetadata { damage, .. } => PlanError::NoMetadata { damage, before: Some(before.clone()) },
                 other => other,
             })
         };
-        let surveys: Vec<&DiskInventory> = now().collect();
-        let (old_copies, waiting) = parts_that_are_behind(record, &surveys);
+        let inventories: Vec<&DiskInventory> = now().collect();
+        let (old_copies, waiting) = parts_that_are_behind(record, &inventories);
         let is_done = waiting.is_empty();
         if is_done && (begun != Some(record.plan_hash.as_str()) || !old_copies.is_empty()) {
-            return anew();
+            return new_plan();
         }
         let again = Self::made_from(record.made_from.clone()).ok().filter(|again| again.hash == record.plan_hash);
         let Some(mut again) = again else {
-            return if is_done { anew() } else { Err(PlanError::OtherVersion(names(&waiting, record))) };
+            return if is_done { new_plan() } else { Err(PlanError::OtherVersion(names(&waiting, record))) };
         };
-        if again.plan.reassess(&again.surveys, &surveys) {
+        if again.plan.reassess(&again.surveys, &inventories) {
             again.hash = hash_of(&again.plan, &again.surveys);
         }
-        if let Some(missing) = again.plan.missing_source(&surveys).filter(|_| !is_done) {
+        if let Some(missing) = again.plan.missing_source(&inventories).filter(|_| !is_done) {
             let done: Vec<&DiskInventory> =
-                surveys.iter().copied().filter(|survey| survey.epoch == record.epoch).collect();
+                inventories.iter().copied().filter(|inventory| inventory.epoch == record.epoch).collect();
             let missing = name_of(missing, &record.made_from);
             return Err(PlanError::SourceGone { missing, done: names(&done, record), before });
         }
         Ok(again)
     }
 
-    fn made_from(mut surveys: Vec<DiskInventory>) -> Result<Self, PlanError> {
+    fn made_from(mut inventories: Vec<DiskInventory>) -> Result<Self, PlanError> {
         // `came` tells only about the previous recovery. It is removed, since versions that do not know this field must
         // make the same plan.
-        surveys.iter_mut().filter_map(|survey| survey.metadata.as_mut()).for_each(|metadata| metadata.came.clear());
-        surveys.sort_by(|a, b| (a.member, &a.uuid).cmp(&(b.member, &b.uuid)));
-        let plan = plan(&surveys)?;
-        let hash = hash_of(&plan, &surveys);
-        Ok(Self { plan, begun_as: hash.clone(), hash, surveys })
+        inventories
+            .iter_mut()
+            .filter_map(|inventory| inventory.metadata.as_mut())
+            .for_each(|metadata| metadata.came.clear());
+        inventories.sort_by(|a, b| (a.member, &a.uuid).cmp(&(b.member, &b.uuid)));
+        let plan = plan(&inventories)?;
+        let hash = hash_of(&plan, &inventories);
+        Ok(Self { plan, begun_as: hash.clone(), hash, surveys: inventories })
     }
 
     /// The record that is stored in each journal made by this plan.
@@ -95,8 +98,8 @@ impl HashedPlan {
     }
 }
 
-fn hash_of(plan: &Plan, surveys: &[DiskInventory]) -> String {
-    let hash = Sha256::digest(json!([plan, surveys]).to_string());
+fn hash_of(plan: &Plan, inventories: &[DiskInventory]) -> String {
+    let hash = Sha256::digest(json!([plan, inventories]).to_string());
     hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -127,12 +130,13 @@ fn parts_that_are_behind<'a>(
     recovery: &Record,
     found: &[&'a DiskInventory],
 ) -> (Vec<&'a DiskInventory>, Vec<&'a DiskInventory>) {
-    let is_part = |survey: &&DiskInventory| recovery.parts.contains(&survey.uuid) && survey.epoch < recovery.epoch;
-    found.iter().copied().filter(is_part).partition(|survey| has_rejoined(&survey.uuid, recovery.epoch, found))
+    let is_part =
+        |inventory: &&DiskInventory| recovery.parts.contains(&inventory.uuid) && inventory.epoch < recovery.epoch;
+    found.iter().copied().filter(is_part).partition(|inventory| has_rejoined(&inventory.uuid, recovery.epoch, found))
 }
 
 fn names(of: &[&DiskInventory], recovery: &Record) -> String {
-    let names: Vec<String> = of.iter().map(|survey| name_of(survey.member, &recovery.made_from)).collect();
+    let names: Vec<String> = of.iter().map(|inventory| name_of(inventory.member, &recovery.made_from)).collect();
     names.join(", ")
 }
 
@@ -146,7 +150,7 @@ mod tests {
 
     use super::*;
 
-    /// A plan as the operator reads it (`src/broker_admin/recovery.rs` tests the same file).
+    /// A plan as the operator reads it (`src/broker_admin/forced_recovery_request.rs` tests the same file).
     const AS_THE_OPERATOR_READS_IT: &str = include_str!("../../../../../tests/support/recovery-plan.json");
 
     /// One of three disks, with a queue whose policy lets the operator recover it.
@@ -181,7 +185,7 @@ mod tests {
             last_queue: 1,
             came: BTreeSet::new(),
         };
-        let survey = DiskInventory {
+        let inventory = DiskInventory {
             uuid: "uuid-1".into(),
             cluster_id: "c".into(),
             epoch: 1,
@@ -190,7 +194,7 @@ mod tests {
             metadata: Some(metadata),
             ..DiskInventory::default()
         };
-        DirInventory { survey, record: None }
+        DirInventory { survey: inventory, record: None }
     }
 
     /// The disk of another member, with equal copies.
@@ -202,23 +206,24 @@ mod tests {
 
     /// A disk after its recovery by this plan.
     fn recovered(disk: DirInventory, by: &HashedPlan) -> DirInventory {
-        let survey = DiskInventory { epoch: by.plan.next_epoch(), copies: Vec::new(), metadata: None, ..disk.survey };
-        DirInventory { survey, record: Some(by.record(7)) }
+        let inventory =
+            DiskInventory { epoch: by.plan.next_epoch(), copies: Vec::new(), metadata: None, ..disk.survey };
+        DirInventory { survey: inventory, record: Some(by.record(7)) }
     }
 
     /// A disk from which the metadata continued after the recovery. `came` are the members that have joined the new
     /// epoch since.
     fn gone_on(disk: DirInventory, by: &HashedPlan, came: &[u64]) -> DirInventory {
-        let DirInventory { mut survey, record } = DirInventory { record: Some(by.record(7)), ..disk };
+        let DirInventory { survey: mut inventory, record } = DirInventory { record: Some(by.record(7)), ..disk };
         let incarnations: BTreeMap<u64, GroupIncarnation> =
             by.plan.groups.iter().map(|group| (group.group, group.next_incarnation(7).into())).collect();
-        (survey.epoch, survey.incarnation) = (by.plan.next_epoch(), incarnations[&0]);
-        survey.copies.iter_mut().for_each(|copy| copy.incarnation = incarnations[&copy.group]);
-        let metadata = survey.metadata.as_mut().expect("metadata");
+        (inventory.epoch, inventory.incarnation) = (by.plan.next_epoch(), incarnations[&0]);
+        inventory.copies.iter_mut().for_each(|copy| copy.incarnation = incarnations[&copy.group]);
+        let metadata = inventory.metadata.as_mut().expect("metadata");
         metadata.groups.iter_mut().for_each(|(id, group)| group.incarnation = incarnations[id]);
         metadata.members.retain(|_, (_, uuid)| by.plan.parts().any(|part| part == uuid));
         metadata.came = came.iter().copied().collect();
-        DirInventory { survey, record }
+        DirInventory { survey: inventory, record }
     }
 
     /// Regression: a disk died months after a recovery, and was replaced by a copy from before that recovery. The old
@@ -275,13 +280,13 @@ mod tests {
     fn a_queue_declared_between_parts_of_a_recovery_needs_approval() {
         let begun = HashedPlan::make(&[of_member(1), of_member(2)], None).expect("a plan");
         let mut gone_on = of_member(2);
-        let survey = &mut gone_on.survey;
-        let metadata = survey.metadata.as_mut().expect("metadata");
+        let inventory = &mut gone_on.survey;
+        let metadata = inventory.metadata.as_mut().expect("metadata");
         let mut placed = metadata.groups[&1].clone();
         (placed.queues[0].id, placed.queues[0].name) = (2, "bills".into());
         metadata.groups.insert(2, placed.clone());
         (metadata.last_group, metadata.last_queue) = (2, 2);
-        survey.copies.push(CopyInventory { group: 2, queues: placed.queues, ..survey.copies[1].clone() });
+        inventory.copies.push(CopyInventory { group: 2, queues: placed.queues, ..inventory.copies[1].clone() });
         let now = HashedPlan::make(&[recovered(of_member(1), &begun), gone_on], None).expect("a plan");
         let newer = now.plan.groups.last().expect("groups");
         assert_eq!((newer.group, newer.queues[0].name.as_str()), (2, "bills"));
@@ -408,8 +413,8 @@ mod tests {
         assert_eq!(error, PlanError::OtherVersion("demo-1-0".into()));
         assert!(error.remedy().contains("leave out the disks that are still of the earlier epoch (demo-1-0)"));
         for asked_for in [None, Some("made by another version")] {
-            let anew = HashedPlan::make(std::slice::from_ref(&done), asked_for).expect("a plan without that disk");
-            assert_eq!((anew.plan.epoch, anew.plan.absent.contains(&"demo-1-0".to_owned())), (2, true));
+            let new_plan = HashedPlan::make(std::slice::from_ref(&done), asked_for).expect("a plan without that disk");
+            assert_eq!((new_plan.plan.epoch, new_plan.plan.absent.contains(&"demo-1-0".to_owned())), (2, true));
         }
     }
 

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::canary::CanaryLogin;
 use crate::security::passwords::{LoginPort, Passwords, REFUSED_AFTER};
 use crate::security::providers::{LoginError, Providers, Verdict};
-use crate::threads::inbox::Inbox;
+use crate::threads::event_loop_inbox::Inbox;
 
 /// Clones share everything.
 #[derive(Clone)]
@@ -41,12 +41,12 @@ impl Authenticator {
     /// `refused` is called as soon as a refusal is certain. The result follows after a fixed delay.
     pub async fn authenticate(
         &self,
-        door: LoginPort,
+        port: LoginPort,
         attempt: LoginAttempt,
         refused: impl FnOnce(&LoginRefusal),
     ) -> Result<Identity, LoginRefusal> {
         if let Some(canary) =
-            self.canary.as_ref().filter(|_| door == LoginPort::Amqp).and_then(|it| it.accept(&attempt))
+            self.canary.as_ref().filter(|_| port == LoginPort::Amqp).and_then(|it| it.accept(&attempt))
         {
             return Ok(canary);
         }
@@ -56,7 +56,7 @@ impl Authenticator {
             Verdict::Decided(Err(reason)) => Err(reason),
             Verdict::NotTheirs { hint } => {
                 return self
-                    .check_hash(door, attempt, LoginRefusal { reason: hint, is_temporary: false }, refused)
+                    .check_hash(port, attempt, LoginRefusal { reason: hint, is_temporary: false }, refused)
                     .await;
             }
         };
@@ -72,7 +72,7 @@ impl Authenticator {
 
     async fn check_hash(
         &self,
-        door: LoginPort,
+        port: LoginPort,
         attempt: LoginAttempt,
         refusal: LoginRefusal,
         refused: impl FnOnce(&LoginRefusal),
@@ -80,7 +80,7 @@ impl Authenticator {
         // No password matches an empty hash.
         let known = attempt.stored.zip(attempt.password);
         let (user, password) = known.map(|(user, password)| (user, password.to_vec())).unwrap_or_default();
-        let is_right = self.passwords.check(door, user.hash, password, || refused(&refusal)).await;
+        let is_right = self.passwords.check(port, user.hash, password, || refused(&refusal)).await;
         is_right.then(|| Identity::stored(&attempt.name, &user.tags)).ok_or(refusal)
     }
 

@@ -226,13 +226,13 @@ mod tests {
     #[test]
     fn changed_certificates_are_used_once_complete_and_matching() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = LocalCa::load_or_create(dir.path()).unwrap();
-        let files = authority.issue("m", &["localhost"]).unwrap();
+        let ca = LocalCa::load_or_create(dir.path()).unwrap();
+        let files = ca.issue("m", &["localhost"]).unwrap();
         let (_, mut renewal) = Renewal::begin(&files, None).unwrap();
         assert!(!takes_up(&mut renewal, 3), "nothing has changed");
 
         let old_key = std::fs::read(&files.key).unwrap();
-        authority.issue("m", &["localhost"]).unwrap();
+        ca.issue("m", &["localhost"]).unwrap();
         assert!(!takes_up(&mut renewal, 1), "they may still be being written");
         assert!(takes_up(&mut renewal, 1));
 

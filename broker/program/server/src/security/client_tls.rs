@@ -9,7 +9,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};
 
-use crate::config::text_file;
+use crate::config::text_decoding;
 use crate::config::{CertificateLogin, ClientTls};
 use crate::fatal_error::Failure;
 use crate::security::tls::{CertificateExpiries, bad, certificates, expiries, fingerprint, mismatch, provider};
@@ -25,7 +25,7 @@ pub struct ClientPem {
 impl ClientPem {
     /// Reads the files. An error names its file.
     pub fn read(files: &ClientTls) -> Result<Self, Failure> {
-        let text = |bytes: Vec<u8>| text_file::decode(&bytes).map_or(bytes, String::into_bytes);
+        let text = |bytes: Vec<u8>| text_decoding::decode(&bytes).map_or(bytes, String::into_bytes);
         let read = |path: &Path| std::fs::read(path).map(text).map_err(|error| bad(path, &error.to_string()));
         let ca = files.ca_path().map(read).transpose()?;
         Ok(Self { cert: read(&files.cert)?, key: read(&files.key)?, ca })
@@ -33,9 +33,9 @@ impl ClientPem {
 
     /// When the certificates and their CAs end.
     pub fn expiries(&self, files: &ClientTls) -> Result<CertificateExpiries, Failure> {
-        let authorities = files.ca_path().zip(self.ca.as_deref());
-        let authorities = authorities.map_or_else(|| Ok(Vec::new()), |(path, pem)| certificates(path, pem))?;
-        Ok(CertificateExpiries { own: expiries(&certificates(&files.cert, &self.cert)?), cas: expiries(&authorities) })
+        let client_cas = files.ca_path().zip(self.ca.as_deref());
+        let client_cas = client_cas.map_or_else(|| Ok(Vec::new()), |(path, pem)| certificates(path, pem))?;
+        Ok(CertificateExpiries { own: expiries(&certificates(&files.cert, &self.cert)?), cas: expiries(&client_cas) })
     }
 
     pub(crate) fn fingerprint(&self, files: &ClientTls) -> Option<String> {
@@ -45,11 +45,11 @@ impl ClientPem {
     /// The configuration of the listener for AMQP. If CAs are given, it asks clients for a certificate.
     pub fn amqp_server(&self, files: &ClientTls) -> Result<Arc<ServerConfig>, Failure> {
         let Some((path, pem)) = files.ca_path().zip(self.ca.as_deref()) else { return self.http_server(files) };
-        let mut authorities = RootCertStore::empty();
+        let mut client_cas = RootCertStore::empty();
         for certificate in certificates(path, pem)? {
-            authorities.add(certificate).map_err(|error| bad(path, &error.to_string()))?;
+            client_cas.add(certificate).map_err(|error| bad(path, &error.to_string()))?;
         }
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities), provider());
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(client_cas), provider());
         let verifier = match files.login {
             Some(CertificateLogin::Required) => verifier,
             _ => verifier.allow_unauthenticated(),

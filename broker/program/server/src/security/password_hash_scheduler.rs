@@ -34,7 +34,7 @@ type WaitQueues = Arc<Mutex<Waiting>>;
 #[derive(Default)]
 struct Waiting {
     lines: HashMap<Key, VecDeque<Login>>,
-    ledger: MemoryAccounts,
+    accounts: MemoryAccounts,
 }
 
 struct Login {
@@ -74,27 +74,27 @@ impl Default for HashScheduler {
 impl HashScheduler {
     /// Waits until no other password is checked against this hash at this door.
     /// `None` if the login has had to give way.
-    pub async fn front(&self, door: LoginPort, hash: &str, password_bytes: usize) -> Option<QueueFront> {
+    pub async fn front(&self, port: LoginPort, hash: &str, password_bytes: usize) -> Option<QueueFront> {
         let (sender, receiver) = oneshot::channel();
         {
-            let (key, bytes) = ((door, hash.to_owned()), LOGIN_BYTES + password_bytes as u64);
+            let (key, bytes) = ((port, hash.to_owned()), LOGIN_BYTES + password_bytes as u64);
             let mut waiting = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
-            let Waiting { lines, ledger } = &mut *waiting;
+            let Waiting { lines, accounts } = &mut *waiting;
             let Some(line) = lines.get_mut(&key) else {
                 lines.insert(key.clone(), VecDeque::new());
                 return Some(QueueFront { queues: self.queues.clone(), key: Some(key) });
             };
-            while !ledger.admits(owner_of(&key), bytes, MAX_WAITING_BYTES) {
-                ledger.release(owner_of(&key), line.pop_front()?.bytes);
+            while !accounts.admits(owner_of(&key), bytes, MAX_WAITING_BYTES) {
+                accounts.release(owner_of(&key), line.pop_front()?.bytes);
             }
-            ledger.charge(owner_of(&key), bytes);
+            accounts.charge(owner_of(&key), bytes);
             line.push_back(Login { sender, bytes });
         }
         receiver.await.ok()
     }
 
-    pub async fn permit(&self, door: LoginPort, front: QueueFront) -> HashPermit {
-        let of_door = match door {
+    pub async fn permit(&self, port: LoginPort, front: QueueFront) -> HashPermit {
+        let of_door = match port {
             LoginPort::Http => self.of_http.clone().acquire_owned().await.ok(),
             LoginPort::Amqp => None,
         };
@@ -110,7 +110,7 @@ impl Drop for QueueFront {
                 waiting.lines.remove(&key);
                 return;
             };
-            waiting.ledger.release(owner_of(&key), next.bytes);
+            waiting.accounts.release(owner_of(&key), next.bytes);
             drop(waiting);
             if let Err(mut unwanted) = next.sender.send(Self { queues: self.queues.clone(), key: Some(key) }) {
                 self.key = unwanted.key.take();
@@ -125,25 +125,25 @@ mod tests {
     use futures::FutureExt;
     use futures::future::BoxFuture;
 
-    fn ask<'a>(turns: &'a HashScheduler, door: LoginPort, user: &'a str) -> BoxFuture<'a, HashPermit> {
-        async move { turns.permit(door, turns.front(door, user, 0).await.unwrap()).await }.boxed()
+    fn ask<'a>(scheduler: &'a HashScheduler, port: LoginPort, user: &'a str) -> BoxFuture<'a, HashPermit> {
+        async move { scheduler.permit(port, scheduler.front(port, user, 0).await.unwrap()).await }.boxed()
     }
 
-    fn waiting<'a>(turns: &'a HashScheduler, door: LoginPort, user: &'a str) -> BoxFuture<'a, HashPermit> {
-        let mut asked = ask(turns, door, user);
+    fn waiting<'a>(scheduler: &'a HashScheduler, port: LoginPort, user: &'a str) -> BoxFuture<'a, HashPermit> {
+        let mut asked = ask(scheduler, port, user);
         assert!((&mut asked).now_or_never().is_none());
         asked
     }
 
     #[test]
     fn a_flood_of_logins_loses_its_oldest_and_no_other_user_does() {
-        let turns = HashScheduler::default();
+        let scheduler = HashScheduler::default();
         let wait = |user, bytes| {
-            let mut login = turns.front(LoginPort::Amqp, user, bytes).boxed();
+            let mut login = scheduler.front(LoginPort::Amqp, user, bytes).boxed();
             assert!((&mut login).now_or_never().is_none());
             login
         };
-        let fronts = ["ann", "bob"].map(|user| turns.front(LoginPort::Amqp, user, 0).now_or_never());
+        let fronts = ["ann", "bob"].map(|user| scheduler.front(LoginPort::Amqp, user, 0).now_or_never());
         let mut flood: Vec<_> = (0..160).map(|_| wait("ann", (1 << 20) - LOGIN_BYTES as usize)).collect();
         let (newest, other) = (flood.pop().unwrap(), wait("bob", 10));
         let refused = flood.iter_mut().filter_map(FutureExt::now_or_never).count();
@@ -155,27 +155,27 @@ mod tests {
     #[test]
     fn wrong_passwords_at_one_door_or_for_one_user_do_not_hold_up_the_others() {
         let users: Vec<String> = (0..200).map(|number| number.to_string()).collect();
-        let turns = HashScheduler::default();
-        let first = ask(&turns, LoginPort::Http, "guest").now_or_never().unwrap();
-        let over_http: Vec<_> = users.iter().map(|user| waiting(&turns, LoginPort::Http, user)).collect();
-        assert!(ask(&turns, LoginPort::Amqp, "guest").now_or_never().is_some());
+        let scheduler = HashScheduler::default();
+        let first = ask(&scheduler, LoginPort::Http, "guest").now_or_never().unwrap();
+        let over_http: Vec<_> = users.iter().map(|user| waiting(&scheduler, LoginPort::Http, user)).collect();
+        assert!(ask(&scheduler, LoginPort::Amqp, "guest").now_or_never().is_some());
         drop((over_http, first));
 
-        let _first = ask(&turns, LoginPort::Amqp, "guest").now_or_never().unwrap();
-        let _for_guest: Vec<_> = (0..200).map(|_| waiting(&turns, LoginPort::Amqp, "guest")).collect();
-        assert!(ask(&turns, LoginPort::Amqp, "orders").now_or_never().is_some());
-        assert!(ask(&turns, LoginPort::Http, "guest").now_or_never().is_some());
+        let _first = ask(&scheduler, LoginPort::Amqp, "guest").now_or_never().unwrap();
+        let _for_guest: Vec<_> = (0..200).map(|_| waiting(&scheduler, LoginPort::Amqp, "guest")).collect();
+        assert!(ask(&scheduler, LoginPort::Amqp, "orders").now_or_never().is_some());
+        assert!(ask(&scheduler, LoginPort::Http, "guest").now_or_never().is_some());
     }
 
     #[test]
     fn the_newest_that_still_waits_is_next() {
-        let turns = HashScheduler::default();
-        let first = ask(&turns, LoginPort::Amqp, "guest").now_or_never().unwrap();
-        let [mut old, new, gone] = [(); 3].map(|()| waiting(&turns, LoginPort::Amqp, "guest"));
+        let scheduler = HashScheduler::default();
+        let first = ask(&scheduler, LoginPort::Amqp, "guest").now_or_never().unwrap();
+        let [mut old, new, gone] = [(); 3].map(|()| waiting(&scheduler, LoginPort::Amqp, "guest"));
         drop((gone, first));
         assert!((&mut old).now_or_never().is_none());
         assert!(new.now_or_never().is_some());
         assert!(old.now_or_never().is_some());
-        assert!(turns.queues.lock().unwrap().lines.is_empty());
+        assert!(scheduler.queues.lock().unwrap().lines.is_empty());
     }
 }

@@ -79,9 +79,9 @@ impl Passwords {
     /// Whether `password` matches `hash`, a PHC string. An invalid hash matches nothing, such as the empty one that
     /// stands for an unknown user. `refused` is called as soon as the password is known to be wrong, but the answer
     /// comes only after [`REFUSED_AFTER`].
-    pub async fn check(&self, door: LoginPort, hash: String, password: Vec<u8>, refused: impl FnOnce()) -> bool {
+    pub async fn check(&self, port: LoginPort, hash: String, password: Vec<u8>, refused: impl FnOnce()) -> bool {
         let refusal_at = Instant::now() + REFUSED_AFTER;
-        let is_right = timeout(PERMIT_TIMEOUT, self.is_right(door, hash, password)).await.unwrap_or(false);
+        let is_right = timeout(PERMIT_TIMEOUT, self.is_right(port, hash, password)).await.unwrap_or(false);
         if !is_right {
             refused();
             sleep_until(refusal_at).await;
@@ -89,7 +89,7 @@ impl Passwords {
         is_right
     }
 
-    async fn is_right(&self, door: LoginPort, mut hash: String, password: Vec<u8>) -> bool {
+    async fn is_right(&self, port: LoginPort, mut hash: String, password: Vec<u8>) -> bool {
         StoredPassword::drop_verifiers(&mut hash);
         if !hash.starts_with('$') || MosquittoHash::parse(&hash).is_some_and(|it| it.is_quick()) {
             // RabbitMQ's hashes take no time, nor do Mosquitto's usual ones.
@@ -99,14 +99,14 @@ impl Passwords {
         if let Some(is_right) = self.remembers(&hash, &digest) {
             return is_right;
         }
-        let Some(front) = self.scheduler.front(door, &hash, password.len()).await else { return false };
+        let Some(front) = self.scheduler.front(port, &hash, password.len()).await else { return false };
         if let Some(is_right) = self.remembers(&hash, &digest) {
             return is_right;
         }
-        let (turn, passwords) = (self.scheduler.permit(door, front).await, self.clone());
+        let (permit, passwords) = (self.scheduler.permit(port, front).await, self.clone());
         // The thread has the turn, since it goes on if the client hangs up.
         let compute = move || {
-            let _turn = turn;
+            let _permit = permit;
             let is_right = matches(&hash, &password);
             passwords.remember(hash, digest, is_right);
             is_right
@@ -324,9 +324,9 @@ mod tests {
             .scheduler
             .permit(LoginPort::Http, passwords.scheduler.front(LoginPort::Http, "$", 0).await.unwrap())
             .await;
-        for (door, hash) in [(LoginPort::Http, String::new()), (LoginPort::Amqp, known)] {
+        for (port, hash) in [(LoginPort::Http, String::new()), (LoginPort::Amqp, known)] {
             let (began, mut is_told) = (Instant::now(), false);
-            assert!(!passwords.check(door, hash, Vec::new(), || is_told = true).await);
+            assert!(!passwords.check(port, hash, Vec::new(), || is_told = true).await);
             assert!(is_told && (REFUSED_AFTER..PERMIT_TIMEOUT).contains(&began.elapsed()));
         }
     }

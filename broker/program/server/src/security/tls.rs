@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::config::TlsFiles;
-use crate::config::text_file;
+use crate::config::text_decoding;
 use crate::fatal_error::{ExitKind, Failure};
 
 /// The contents of the certificate files, read at one time.
@@ -31,7 +31,7 @@ impl Pem {
     /// Reads the three files. An error names its file.
     pub fn read(files: &TlsFiles) -> Result<Self, Failure> {
         // A byte-order mark would hide the first certificate.
-        let text = |bytes: Vec<u8>| text_file::decode(&bytes).map_or(bytes, String::into_bytes);
+        let text = |bytes: Vec<u8>| text_decoding::decode(&bytes).map_or(bytes, String::into_bytes);
         let read = |path: &Path| std::fs::read(path).map(text).map_err(|error| bad(path, &error.to_string()));
         Ok(Self { ca: read(&files.ca)?, cert: read(&files.cert)?, key: read(&files.key)? })
     }
@@ -71,15 +71,15 @@ impl Certificates {
 
     /// Parses what was read from `files`. An error names its file.
     pub fn parse(files: &TlsFiles, pem: &Pem) -> Result<Self, Failure> {
-        let mut authorities = RootCertStore::empty();
+        let mut root_store = RootCertStore::empty();
         let trusted = certificates(&files.ca, &pem.ca)?;
         let chain = certificates(&files.cert, &pem.cert)?;
         let ends = CertificateExpiries { own: expiries(&chain), cas: expiries(&trusted) };
         for certificate in trusted {
-            authorities.add(certificate).map_err(|error| bad(&files.ca, &error.to_string()))?;
+            root_store.add(certificate).map_err(|error| bad(&files.ca, &error.to_string()))?;
         }
         let key = PrivateKeyDer::from_pem_slice(&pem.key).map_err(|error| bad(&files.key, &error.to_string()))?;
-        Ok(Self { ends, cas: Arc::new(authorities), chain, key })
+        Ok(Self { ends, cas: Arc::new(root_store), chain, key })
     }
 
     /// Checks whether members that trust the same CAs accept the certificate now.
@@ -208,8 +208,8 @@ mod tests {
     #[test]
     fn a_certificate_is_valid_only_for_its_hosts_and_wildcards() {
         let dir = tempfile::tempdir().unwrap();
-        let authority = LocalCa::load_or_create(dir.path()).unwrap();
-        let files = authority.issue("m", &["*.demo-nodes.ns.svc", "127.0.0.1"]).unwrap();
+        let ca = LocalCa::load_or_create(dir.path()).unwrap();
+        let files = ca.issue("m", &["*.demo-nodes.ns.svc", "127.0.0.1"]).unwrap();
         let chain = Certificates::load(&files).unwrap().chain;
         let is_for = |host: &str| is_for_any_host(&chain, [host].into_iter());
         assert!(is_for("demo-0-0.demo-nodes.ns.svc") && is_for("127.0.0.1"));
@@ -226,8 +226,8 @@ mod tests {
         certificates.check().unwrap();
         // rcgen's default expiry: the first second of the year 4096.
         assert_eq!(certificates.expires_s(), Some(67_090_118_400));
-        let stranger = Certificates::load(&TlsFiles { ca: other.ca, ..files }).unwrap();
-        assert!(stranger.check().unwrap_err().problem.contains("none of the authorities has signed"));
+        let untrusted = Certificates::load(&TlsFiles { ca: other.ca, ..files }).unwrap();
+        assert!(untrusted.check().unwrap_err().problem.contains("none of the authorities has signed"));
     }
 
     /// Regression: the first certificate in such a file was ignored, and the next one in the chain was used as the

@@ -260,11 +260,11 @@ fn refuse_foreign(path: &Path) -> Result<(), Failure> {
         None => {}
     }
     let entries = std::fs::read_dir(path).map_err(|error| unusable(path, "read", &error))?;
-    let stranger = entries
+    let foreign_entry = entries
         .filter_map(|entry| entry.ok())
         .map(|entry| entry.file_name().to_string_lossy().into_owned())
         .find(|name| !WITHOUT_DATA.contains(&name.as_str()));
-    match stranger {
+    match foreign_entry {
         None => Ok(()),
         Some(name) => Err(Failure::new(
             ExitKind::Data,

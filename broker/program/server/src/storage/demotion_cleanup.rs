@@ -3,7 +3,7 @@
 use std::fs::File;
 
 use super::data_dir::DataDir;
-use crate::backup::restored_journal::{REPLACED, clean_up, clean_up_at_start};
+use crate::backup::restore_from_files::{REPLACED, clean_up, clean_up_at_start};
 use crate::fatal_error::{ExitKind, Failure};
 
 /// The id of the cluster whose data may go. The operator sets it once `archive check-demotion` has succeeded.

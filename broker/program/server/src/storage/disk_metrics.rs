@@ -212,7 +212,7 @@ impl StoredFile for MeasuredFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_journal::conformance::{check_all, check_holds};
+    use holdfast_journal::filesystem_conformance::{check_all, check_holds};
     use std::cell::RefCell;
 
     #[test]

@@ -13,11 +13,11 @@ use holdfast_journal::{
 };
 use holdfast_recovery::holds::HoldRecord;
 
-use crate::backup::hold_manager::{HoldManager, NEARLY_FULL};
+use crate::backup::retain_files_until_copied::{HoldManager, NEARLY_FULL};
 use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::storage::journal_pause::{JournalPause, PauseError, WorkPause};
-use crate::threads::inbox::{Arrival, Lane};
+use crate::threads::event_loop_inbox::{Arrival, Lane};
 
 /// Maximum number of batches and bytes in one write.
 const WRITE_BATCHES: usize = 1024;
@@ -351,10 +351,10 @@ impl<F: HoldingFileSystem> Writer<F> {
         };
         // When the disk becomes nearly full, all holds are ended. No new one is made until there is space again.
         if self.is_low {
-            let news = HoldResult::Described { barrier, part: Err(NEARLY_FULL.to_owned()) };
-            return self.inbox.send_blocking(Arrival::Input(Input::Hold(news))).is_ok();
+            let result = HoldResult::Described { barrier, part: Err(NEARLY_FULL.to_owned()) };
+            return self.inbox.send_blocking(Arrival::Input(Input::Hold(result))).is_ok();
         }
-        let news = match self.journal.hold(&hold) {
+        let result = match self.journal.hold(&hold) {
             Ok((directory, files)) => {
                 let note = HoldRecord { id: hold, member, barrier: format!("{barrier:016x}"), expires_at_ms };
                 self.holds.describe(barrier, note, directory, files, places);
@@ -362,7 +362,7 @@ impl<F: HoldingFileSystem> Writer<F> {
             }
             Err(error) => HoldResult::Described { barrier, part: Err(error.to_string()) },
         };
-        self.inbox.send_blocking(Arrival::Input(Input::Hold(news))).is_ok()
+        self.inbox.send_blocking(Arrival::Input(Input::Hold(result))).is_ok()
     }
 
     /// Writes the core's last batches, stores their checkpoints, and closes the journal.
@@ -488,7 +488,7 @@ fn size_bytes(batch: &Batch) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::threads::inbox::{Inbox, Lanes};
+    use crate::threads::event_loop_inbox::{Inbox, Lanes};
     use bytes::Bytes;
     use holdfast_journal::{BatchId, JournalConfig, RaftGroupKey, RealFileSystem};
     use holdfast_recovery::holds::write_record;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use holdfast_engine::{Input, KafkaJob, PayloadReadJob};
 use holdfast_journal::EntryReader;
 
-use crate::threads::inbox::{Arrival, Lane};
+use crate::threads::event_loop_inbox::{Arrival, Lane};
 use crate::threads::kafka_workers::KafkaWorkers;
 
 /// Disks answer several requests at the same time, and network disks need long for each.

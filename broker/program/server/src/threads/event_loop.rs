@@ -24,7 +24,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
-use crate::archive::threads::ArchiveThreads;
+use crate::archive::io_threads::ArchiveThreads;
 use crate::clock::{Clock, wall_ms};
 use crate::monitoring::logging::EventLog;
 use crate::monitoring::metrics::NodeMetrics;
@@ -36,7 +36,7 @@ use crate::security::authenticator::Authenticator;
 use crate::security::passwords::LoginPort;
 use crate::storage::journal_thread::JournalHandle;
 use crate::threads::disk_readers::Readers;
-use crate::threads::inbox::{Arrival, Inbox, Lanes, Queued, ROUND, ReadableLanes};
+use crate::threads::event_loop_inbox::{Arrival, Inbox, Lanes, Queued, ROUND, ReadableLanes};
 use crate::threads::runtimes::threads_for_traffic;
 use crate::threads::scheduling_policy::{SchedulingTuner, Traffic};
 use crate::threads::snapshot_encoder::Encoder;
@@ -159,7 +159,7 @@ impl Core {
     pub fn run(mut self, mut lanes: Lanes, startup: &Startup) -> Ended {
         let mut startup = Some(startup);
         let mut arrivals = Vec::with_capacity(ROUND);
-        let mut pacer = SchedulingTuner::new(std::time::Instant::now());
+        let mut tuner = SchedulingTuner::new(std::time::Instant::now());
         loop {
             // The first round has no arrivals. It replays the logs, and carries out what the member wants at its start.
             let began = std::time::Instant::now();
@@ -171,7 +171,7 @@ impl Core {
             if let Some(startup) = startup.take() {
                 startup.finish();
             }
-            if let Some(pace) = pacer.evaluate(began, self.traffic()) {
+            if let Some(pace) = tuner.evaluate(began, self.traffic()) {
                 pace.apply();
             }
             let (open, timeout) = self.next_round();
@@ -344,7 +344,7 @@ impl Core {
             Output::Kafka(job) => self.services.readers.run(job),
             Output::Read(reading) => self.services.readers.read(reading),
             Output::CheckPassword { token, attempt } => self.check_password(token, *attempt),
-            Output::Authorize { conn, inquiry } => self.authorize(conn, inquiry),
+            Output::Authorize { conn, inquiry: authorization } => self.authorize(conn, authorization),
             Output::AdminReply { request, reply } => {
                 self.long.take_if(|long| long.request == request);
                 if let Some(waiting) = self.admin.remove(&request) {
@@ -369,11 +369,11 @@ impl Core {
         });
     }
 
-    fn authorize(&self, conn: ConnId, inquiry: AuthorizationRequest) {
+    fn authorize(&self, conn: ConnId, authorization: AuthorizationRequest) {
         let (providers, control) = (self.services.authenticator.providers.clone(), self.services.inbox.control.clone());
         self.services.sockets.spawn(async move {
-            let rulings = providers.authorize(inquiry).await;
-            let _ = control.send(Arrival::Input(Input::Authorized { conn, rulings }), 0).await;
+            let decisions = providers.authorize(authorization).await;
+            let _ = control.send(Arrival::Input(Input::Authorized { conn, rulings: decisions }), 0).await;
         });
     }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 use holdfast_engine::{ClientJob, Input, KafkaJobScheduler};
 
-use crate::threads::inbox::{Arrival, Lane};
+use crate::threads::event_loop_inbox::{Arrival, Lane};
 
 const THREADS: usize = 2;
 
@@ -21,11 +21,11 @@ impl Shared {
     }
 
     fn next(&self) -> Option<ClientJob> {
-        let mut turns = self.jobs();
+        let mut jobs = self.jobs();
         loop {
-            match turns.as_mut()?.begin() {
+            match jobs.as_mut()?.begin() {
                 Some(job) => return Some(job),
-                None => turns = self.changed.wait(turns).unwrap_or_else(PoisonError::into_inner),
+                None => jobs = self.changed.wait(jobs).unwrap_or_else(PoisonError::into_inner),
             }
         }
     }
@@ -33,7 +33,7 @@ impl Shared {
     fn work(&self, control: &Lane) {
         while let Some(mut job) = self.next() {
             job.step();
-            let done = self.jobs().as_mut().and_then(|turns| turns.end(job));
+            let done = self.jobs().as_mut().and_then(|jobs| jobs.end(job));
             if done.is_some_and(|done| control.send_blocking(Arrival::Input(Input::Kafka(done))).is_err()) {
                 return;
             }
@@ -56,8 +56,8 @@ impl KafkaWorkers {
     }
 
     pub(super) fn run(&self, job: ClientJob) {
-        if let Some(turns) = self.0.jobs().as_mut() {
-            turns.push(job);
+        if let Some(jobs) = self.0.jobs().as_mut() {
+            jobs.push(job);
         }
         self.0.changed.notify_one();
     }

@@ -2,7 +2,7 @@
 
 pub(crate) mod disk_readers;
 pub(crate) mod event_loop;
-pub mod inbox;
+pub mod event_loop_inbox;
 mod kafka_workers;
 pub(crate) mod raft_worker_pool;
 pub mod runtimes;

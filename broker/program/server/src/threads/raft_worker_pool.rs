@@ -72,7 +72,7 @@ pub struct WorkerThreads {
     rounds: Counter,
     worth_a_thread: usize,
     /// None: always use threads.
-    choice: Option<ParallelismTuner>,
+    tuner: Option<ParallelismTuner>,
 }
 
 impl WorkerThreads {
@@ -85,7 +85,7 @@ impl WorkerThreads {
         workers: usize,
         rounds: Counter,
         worth_a_thread: usize,
-        choice: Option<ParallelismTuner>,
+        tuner: Option<ParallelismTuner>,
     ) -> std::io::Result<Self> {
         let (done, back) = channel();
         let thread = |index: usize| {
@@ -96,7 +96,7 @@ impl WorkerThreads {
             Ok(todo)
         };
         let threads = (1..workers).map(thread).collect::<std::io::Result<Vec<_>>>()?;
-        Ok(Self { threads, back, rounds, worth_a_thread, choice })
+        Ok(Self { threads, back, rounds, worth_a_thread, tuner })
     }
 }
 
@@ -129,7 +129,7 @@ impl WorkerPool for WorkerThreads {
             return workers;
         }
         let load = workers.iter().map(|worker| worker.load()).sum();
-        let side_by_side = self.choice.as_mut().is_none_or(ParallelismTuner::next_in_parallel);
+        let side_by_side = self.tuner.as_mut().is_none_or(ParallelismTuner::next_in_parallel);
         let began = Instant::now();
         if side_by_side {
             workers = self.work_in_parallel(workers, busy);
@@ -137,8 +137,8 @@ impl WorkerPool for WorkerThreads {
         } else {
             workers.iter_mut().for_each(|worker| worker.work());
         }
-        if let Some(choice) = &mut self.choice {
-            choice.took(side_by_side, load, began.elapsed());
+        if let Some(tuner) = &mut self.tuner {
+            tuner.took(side_by_side, load, began.elapsed());
         }
         workers
     }

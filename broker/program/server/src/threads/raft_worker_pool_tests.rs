@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{ContentHeader, FieldTable, Method, PlainLogin, ShortStr};
 use holdfast_engine::admin::{AdminAction, AdminRequest, ExpectedMember, UserCredentials};
-use holdfast_engine::identity::MemberUuid;
+use holdfast_engine::member_identity::MemberUuid;
 use holdfast_engine::{AdminRequestId, ConnId, Input, Member, MemberConfig, Output, Start};
 use holdfast_journal::{Journal, JournalConfig, RealFileSystem};
 use holdfast_machines::ids::BootId;
@@ -183,14 +183,14 @@ fn messages_survive_a_restart_with_another_number_of_workers() {
 
 #[test]
 fn work_is_shared_between_threads_while_that_is_faster() {
-    let mut choice = ParallelismTuner::default();
+    let mut tuner = ParallelismTuner::default();
     let mut shared_of = |rounds: u32, side_by_side_us: u64| {
         let mut shared = 0;
         for _ in 0..rounds {
-            let side_by_side = choice.next_in_parallel();
+            let side_by_side = tuner.next_in_parallel();
             shared += u32::from(side_by_side);
             let micros = if side_by_side { side_by_side_us } else { 100 };
-            choice.took(side_by_side, 50, Duration::from_micros(micros));
+            tuner.took(side_by_side, 50, Duration::from_micros(micros));
         }
         shared
     };

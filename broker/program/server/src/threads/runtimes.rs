@@ -60,7 +60,7 @@ impl Runtimes {
 /// such work runs at a time, so that all of it together takes at most one processor.
 pub async fn long_work<T>(work: impl FnOnce() -> T) -> T {
     static PERMITS: Semaphore = Semaphore::const_new(1);
-    let _turn = PERMITS.acquire().await;
+    let _permit = PERMITS.acquire().await;
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
         _ => work(),

@@ -30,14 +30,14 @@ pub enum TrafficLevel {
 }
 
 pub struct SchedulingTuner {
-    pace: TrafficLevel,
+    traffic_level: TrafficLevel,
     since: Instant,
     traffic: Traffic,
 }
 
 impl SchedulingTuner {
     pub fn new(now: Instant) -> Self {
-        Self { pace: TrafficLevel::Light, since: now, traffic: Traffic::default() }
+        Self { traffic_level: TrafficLevel::Light, since: now, traffic: Traffic::default() }
     }
 
     /// Returns the pace if it has changed.
@@ -49,13 +49,10 @@ impl SchedulingTuner {
         let written = traffic.written_bytes - self.traffic.written_bytes;
         let messages = traffic.messages - self.traffic.messages + written / BYTES_OF_A_MESSAGE;
         (self.since, self.traffic) = (now, traffic);
-        let least = if self.pace == TrafficLevel::Heavy { HEAVY / 2 } else { HEAVY };
-        let pace = if messages as f64 >= least as f64 * time.as_secs_f64() {
-            TrafficLevel::Heavy
-        } else {
-            TrafficLevel::Light
-        };
-        (std::mem::replace(&mut self.pace, pace) != pace).then_some(pace)
+        let min = if self.traffic_level == TrafficLevel::Heavy { HEAVY / 2 } else { HEAVY };
+        let traffic_level =
+            if messages as f64 >= min as f64 * time.as_secs_f64() { TrafficLevel::Heavy } else { TrafficLevel::Light };
+        (std::mem::replace(&mut self.traffic_level, traffic_level) != traffic_level).then_some(traffic_level)
     }
 }
 
@@ -103,8 +100,8 @@ mod tests {
                 stat.split(' ').nth(40).unwrap().parse::<i32>().unwrap()
             };
             let both = move || {
-                [TrafficLevel::Heavy, TrafficLevel::Light].map(|pace| {
-                    pace.apply();
+                [TrafficLevel::Heavy, TrafficLevel::Light].map(|traffic_level| {
+                    traffic_level.apply();
                     policy()
                 })
             };

@@ -4,7 +4,7 @@ use std::sync::mpsc::{Sender, channel};
 
 use holdfast_engine::{Encoding, Input};
 
-use crate::threads::inbox::{Arrival, Lane};
+use crate::threads::event_loop_inbox::{Arrival, Lane};
 
 /// Sends work to the threads. There are two, so that no checkpoint waits for a copy that reads the disk.
 pub struct Encoder {

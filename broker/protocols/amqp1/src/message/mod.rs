@@ -1,5 +1,5 @@
 //! Messages are stored in the form of AMQP 0-9-1, converted by RabbitMQ's tables. What that loses is in the header
-//! [`holdfast_session::origin_header`]: the message's own bytes from its annotations on, without the body. A single data
+//! [`holdfast_session::amqp1_origin_header`]: the message's own bytes from its annotations on, without the body. A single data
 //! section is there too, emptied, because it has several encodings.
 //!
 //! ```text
@@ -7,11 +7,11 @@
 //!                                               └───────────── bare message ─────────────────┘
 //! ```
 //!
-//! `to_stored` and `from_stored` hold the two directions. `scheduled_delivery` refuses delayed delivery, and `text_body` shows a body
+//! `to_stored` and `from_stored` hold the two directions. `reject_scheduled_delivery` refuses delayed delivery, and `text_body` shows a body
 //! that is a string to other protocols.
 
 mod from_stored;
-mod scheduled_delivery;
+mod reject_scheduled_delivery;
 #[cfg(test)]
 mod tests;
 mod text_body;

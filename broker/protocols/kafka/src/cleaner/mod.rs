@@ -37,7 +37,7 @@ use holdfast_machines::queue::{
 
 use crate::records::amqp_conversion::AsRecord;
 use crate::records::{MAX_BATCH_BYTES, Unpacked};
-use crate::topics::settings::value_of;
+use crate::topics::config_keys::value_of;
 use obsolete_records::Marks;
 use offset_map::{BYTES_PER_KEY, OffsetMap};
 use retained_records::Survivors;

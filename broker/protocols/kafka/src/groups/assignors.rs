@@ -26,12 +26,12 @@ impl SubscribedTopic {
 /// Replaces each member's target. Every partition of a subscribed topic ends up in exactly one.
 pub(super) fn assign(assignor: &str, topics: &BTreeMap<String, Shape>, mut members: Vec<&mut Member>) {
     // Static members keep their order when they get new ids.
-    members.sort_by(|one, other| one.wishes.instance.cmp(&other.wishes.instance));
+    members.sort_by(|one, other| one.metadata.instance.cmp(&other.metadata.instance));
     let mut wanted: BTreeMap<TopicId, SubscribedTopic> = BTreeMap::new();
     // Starts with the old targets, as far as their partitions still exist and are still wanted.
     let mut owners: BTreeMap<Share, usize> = BTreeMap::new();
     for (at, member) in members.iter_mut().enumerate() {
-        for &shape in member.wishes.names().filter_map(|name| topics.get(name)) {
+        for &shape in member.metadata.names().filter_map(|name| topics.get(name)) {
             wanted.entry(shape.id).or_insert(SubscribedTopic { shape, by: Vec::new() }).by.push(at);
             let of_topic = Share { topic: shape.id, index: 0 }..Share { topic: shape.id, index: shape.partitions };
             owners.extend(member.target.range(of_topic).map(|share| (*share, at)));

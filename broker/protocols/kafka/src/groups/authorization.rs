@@ -8,9 +8,9 @@ use holdfast_access::Operation;
 use holdfast_machines::{Machine, MachineVersion};
 
 use super::stored_records::{FORMAT, encode};
-use crate::api::{Request, Response};
 use crate::codec::Wire;
 use crate::codec::{Malformed, Reader, structures};
+use crate::supported_apis::{Request, Response};
 use crate::topics::View;
 use crate::{Code, Failure};
 

@@ -16,9 +16,9 @@ use bytes::Bytes;
 
 use super::{Caller, CoordinatorResponse, MAX_ID_BYTES, Ticket};
 use crate::Code;
-use crate::api::Response;
 use crate::codec::{Format, Reader, Wire, structures};
 use crate::messages::*;
+use crate::supported_apis::Response;
 
 /// The defaults of Kafka's `group.min.session.timeout.ms` and `group.max.session.timeout.ms`.
 const SESSION_MS: RangeInclusive<i32> = 6_000..=1_800_000;

@@ -54,7 +54,7 @@ structures! {
 
     /// What a member has said about itself.
     #[derive(PartialEq, Eq)]
-    Wishes {
+    MemberMetadata {
         /// The `group.instance.id` of a static member.
         instance: Option<String>,
         rack: Option<String>,
@@ -70,7 +70,7 @@ structures! {
     }
 
     Member {
-        wishes: Wishes,
+        metadata: MemberMetadata,
         /// The last group epoch that it has caught up with. It fences the member's commits.
         epoch: i32,
         /// Still accepted in a heartbeat, since the response with the new epoch may have been lost.
@@ -112,9 +112,9 @@ pub(super) fn by_topic(shares: &BTreeSet<Share>) -> Vec<TopicPartitions> {
     Vec::from_iter(shares).chunk_by(|one, next| one.topic == next.topic).map(listed).collect()
 }
 
-impl Wishes {
+impl MemberMetadata {
     /// A heartbeat has only the fields that have changed.
-    pub(super) fn updated(self, caller: &Caller<'_>, request: &ConsumerGroupHeartbeatRequest) -> Wishes {
+    pub(super) fn updated(self, caller: &Caller<'_>, request: &ConsumerGroupHeartbeatRequest) -> MemberMetadata {
         let pattern = request.pattern.clone().or(self.pattern).filter(|pattern| !pattern.is_empty());
         let matched = match &pattern {
             None => BTreeSet::new(),
@@ -122,7 +122,7 @@ impl Wishes {
             // A gateway that the client has just moved to does not know the pattern yet.
             Some(_) => self.matched,
         };
-        Wishes {
+        MemberMetadata {
             instance: if request.epoch == JOINS { request.instance.clone() } else { self.instance },
             rack: request.rack.clone().or(self.rack),
             client: caller.header.client.clone(),
@@ -166,7 +166,7 @@ impl Member {
 
 impl Consumers {
     pub(super) fn bytes(&self) -> usize {
-        self.members.values().map(|member| member.wishes.bytes() + member.target.len() * PARTITION_BYTES).sum()
+        self.members.values().map(|member| member.metadata.bytes() + member.target.len() * PARTITION_BYTES).sum()
     }
 
     /// Times are not stored, so all time limits start again under a new coordinator.
@@ -176,7 +176,8 @@ impl Consumers {
 
     /// The assignor that most members ask for. A tie goes to the default.
     pub(super) fn assignor(&self) -> &'static str {
-        let votes = |name: &str| self.members.values().filter(|it| it.wishes.assignor.as_deref() == Some(name)).count();
+        let votes =
+            |name: &str| self.members.values().filter(|it| it.metadata.assignor.as_deref() == Some(name)).count();
         if votes(RANGE) > votes(UNIFORM) { RANGE } else { UNIFORM }
     }
 
@@ -188,7 +189,7 @@ impl Consumers {
 
     fn id_of(&self, instance: Option<&String>) -> Option<String> {
         let mut members = self.members.iter().take_while(|_| instance.is_some());
-        members.find(|(_, member)| member.wishes.instance.as_ref() == instance).map(|(id, _)| id.clone())
+        members.find(|(_, member)| member.metadata.instance.as_ref() == instance).map(|(id, _)| id.clone())
     }
 
     /// Removes a member by its id, or without one by its instance id. Its partitions are free at once.
@@ -218,7 +219,7 @@ impl Consumers {
             id.to_owned(),
             Member {
                 target: old.iter().flat_map(|it| it.target.clone()).collect(),
-                wishes: old.unwrap_or_default().wishes,
+                metadata: old.unwrap_or_default().metadata,
                 ..Member::default()
             },
         );
@@ -230,7 +231,7 @@ impl Consumers {
         &mut self,
         caller: &Caller<'_>,
         request: ConsumerGroupHeartbeatRequest,
-        wishes: Wishes,
+        metadata: MemberMetadata,
         around: &CoordinatorContext<'_>,
     ) -> Result<ConsumerGroupHeartbeatResponse, Code> {
         // From version 1 on, clients choose their own ids (KIP-1082).
@@ -239,7 +240,7 @@ impl Consumers {
         let member = self.members.get_mut(&id).ok_or(Code::UNKNOWN_MEMBER_ID)?;
         let response =
             ConsumerGroupHeartbeatResponse { member: Some(id.clone()), epoch: request.epoch, ..Default::default() };
-        if request.epoch == RESTARTS && member.wishes.instance.is_some() {
+        if request.epoch == RESTARTS && member.metadata.instance.is_some() {
             member.suspend(around.now_ms);
             self.has_changed = true;
             return Ok(response);
@@ -258,16 +259,17 @@ impl Consumers {
         }
         // The coordinator is not told when topics change, so each heartbeat compares those of its member.
         let is_outdated = |name: &String| self.topics.get(name).copied() != shape_of(name, around);
-        self.needs_targets |= wishes.names().ne(member.wishes.names())
-            || wishes.assignor != member.wishes.assignor
-            || wishes.names().any(is_outdated);
-        self.has_changed |= wishes != member.wishes;
-        (member.wishes, member.seen_ms) = (wishes, around.now_ms);
+        self.needs_targets |= metadata.names().ne(member.metadata.names())
+            || metadata.assignor != member.metadata.assignor
+            || metadata.names().any(is_outdated);
+        self.has_changed |= metadata != member.metadata;
+        (member.metadata, member.seen_ms) = (metadata, around.now_ms);
         self.compute_targets(around);
-        let has_news = self.reconcile(&id, around.now_ms);
+        let assignment_changed = self.reconcile(&id, around.now_ms);
         let member = &self.members[&id];
         // A client sends all its fields again after an error, since it may have missed a response.
-        let tells = has_news || request.rebalance_ms >= 0 || owned.is_some_and(|owned| owned != member.assigned);
+        let tells =
+            assignment_changed || request.rebalance_ms >= 0 || owned.is_some_and(|owned| owned != member.assigned);
         Ok(ConsumerGroupHeartbeatResponse {
             epoch: member.epoch,
             interval_ms: if member.target.is_subset(&member.assigned) { HEARTBEAT_MS } else { SOON_MS },
@@ -287,8 +289,8 @@ impl Consumers {
         let Some(member) = self.members.get_mut(id).filter(|member| member.revoking.is_empty()) else { return false };
         member.revoking = member.assigned.extract_if(.., |share| !member.target.contains(share)).collect();
         member.revoking_since_ms = now_ms;
-        let has_news = !member.revoking.is_empty() || !free.is_empty();
-        self.has_changed |= has_news || member.epoch != self.epoch;
+        let assignment_changed = !member.revoking.is_empty() || !free.is_empty();
+        self.has_changed |= assignment_changed || member.epoch != self.epoch;
         // A member gets new partitions and the new epoch only when it has nothing left to give up.
         if member.revoking.is_empty() {
             member.assigned.extend(free);
@@ -296,13 +298,13 @@ impl Consumers {
                 member.previous_epoch = std::mem::replace(&mut member.epoch, self.epoch);
             }
         }
-        has_news
+        assignment_changed
     }
 
     /// Removes members that are silent, or that hold on to partitions for which others wait.
     pub(super) fn advance(&mut self, around: &CoordinatorContext<'_>) {
         let is_stuck =
-            |it: &Member| !it.revoking.is_empty() && around.now_ms > it.revoking_since_ms + it.wishes.rebalance_ms;
+            |it: &Member| !it.revoking.is_empty() && around.now_ms > it.revoking_since_ms + it.metadata.rebalance_ms;
         let gone = self.members.extract_if(.., |_, it| around.now_ms >= it.seen_ms + SESSION_MS || is_stuck(it));
         self.needs_targets |= gone.count() > 0;
         self.compute_targets(around);
@@ -313,7 +315,7 @@ impl Consumers {
         if !std::mem::take(&mut self.needs_targets) {
             return;
         }
-        let names: BTreeSet<&String> = self.members.values().flat_map(|member| member.wishes.names()).collect();
+        let names: BTreeSet<&String> = self.members.values().flat_map(|member| member.metadata.names()).collect();
         self.topics = names.into_iter().filter_map(|name| Some((name.clone(), shape_of(name, around)?))).collect();
         assignors::assign(self.assignor(), &self.topics, self.members.values_mut().collect());
         (self.epoch, self.has_changed) = (self.epoch % i32::MAX + 1, true);

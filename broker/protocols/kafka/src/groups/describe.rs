@@ -35,7 +35,8 @@ impl Consumers {
     }
 
     fn described(&self, id: &str, member: &consumer_protocol::Member) -> ConsumerMember {
-        let consumer_protocol::Wishes { instance, rack, client, host, topics, pattern, .. } = member.wishes.clone();
+        let consumer_protocol::MemberMetadata { instance, rack, client, host, topics, pattern, .. } =
+            member.metadata.clone();
         let (epoch, assignment, target) = (member.epoch, self.named(&member.assigned), self.named(&member.target));
         ConsumerMember {
             member: id.to_owned(),

@@ -33,7 +33,7 @@ pub struct GroupBudget {
     pub limit: u64,
     /// What the other virtual hosts take.
     pub elsewhere: u64,
-    ledger: MemoryAccounts,
+    accounts: MemoryAccounts,
 }
 
 /// What the rooms have of a group.
@@ -56,26 +56,26 @@ fn owner(user: &str) -> Owner<'_> {
 
 impl Default for GroupBudget {
     fn default() -> Self {
-        GroupBudget { limit: MAX_BYTES_OF_VHOST, elsewhere: 0, ledger: MemoryAccounts::default() }
+        GroupBudget { limit: MAX_BYTES_OF_VHOST, elsewhere: 0, accounts: MemoryAccounts::default() }
     }
 }
 
 impl GroupBudget {
     /// Each user with its bytes. Groups that an earlier release has stored have an empty user.
     pub fn users(&self) -> impl Iterator<Item = (&str, u64)> {
-        self.ledger.owners().map(|(owner, bytes)| (owner.user, bytes))
+        self.accounts.owners().map(|(owner, bytes)| (owner.user, bytes))
     }
 
     pub(super) fn held_by(&self, user: &str) -> u64 {
-        self.ledger.shares(owner(user)).of_user
+        self.accounts.shares(owner(user)).of_user
     }
 
     pub(super) fn charge(&mut self, user: &str, bytes: usize) {
-        self.ledger.charge(owner(user), bytes as u64);
+        self.accounts.charge(owner(user), bytes as u64);
     }
 
     pub(super) fn release(&mut self, user: &str, bytes: usize) {
-        self.ledger.release(owner(user), bytes as u64);
+        self.accounts.release(owner(user), bytes as u64);
     }
 
     /// Whether the user could not have twice as much.
@@ -85,7 +85,7 @@ impl GroupBudget {
 
     fn admits(&self, user: &str, more: usize, claimant: Claimant) -> bool {
         let raised = |limit: u64| if claimant == Claimant::NewGroup { limit } else { limit + limit / 8 };
-        let own = self.ledger.shares(owner(user));
+        let own = self.accounts.shares(owner(user));
         // Coordinators hear of each other late, and may have used up the reserves together. A little always remains.
         let elsewhere = self.elsewhere.min(self.limit + self.limit / 2 - self.limit / 64);
         own.admit(more as u64, raised(MAX_BYTES_OF_VHOST))
@@ -115,13 +115,13 @@ impl GroupBudgets {
     }
 
     pub(super) fn charge(&mut self, group: &Group) {
-        self.offsets.ledger.charge(owner(&group.user), group.charge.offsets as u64);
-        self.members.ledger.charge(owner(&group.user), group.charge.members as u64);
+        self.offsets.accounts.charge(owner(&group.user), group.charge.offsets as u64);
+        self.members.accounts.charge(owner(&group.user), group.charge.members as u64);
     }
 
     pub(super) fn release(&mut self, group: &Group) {
-        self.offsets.ledger.release(owner(&group.user), group.charge.offsets as u64);
-        self.members.ledger.release(owner(&group.user), group.charge.members as u64);
+        self.offsets.accounts.release(owner(&group.user), group.charge.offsets as u64);
+        self.members.accounts.release(owner(&group.user), group.charge.members as u64);
     }
 
     /// Follows a change that `user` has made, or time. Returns true if the group has got another user.
@@ -151,9 +151,9 @@ impl Coordinator {
     }
 
     pub(super) fn has_capacity_for(&mut self, user: &str, part: BudgetKind, more: usize, claimant: Claimant) -> bool {
-        let has_room = self.budgets.of(part).admits(user, more, claimant);
-        self.output.shortages.extend((!has_room).then(|| (user.to_owned(), Shortage::Shared(part))));
-        has_room
+        let has_capacity = self.budgets.of(part).admits(user, more, claimant);
+        self.output.shortages.extend((!has_capacity).then(|| (user.to_owned(), Shortage::Shared(part))));
+        has_capacity
     }
 
     /// A group whose members are about to take `more` bytes. It is created if needed.

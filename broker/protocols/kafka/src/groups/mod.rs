@@ -36,8 +36,8 @@ use std::sync::Arc;
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::queue::ConsumerGroupChange;
 
-use crate::api::{Header, Request, Response};
 use crate::messages::*;
+use crate::supported_apis::{Header, Request, Response};
 use crate::topics::Topic;
 use crate::{Code, Failure};
 pub use authorization::{Access, Guards, groups_of, transactional_ids_of};
@@ -246,21 +246,25 @@ impl Coordinator {
             let text = "the group has members of the classic protocol: stop them before you change group.protocol";
             return Err(Code::GROUP_ID_NOT_FOUND.because(text));
         }
-        let old = group.and_then(|group| group.consumers.members.get(&request.member)).map(|it| &it.wishes);
-        let wishes = old.cloned().unwrap_or_default().updated(caller, &request);
+        let old = group.and_then(|group| group.consumers.members.get(&request.member)).map(|it| &it.metadata);
+        let metadata = old.cloned().unwrap_or_default().updated(caller, &request);
         // A small request can subscribe to many partitions, so the budget for their targets is taken first.
         let is_new = |name: &&String| group.is_none_or(|group| !group.consumers.topics.contains_key(*name));
         let partitions =
-            wishes.names().filter(is_new).filter_map(|name| (around.topic)(name)).map(|it| it.partitions.len());
-        let more = wishes.bytes() + partitions.sum::<usize>() * consumer_protocol::PARTITION_BYTES;
-        let group =
-            self.growing(caller, &request.group, more.saturating_sub(old.map_or(0, consumer_protocol::Wishes::bytes)))?;
-        Ok(group.consumers.heartbeat(caller, request, wishes, around)?)
+            metadata.names().filter(is_new).filter_map(|name| (around.topic)(name)).map(|it| it.partitions.len());
+        let more = metadata.bytes() + partitions.sum::<usize>() * consumer_protocol::PARTITION_BYTES;
+        let group = self.growing(
+            caller,
+            &request.group,
+            more.saturating_sub(old.map_or(0, consumer_protocol::MemberMetadata::bytes)),
+        )?;
+        Ok(group.consumers.heartbeat(caller, request, metadata, around)?)
     }
 
     /// The pattern to which the sender of a heartbeat subscribes. Its gateway matches it against the topics.
     pub fn pattern_of(&self, request: &ConsumerGroupHeartbeatRequest) -> Option<String> {
-        let known = || self.groups.get(&request.group)?.consumers.members.get(&request.member)?.wishes.pattern.clone();
+        let known =
+            || self.groups.get(&request.group)?.consumers.members.get(&request.member)?.metadata.pattern.clone();
         request.pattern.clone().or_else(known)
     }
 

@@ -1,19 +1,19 @@
 //! The fields of requests and responses, up to the versions in [`crate::api`].
 //!
 //! Fields are listed in their order on the wire. `epoch: i16 [3..] = -1` exists from version 3 on, and is -1 otherwise.
-//! `cluster`, `topics`, `produce_fetch`, `groups` and `transactions` each hold the messages of one subject. `api_versions` has the
+//! `handshake_and_discovery`, `topics`, `produce_fetch`, `groups` and `transactions` each hold the messages of one subject. `api_versions` has the
 //! response to ApiVersions.
 
 mod api_versions;
-mod cluster;
 mod groups;
+mod handshake_and_discovery;
 mod produce_fetch;
 mod topics;
 mod transactions;
 
 pub use api_versions::ApiVersionsResponse;
-pub use cluster::*;
 pub use groups::*;
+pub use handshake_and_discovery::*;
 pub use produce_fetch::*;
 pub use topics::*;
 pub use transactions::*;

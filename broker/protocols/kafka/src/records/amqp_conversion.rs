@@ -125,12 +125,12 @@ pub fn message_of(record: &Record<'_>, batch: &Unpacked, audience: Audience) -> 
     let is_reserved = |name: &[u8]| {
         name.starts_with(RESERVED) || [KEY, NULL, RECORD_TIMESTAMP, USER_ID].iter().any(|it| name == it.as_bytes())
     };
-    let (mut headers, mut room) = (Vec::new(), MAX_HEADER_BYTES);
+    let (mut headers, mut budget) = (Vec::new(), MAX_HEADER_BYTES);
     for header in key.into_iter().chain(record.headers().filter(|it| fits(it.name) && !is_reserved(it.name))) {
         // An entry takes 6 bytes for its type and two lengths. A header that does not fit is left out.
-        if let Some(left) = room.checked_sub(6 + header.name.len() + header.value.map_or(0, <[u8]>::len)) {
+        if let Some(left) = budget.checked_sub(6 + header.name.len() + header.value.map_or(0, <[u8]>::len)) {
             headers.push((header.name, header.value.map_or(FieldValue::Void, value_of)));
-            room = left;
+            budget = left;
         }
     }
     headers.push((RECORD_TIMESTAMP.as_bytes(), FieldValue::I64(record.timestamp)));

@@ -29,20 +29,20 @@ impl Compression {
     }
 
     /// Fails with [`ErrorKind::FileTooLarge`] as soon as the result exceeds `most` bytes.
-    pub(super) fn decompress(self, packed: Bytes, most: usize) -> io::Result<Bytes> {
+    pub(super) fn decompress(self, packed: Bytes, max_bytes: usize) -> io::Result<Bytes> {
         let read = |from: &mut dyn Read| {
-            let mut plain = Vec::with_capacity(most.min(4 * packed.len()));
+            let mut plain = Vec::with_capacity(max_bytes.min(4 * packed.len()));
             // One byte more tells a result that is too large from one that just fits.
-            from.take(most as u64 + 1).read_to_end(&mut plain).map(|_| Bytes::from(plain))
+            from.take(max_bytes as u64 + 1).read_to_end(&mut plain).map(|_| Bytes::from(plain))
         };
         let plain = match self {
             Self::None => packed.clone(),
             Self::Gzip => read(&mut flate2::bufread::MultiGzDecoder::new(&packed[..]))?,
-            Self::Snappy => decompress_snappy(&packed, most)?.into(),
+            Self::Snappy => decompress_snappy(&packed, max_bytes)?.into(),
             Self::Lz4 => read(&mut FrameDecoder::new(&packed[..]))?,
             Self::Zstd => read(&mut zstd::Decoder::with_buffer(&packed[..])?)?,
         };
-        if plain.len() <= most { Ok(plain) } else { Err(ErrorKind::FileTooLarge.into()) }
+        if plain.len() <= max_bytes { Ok(plain) } else { Err(ErrorKind::FileTooLarge.into()) }
     }
 
     /// Appends to `out`.
@@ -61,12 +61,12 @@ impl Compression {
     }
 }
 
-fn decompress_snappy(packed: &[u8], most: usize) -> io::Result<Vec<u8>> {
+fn decompress_snappy(packed: &[u8], max_bytes: usize) -> io::Result<Vec<u8>> {
     let mut plain = Vec::new();
     let mut add = |block: &[u8]| -> io::Result<()> {
         let start = plain.len();
         // A block announces its size, which is checked before memory is taken for it.
-        let end = Some(start + snap::raw::decompress_len(block)?).filter(|end| *end <= most);
+        let end = Some(start + snap::raw::decompress_len(block)?).filter(|end| *end <= max_bytes);
         plain.resize(end.ok_or(ErrorKind::FileTooLarge)?, 0);
         snap::raw::Decoder::new().decompress(block, &mut plain[start..])?;
         Ok(())

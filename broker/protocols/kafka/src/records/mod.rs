@@ -9,7 +9,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `record`, `builder` | reading a batch; writing one |
+//! | `record_reader`, `builder` | reading a batch; writing one |
 //! | `compression` | the codecs, with a limit on what they expand to |
 //! | `validation` | what a producer's batch must satisfy |
 //! | `append_time` | the broker's time in place of the producer's |
@@ -19,10 +19,10 @@ pub mod amqp_conversion;
 pub mod append_time;
 mod builder;
 mod compression;
-mod record;
+mod record_reader;
 mod validation;
 
 pub use builder::Builder;
 pub use compression::Compression;
-pub use record::{Record, RecordHeader, Records, Unpacked};
+pub use record_reader::{Record, RecordHeader, Records, Unpacked};
 pub use validation::{Checked, CheckedProduce, MAX_BATCH_BYTES, ProduceCheck, Verified};

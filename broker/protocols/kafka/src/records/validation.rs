@@ -195,10 +195,11 @@ fn without_user_ids(batch: &Unpacked) -> Bytes {
 
 /// Decompresses within the request's budget. A failure costs all that it was allowed, since it may have done that work.
 fn unpack(batch: &Bytes, budget: &mut usize) -> Result<Unpacked, Failure> {
-    let most = MAX_BATCH_BYTES.min(*budget);
-    let unpacked = if most == 0 { Err(ErrorKind::FileTooLarge.into()) } else { Unpacked::within(batch, most) };
-    let least = if is_compressed(batch) { MIN_UNPACKED_BYTES } else { 0 };
-    *budget = budget.saturating_sub(unpacked.as_ref().map_or(most, |it| it.bytes.len().max(least)));
+    let max_bytes = MAX_BATCH_BYTES.min(*budget);
+    let unpacked =
+        if max_bytes == 0 { Err(ErrorKind::FileTooLarge.into()) } else { Unpacked::within(batch, max_bytes) };
+    let min = if is_compressed(batch) { MIN_UNPACKED_BYTES } else { 0 };
+    *budget = budget.saturating_sub(unpacked.as_ref().map_or(max_bytes, |it| it.bytes.len().max(min)));
     unpacked.map_err(|error| match error.kind() {
         ErrorKind::FileTooLarge => {
             Code::MESSAGE_TOO_LARGE.because("uncompressed, a batch may have 16 MiB and a request 256 MiB")

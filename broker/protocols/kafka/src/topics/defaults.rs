@@ -1,6 +1,6 @@
 //! The default settings of new topics.
 
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::TopicDefault;
 
 /// `None` stands for Kafka's default, and -1 for unlimited retention.

@@ -2,15 +2,15 @@
 
 use holdfast_access::Operation;
 use holdfast_machines::Machine;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::{
     KAFKA_REPLICAS, KAFKA_TOPIC, MAX_PARTITIONS, MAX_SHOWN_REPLICAS, MetaCommand, NewSuperStream, Partitions,
     TopicCommand, TopicSettings,
 };
 
 use super::catalog::is_legal;
-use super::replication_factor::checked_factor;
-use super::{Changes, Plan, Topic, View, settings};
+use super::reported_replicas::checked_factor;
+use super::{Changes, Plan, Topic, View, config_keys};
 use crate::messages::*;
 use crate::{Code, Failure};
 
@@ -101,7 +101,7 @@ impl View<'_> {
             // Any factor has always been accepted here.
             let factor = factor.clamp(1, MAX_SHOWN_REPLICAS.into());
             let plan = || {
-                let settings = settings::of_request(&new.configs, self.meta.version())?;
+                let settings = config_keys::of_request(&new.configs, self.meta.version())?;
                 self.creation(&new.name, RequestedTopic { partitions: Some(count), replicas: Some(factor), settings })
             };
             let Failure { code, text } = changes.make(item, request.validate_only, &plan);

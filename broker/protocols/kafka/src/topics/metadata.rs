@@ -8,10 +8,10 @@ use std::ops::Range;
 use holdfast_access::Operation;
 
 use super::catalog::is_legal;
-use super::replication_factor::brokers_for;
+use super::reported_replicas::brokers_for;
 use super::{Changes, RequestedTopic, Topic, View};
-use crate::api::Header;
 use crate::messages::*;
+use crate::supported_apis::Header;
 use crate::{Code, Failure};
 
 /// Further errors of one response have only their codes.

@@ -5,19 +5,19 @@
 //! | `catalog` | which streams make a topic |
 //! | `metadata` | Metadata, DescribeCluster and FindCoordinator |
 //! | `lifecycle` | creating, growing and deleting topics |
-//! | `settings`, `configs` | the settings that exist; the requests that read and change them |
+//! | `config_keys`, `config_requests` | the settings that exist; the requests that read and change them |
 //! | `defaults` | what a new topic gets |
-//! | `replication_factor` | the replication factor that clients see; reassignments |
+//! | `reported_replicas` | the replication factor that clients see; reassignments |
 //! | `metadata_changes` | the commands of one request, and their outcomes |
 
 mod catalog;
-mod configs;
+pub mod config_keys;
+mod config_requests;
 mod defaults;
 mod lifecycle;
 mod metadata;
 mod metadata_changes;
-mod replication_factor;
-pub mod settings;
+mod reported_replicas;
 
 use std::sync::Arc;
 
@@ -26,10 +26,10 @@ use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::MetaMachine;
 
 use crate::Code;
-use crate::api::{Header, Request, Response};
 use crate::messages::DescribeAclsResponse;
+use crate::supported_apis::{Header, Request, Response};
 pub use catalog::{Catalog, Topic, is_legal, topic_of};
-pub(crate) use configs::BROKER;
+pub(crate) use config_requests::BROKER;
 pub use defaults::TopicDefaults;
 pub use lifecycle::RequestedTopic;
 pub use metadata::Address;

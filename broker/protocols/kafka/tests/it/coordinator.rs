@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::groups::{Access, BudgetKind, Caller, Coordinator, CoordinatorContext};
 use holdfast_kafka::messages::*;
+use holdfast_kafka::supported_apis::{Request, Response};
 use holdfast_kafka::topics::Topic;
 use holdfast_machines::ids::QueueId;
 

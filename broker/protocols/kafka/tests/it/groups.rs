@@ -1,9 +1,9 @@
 //! The time limits of classic groups.
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::groups::{Access, Caller, Coordinator, CoordinatorContext};
 use holdfast_kafka::messages::{HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, Protocol, SyncGroupRequest};
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 
 /// Returns the responses that are due at this time.
 fn at(coordinator: &mut Coordinator, now_ms: u64, request: Option<Request>) -> Vec<Response> {

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::groups::{Access, Caller, Coordinator, CoordinatorContext};
 use holdfast_kafka::messages::*;
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 use holdfast_kafka::topics::Topic;
 use holdfast_machines::MachineVersion;
 use holdfast_machines::ids::QueueId;

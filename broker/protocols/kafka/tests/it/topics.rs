@@ -2,9 +2,9 @@
 
 use holdfast_access::{Gate, Identity};
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::messages::*;
-use holdfast_kafka::topics::{Address, Catalog, Changes, Topic, TopicDefaults, View, settings};
+use holdfast_kafka::supported_apis::{Request, Response};
+use holdfast_kafka::topics::{Address, Catalog, Changes, Topic, TopicDefaults, View, config_keys};
 use holdfast_machines::MachineVersion;
 use holdfast_machines::ids::BootId;
 use holdfast_machines::meta::{ExpectedMember, MetaCommand, MetaMachine, NewMember, NewUser};
@@ -122,7 +122,7 @@ fn edits_reach_every_partition() {
         let resources = vec![Alteration { kind: 2, name: "t".into(), edits }];
         let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
         assert_eq!(call(&mut meta, &Request::IncrementalAlterConfigs(request)), code);
-        let policy = |stream| settings::value_of::<String>(meta.topic_settings(stream), "cleanup.policy");
+        let policy = |stream| config_keys::value_of::<String>(meta.topic_settings(stream), "cleanup.policy");
         assert_eq!(Vec::from_iter(Topic::find(&meta, "v", "t").unwrap().streams().map(policy)), [stored; 2]);
     }
 }
@@ -142,11 +142,11 @@ fn settings_are_normalised_or_explained() {
     ] {
         let text = |accepted| format!("Invalid value {value} for configuration {name}: Holdfast accepts {accepted}");
         assert_eq!(
-            settings::checked(name, value).map_err(|it| it.to_string()),
+            config_keys::checked(name, value).map_err(|it| it.to_string()),
             expected.map(String::from).map_err(text)
         );
     }
-    assert_eq!(settings::checked("x", "1").unwrap_err().to_string(), "Unknown topic config name: x");
+    assert_eq!(config_keys::checked("x", "1").unwrap_err().to_string(), "Unknown topic config name: x");
 }
 
 fn partitions(meta: &mut MetaMachine, name: &str, defaults: &TopicDefaults) -> Vec<PartitionMetadata> {
@@ -204,7 +204,7 @@ fn only_new_topics_get_the_defaults_and_not_as_their_settings() {
     for (name, limits) in [("new", (None, Some(5), 6)), ("t", (Some(604_800_000), None, 1_048_588))] {
         let stream = Topic::find(&meta, "v", name).unwrap().first;
         let rules = meta.stream_rules(stream).unwrap();
-        assert_eq!((rules.max_age_ms, rules.max_bytes, settings::max_message_bytes(&meta, stream)), limits);
+        assert_eq!((rules.max_age_ms, rules.max_bytes, config_keys::max_message_bytes(&meta, stream)), limits);
         assert!(meta.topic_settings(stream).values.is_empty());
     }
 }
@@ -227,6 +227,6 @@ fn a_setting_that_does_not_exist_can_be_removed_but_not_set() {
 
 #[test]
 fn append_times_wait_for_the_upgrade() {
-    let is_accepted = |version| settings::checked_in(version, "message.timestamp.type", "logappendtime").is_ok();
+    let is_accepted = |version| config_keys::checked_in(version, "message.timestamp.type", "logappendtime").is_ok();
     assert_eq!([MachineVersion::KAFKA, MachineVersion::KAFKA_TOOLS].map(is_accepted), [false, true]);
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::groups::{
     Access, BudgetKind, Caller, Coordinator, CoordinatorContext, Enlisted, Verification, committed_transactions,
 };
 use holdfast_kafka::messages::*;
+use holdfast_kafka::supported_apis::{Request, Response};
 use holdfast_kafka::topics::Topic;
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::queue::{Decision, TRANSACTIONS_KEY};

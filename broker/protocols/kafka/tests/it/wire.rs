@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::frames::Frames;
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression};
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 
 /// A request as the broker reads it from a client of this version.
 pub fn sent(request: &Request, version: i16) -> (Header, Request) {

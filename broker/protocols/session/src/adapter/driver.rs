@@ -91,16 +91,16 @@ impl Driver {
 
 impl Connection {
     /// Makes a new connection speak another protocol. Call it before the first bytes.
-    pub fn set_adapter(&mut self, adapter: Box<dyn ProtocolAdapter>, entrance: ListenerSettings) {
+    pub fn set_adapter(&mut self, adapter: Box<dyn ProtocolAdapter>, listener: ListenerSettings) {
         let Phase::Header { deadline_us } = self.phase else { return };
         (self.phase, self.frame_max) = (Phase::Start { deadline_us }, 0);
-        self.shared.config.anonymous_user = entrance.anonymous_user.as_deref().map(ShortStr::truncated);
+        self.shared.config.anonymous_user = listener.anonymous_user.as_deref().map(ShortStr::truncated);
         (self.shared.client.reads_authentication_failure, self.shared.client.reads_cancel) = (true, true);
         self.shared.client.needs = adapter.needs();
         self.shared.out.keep_events();
         let input = BytesMut::from(self.header_so_far());
-        let websocket = entrance.is_websocket.then(WebSocket::default);
-        self.driver = Some(Box::new(Driver { adapter, listener: entrance, websocket, input, waits: false, now_us: 0 }));
+        let websocket = listener.is_websocket.then(WebSocket::default);
+        self.driver = Some(Box::new(Driver { adapter, listener, websocket, input, waits: false, now_us: 0 }));
     }
 
     #[inline]
@@ -156,13 +156,13 @@ impl Connection {
     }
 
     pub(crate) fn feed_adapter(&mut self, bytes: &[u8]) {
-        let Some(Driver { adapter, listener: entrance, websocket, input, .. }) = self.driver.as_deref_mut() else {
+        let Some(Driver { adapter, listener, websocket, input, .. }) = self.driver.as_deref_mut() else {
             return;
         };
         let Some(websocket) = websocket else { return input.extend_from_slice(bytes) };
         let received = match websocket.is_open() {
             true => websocket.receive(bytes, input, &mut self.shared.out),
-            false => websocket.upgrade(bytes, adapter.subprotocols(), &entrance.allowed_origins, &mut self.shared),
+            false => websocket.upgrade(bytes, adapter.subprotocols(), &listener.allowed_origins, &mut self.shared),
         };
         if let Err(why) = received {
             self.lose(LostReason::WebSocket(why));

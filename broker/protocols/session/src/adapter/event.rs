@@ -4,7 +4,7 @@ use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
 
 use super::Message;
 use super::amqp1_links::LinkEvent;
-use crate::mqtt::MqttReply;
+use crate::mqtt_engine_calls::MqttReply;
 use crate::{QueuePosition, Refusal};
 
 #[derive(Debug)]

@@ -111,7 +111,7 @@ pub enum Routing {
     Plain,
     /// Without a route, the message causes [`amqp1_links::LinkEvent::Returned`].
     Mandatory,
-    Once(crate::mqtt::Mark),
+    Once(crate::mqtt_engine_calls::Mark),
 }
 
 /// The settings of the listener through which a client has come.

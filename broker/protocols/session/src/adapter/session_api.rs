@@ -7,7 +7,7 @@ use holdfast_amqp_codec::{FieldTable, Method, MethodId, ReplyCode, ShortStr};
 use super::{ListenerSettings, Message, Routing, websocket};
 use crate::connection::Phase;
 use crate::frame_assembly::{Content, Input};
-use crate::mqtt::MqttCall;
+use crate::mqtt_engine_calls::MqttCall;
 use crate::{AmqpError, Config, Connection, Credentials, Mechanism, Refusal, Request};
 
 pub struct Session<'a> {

@@ -343,9 +343,9 @@ fn unfinished_message_bodies_of_a_connection_are_limited() {
 fn unfinished_bodies_and_waiting_publishes_are_counted_apart() {
     let (mut script, channel) = Script::with_channel();
     let whole = publish_frames(1, "q", &Properties::default(), &Bytes::from(vec![0; 4500]));
-    let (most, rest) = (whole.slice(..whole.len() - 420), whole.slice(whole.len() - 420..));
+    let (head, rest) = (whole.slice(..whole.len() - 420), whole.slice(whole.len() - 420..));
     let held = |script: &Script| (script.connection.assembling_bytes(), script.connection.waiting_bytes());
-    script.bytes(most.clone());
+    script.bytes(head.clone());
     assert_eq!(held(&script), (4088, 0));
     script.bytes(rest);
     assert_eq!(held(&script), (0, 0));
@@ -353,7 +353,7 @@ fn unfinished_bodies_and_waiting_publishes_are_counted_apart() {
     script.bytes(whole);
     let waiting = held(&script).1;
     assert!((4500..5000).contains(&waiting), "{waiting}");
-    script.bytes(most);
+    script.bytes(head);
     assert_eq!(held(&script), (4088, waiting));
     script.reply(channel, Reply::Declared { queue: short("q"), messages: 0, consumers: 0 });
     assert_eq!(held(&script), (4088, 0));

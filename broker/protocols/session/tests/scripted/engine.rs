@@ -12,7 +12,7 @@ use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldTable, ReplyCode, ShortStr};
 use holdfast_session::adapter::amqp1_links::{Browsed, BrowserPosition, LinkCall, QueueAttributes};
 use holdfast_session::adapter::{ListenerSettings, ProtocolAdapter};
-use holdfast_session::mqtt::{MqttCall, MqttReply, PacketId, Storage};
+use holdfast_session::mqtt_engine_calls::{MqttCall, MqttReply, PacketId, Storage};
 use holdfast_session::{Call, ChannelId, Config, Connection, Delivery, Publish, Refusal, Reply, Request};
 
 pub const MAX_MESSAGE_BYTES: usize = 2000;

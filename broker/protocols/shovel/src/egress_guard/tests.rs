@@ -30,12 +30,12 @@ fn who(check: impl Fn(AuthorRole) -> Result<(), Problem>) -> May {
 }
 
 fn who_may_set(allow: &str, uri: &str) -> May {
-    who(|standing| guard(allow).check_uri(&Uri::parse(uri).unwrap(), standing))
+    who(|role| guard(allow).check_uri(&Uri::parse(uri).unwrap(), role))
 }
 
 fn who_may_dial(allow: &str, host: &str, address: &str) -> May {
     let uri = Uri::parse(&format!("amqp://{host}")).unwrap();
-    who(|standing| guard(allow).check_address(&uri, SocketAddr::new(address.parse().unwrap(), uri.port()), standing))
+    who(|role| guard(allow).check_address(&uri, SocketAddr::new(address.parse().unwrap(), uri.port()), role))
 }
 
 #[test]

@@ -81,7 +81,7 @@ pub(super) struct ExchangeLink {
     queue: String,
     step: Step,
     collector: Collector,
-    mirror: Option<BindingSync>,
+    binding_sync: Option<BindingSync>,
     consumes: bool,
     is_check_due: bool,
     /// Whether the calls of `Fill` that are under way are its last.
@@ -109,7 +109,7 @@ impl ExchangeLink {
             queue: String::new(),
             step: Step::Idle,
             collector: Collector::A,
-            mirror: None,
+            binding_sync: None,
             consumes: false,
             is_check_due: false,
             ends_filling: false,
@@ -172,7 +172,7 @@ impl ExchangeLink {
     }
 
     fn begin(&mut self) -> Step {
-        (self.collector, self.mirror) = (Collector::A, None);
+        (self.collector, self.binding_sync) = (Collector::A, None);
         Step::FindExchange
     }
 
@@ -201,7 +201,8 @@ impl ExchangeLink {
             exchange: format!("{}:{} {:?}", self.here.vhost, self.local, self.collector),
             max_hops: self.upstream.max_hops,
         };
-        self.mirror = Some(BindingSync::new(self.remote.clone(), self.name_of(self.collector), stamp, &self.bindings));
+        self.binding_sync =
+            Some(BindingSync::new(self.remote.clone(), self.name_of(self.collector), stamp, &self.bindings));
         Step::Fill
     }
 
@@ -242,7 +243,7 @@ impl ExchangeLink {
             // While the upstream has an earlier run's connection, a late deletion of that run may still arrive. Together
             // with one of this run it would leave no collector, so B waits until this run is the only consumer.
             Step::Check if self.collector == Collector::A && consumers <= 1 => {
-                (self.collector, self.mirror) = (Collector::B, None);
+                (self.collector, self.binding_sync) = (Collector::B, None);
                 Step::Declare
             }
             Step::Retire | Step::Check => Step::Follow,
@@ -340,7 +341,7 @@ impl Route for ExchangeLink {
 
     fn calls(&mut self, side: Side) -> Vec<Method> {
         let Some(declared) = self.declared.as_ref().filter(|_| side == Side::Source) else { return Vec::new() };
-        match (self.step, &mut self.mirror) {
+        match (self.step, &mut self.binding_sync) {
             (Step::FindExchange, _) => vec![declared.of_exchange(&self.remote, true, false)],
             (Step::DeclareExchange | Step::LearnType, _) => vec![declared.of_exchange(&self.remote, false, false)],
             (Step::Unbind, _) => vec![self.delete(Collector::A), self.delete(Collector::B), self.declare_queue(true)],
@@ -349,9 +350,9 @@ impl Route for ExchangeLink {
             (Step::Declare, _) if self.collector == Collector::A => vec![self.declare_collector()],
             (Step::Declare, _) => vec![self.delete(Collector::B), self.declare_collector()],
             (Step::Join, _) => vec![self.join()],
-            (Step::Fill, Some(mirror)) => {
-                let calls = mirror.changes();
-                self.ends_filling = mirror.is_filled();
+            (Step::Fill, Some(binding_sync)) => {
+                let calls = binding_sync.changes();
+                self.ends_filling = binding_sync.is_filled();
                 if calls.is_empty() {
                     self.step = self.filled();
                     return self.calls(side);
@@ -359,10 +360,10 @@ impl Route for ExchangeLink {
                 calls
             }
             (Step::Retire, _) => vec![self.delete(Collector::A)],
-            (Step::Follow, Some(mirror)) if !self.is_check_due => mirror.changes(),
-            (Step::Follow, Some(mirror)) => {
+            (Step::Follow, Some(binding_sync)) if !self.is_check_due => binding_sync.changes(),
+            (Step::Follow, Some(binding_sync)) => {
                 // A has just been filled, or is about to be replaced.
-                let repeated = if self.collector == Collector::B { mirror.repetition() } else { Vec::new() };
+                let repeated = if self.collector == Collector::B { binding_sync.repetition() } else { Vec::new() };
                 (self.step, self.is_check_due) = (Step::Check, false);
                 [self.declare_queue(true), self.join()].into_iter().chain(repeated).collect()
             }
@@ -437,15 +438,15 @@ impl Route for ExchangeLink {
 
     fn local(&mut self, local: Local) {
         let Local::Exchange { declared, bindings } = local else { return };
-        if let Some(mirror) = &mut self.mirror {
-            mirror.want(&bindings);
+        if let Some(binding_sync) = &mut self.binding_sync {
+            binding_sync.want(&bindings);
         }
         (self.declared, self.bindings) = (Some(declared), bindings);
     }
 
-    fn stop(&mut self, ending: StopReason) {
+    fn stop(&mut self, reason: StopReason) {
         let leaves =
-            ending == StopReason::Deleted && !self.upstream.keeps_resources && self.queue.len() <= MAX_NAME_BYTES;
+            reason == StopReason::Deleted && !self.upstream.keeps_resources && self.queue.len() <= MAX_NAME_BYTES;
         (self.is_stopped, self.step) = (true, if leaves { Step::Leave } else { Step::Idle });
     }
 }

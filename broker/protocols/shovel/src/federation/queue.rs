@@ -120,7 +120,7 @@ impl Route for QueueLink {
         }
     }
 
-    fn stop(&mut self, _ending: StopReason) {
+    fn stop(&mut self, _reason: StopReason) {
         self.step = Step::Idle;
     }
 }

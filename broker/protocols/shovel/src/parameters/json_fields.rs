@@ -74,15 +74,15 @@ impl Fields {
         self.take(key, &expected, |value| words.iter().copied().find(|word| value == *word))
     }
 
-    pub(super) fn number<T: TryFrom<u64> + Into<u64>>(&mut self, key: &str, least: T, most: T) -> Taken<T> {
-        let (least, most) = (least.into(), most.into());
-        let read = |value: Json| T::try_from(value.as_u64().filter(|it| (least..=most).contains(it))?).ok();
-        self.take(key, &format!("a whole number from {least} to {most}"), read)
+    pub(super) fn number<T: TryFrom<u64> + Into<u64>>(&mut self, key: &str, min: T, max: T) -> Taken<T> {
+        let (min, max) = (min.into(), max.into());
+        let read = |value: Json| T::try_from(value.as_u64().filter(|it| (min..=max).contains(it))?).ok();
+        self.take(key, &format!("a whole number from {min} to {max}"), read)
     }
 
     /// A larger number counts as `most`, which is all that AMQP can express.
-    pub(super) fn capped(&mut self, key: &str, most: u16) -> Taken<u16> {
-        self.take(key, "a whole number, 0 or more", |value| u16::try_from(value.as_u64()?.min(most.into())).ok())
+    pub(super) fn capped(&mut self, key: &str, max: u16) -> Taken<u16> {
+        self.take(key, "a whole number, 0 or more", |value| u16::try_from(value.as_u64()?.min(max.into())).ok())
     }
 
     pub(super) fn prefetch(&mut self, key: &str) -> Taken<u16> {

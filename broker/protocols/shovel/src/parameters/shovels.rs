@@ -103,8 +103,8 @@ fn properties(fields: &mut Fields, key: &str) -> Result<Option<FieldTable>, Inva
     for name in TEXT_PROPERTIES {
         entries.extend(given.text(name)?.map(|text| (name, FieldValue::text(&text))));
     }
-    for (name, least, most) in [("delivery_mode", 1, 2), ("priority", 0, 255), ("timestamp", 0, u64::MAX >> 1)] {
-        entries.extend(given.number(name, least, most)?.map(|number| (name, FieldValue::I64(number.cast_signed()))));
+    for (name, min, max) in [("delivery_mode", 1, 2), ("priority", 0, 255), ("timestamp", 0, u64::MAX >> 1)] {
+        entries.extend(given.number(name, min, max)?.map(|number| (name, FieldValue::I64(number.cast_signed()))));
     }
     given.finish(&format!("`{key}`"))?;
     FieldTable::from_entries(entries).map(Some).map_err(|error| InvalidParameter::new(format!("`{key}`: {error}")))

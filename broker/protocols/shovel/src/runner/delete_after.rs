@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use holdfast_amqp_codec::Method;
 
-use super::connections::Loss;
-use super::endpoint::{Caller, Connection};
+use super::connection_handling::Loss;
+use super::connection_state::{Caller, Connection};
 use super::graceful_shutdown::Goal;
 use super::source::Consuming;
 use super::{Runner, error_messages};
@@ -105,7 +105,7 @@ impl Quota {
 impl Runner {
     /// Counts the source's queue when that is due, and ends a shovel that has done its work.
     pub(super) fn watch_quota(&mut self) {
-        if self.ending.is_some() || self.setting.identity == RunMode::Preparing {
+        if self.ending.is_some() || self.context.run_mode == RunMode::Preparing {
             return;
         }
         let now_us = self.now_us;
@@ -161,7 +161,7 @@ impl Runner {
                     LengthUncertainty::Proven
                 }
                 LengthUncertainty::Open { until_us, .. } if until_us <= self.now_us => LengthUncertainty::None,
-                doubt => doubt,
+                uncertain => uncertain,
             };
             // The first count of a stream includes what lies before the stored offset. Later ones do not.
             if quota.is_stream {

@@ -2,8 +2,8 @@
 
 use holdfast_amqp_codec::Method;
 
-use super::connections::Loss;
-use super::endpoint::MESSAGES;
+use super::connection_handling::Loss;
+use super::connection_state::MESSAGES;
 use super::message_buffer::Address;
 use super::{Runner, error_messages};
 use crate::client::{Content, Failure, Incoming};

@@ -1,8 +1,8 @@
 //! Shuts a link down gracefully: it cancels its consumer, forwards what it has got, acknowledges, and closes both
 //! connections. So a link that is stopped neither repeats a message nor gives one back.
 
-use super::endpoint::Caller;
-use super::io::Action;
+use super::connection_state::Caller;
+use super::events_and_actions::Action;
 use super::source::Consuming;
 use super::{Runner, SIDES};
 use crate::link_behavior::StopReason;
@@ -60,7 +60,7 @@ impl Runner {
         (self.quota.count_at_us, self.quota.ends_at_us, self.source.check_at_us) = (None, None, None);
     }
 
-    pub(super) fn stop(&mut self, ending: StopReason) {
+    pub(super) fn stop(&mut self, reason: StopReason) {
         self.end_with(Goal::Stop);
         let Some(farewell) = self.ending.as_mut().filter(|farewell| !farewell.is_stopped) else { return };
         farewell.is_stopped = true;
@@ -68,7 +68,7 @@ impl Runner {
         if farewell.stage == Stage::Over {
             self.actions.push_back(Action::Stopped);
         }
-        self.last_word = Some(ending);
+        self.last_word = Some(reason);
     }
 
     /// Whether the source still has the messages that the link holds.
@@ -115,8 +115,8 @@ impl Runner {
             return false;
         }
         // Only now may the route remove the queue that the messages came from.
-        if let Some(ending) = self.last_word.take() {
-            self.route.stop(ending);
+        if let Some(reason) = self.last_word.take() {
+            self.route.stop(reason);
             self.route_changed();
             SIDES.into_iter().for_each(|side| self.make_calls(side));
         }

@@ -3,21 +3,21 @@
 //! [`Runner::handle`] only takes note of what has happened. [`Runner::poll`] then does all that follows from it, so that
 //! many messages share one write and one acknowledgement.
 //!
-//! - `io`: events and actions
-//! - `endpoint`, `connections`: the two connections, and what is done on both alike
+//! - `events_and_actions`: events and actions
+//! - `connection_state`, `connection_handling`: the two connections, and what is done on both alike
 //! - `source`, `delete_after`: the consumer, and how much it is to take
 //! - `message_buffer`: the messages in between
 //! - `destination`: the publisher
 //! - `graceful_shutdown`: the orderly end
 //! - `error_messages`: causes and advice
 
-mod connections;
+mod connection_handling;
+mod connection_state;
 mod delete_after;
 mod destination;
-mod endpoint;
 mod error_messages;
+mod events_and_actions;
 mod graceful_shutdown;
-mod io;
 mod message_buffer;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
@@ -25,19 +25,19 @@ mod source;
 
 use std::collections::VecDeque;
 
-use self::connections::Loss;
+use self::connection_handling::Loss;
+use self::connection_state::{Connection, Endpoint};
 use self::delete_after::Quota;
 use self::destination::Destination;
-use self::endpoint::{Connection, Endpoint};
+pub use self::events_and_actions::{Action, Event, RunnerContext};
 use self::graceful_shutdown::Shutdown;
-pub use self::io::{Action, Event, RunnerContext};
 use self::message_buffer::MessageBuffer;
 use self::source::Source;
 use crate::deduplication::Deduplicator;
 use crate::federation;
 use crate::link_behavior::{Consumer, Route, StopReason};
 use crate::link_config::{LinkKind, Plan, Transfer};
-use crate::shovel_route::ShovelRoute;
+use crate::shovel_behavior::ShovelRoute;
 use crate::status::{Counts, Problem, Side, State, Status};
 use crate::uri::Uri;
 
@@ -46,7 +46,7 @@ const SIDES: [Side; 2] = [Side::Destination, Side::Source];
 const QUIET_US: u64 = 60_000_000;
 
 pub struct Runner {
-    setting: RunnerContext,
+    context: RunnerContext,
     transfer: Transfer,
     route: Box<dyn Route>,
     /// What the route has last wanted to consume, and on which side it must be asked for calls.
@@ -67,38 +67,38 @@ pub struct Runner {
     last_problem: Option<Problem>,
     logged_us: u64,
     /// Whether the log's last line about this link is a problem.
-    owes_good_news: bool,
+    must_log_recovery: bool,
     now_us: u64,
     wall_ms: u64,
     /// Whether an event has come since the last look at everything.
-    has_news: bool,
+    has_new_events: bool,
     actions: VecDeque<Action>,
 }
 
 impl Runner {
-    pub fn new(plan: Plan, setting: RunnerContext, now_us: u64) -> Self {
+    pub fn new(plan: Plan, context: RunnerContext, now_us: u64) -> Self {
         let actions = plan.warnings().into_iter().map(|text| Action::Log { is_warning: true, text }).collect();
         let (route, transfer, uris, quota): (Box<dyn Route>, _, _, _) = match plan {
             Plan::Shovel(shovel) => {
                 let (transfer, uris) =
                     (shovel.transfer, [shovel.source.uris.clone().into(), shovel.destination.uris.clone().into()]);
                 let quota = Quota::new(shovel.delete_after, shovel.delete_after_duration);
-                (Box::new(ShovelRoute::new(*shovel, &setting.name, &setting.cluster_name)), transfer, uris, quota)
+                (Box::new(ShovelRoute::new(*shovel, &context.name, &context.cluster_name)), transfer, uris, quota)
             }
             Plan::Federation(upstream) => {
-                let here = Uri { vhost: Some(setting.name.vhost.clone()), ..Uri::default() };
-                let route = federation::route(&setting.name, &upstream, &setting.cluster_name);
+                let here = Uri { vhost: Some(context.name.vhost.clone()), ..Uri::default() };
+                let route = federation::route(&context.name, &upstream, &context.cluster_name);
                 (route, upstream.transfer, [upstream.uris, [here].into()], Quota::default())
             }
         };
         let [sources, destinations] = uris;
         Self {
             ends: [
-                Endpoint::new(Side::Source, sources, setting.seed),
-                Endpoint::new(Side::Destination, destinations, setting.seed),
+                Endpoint::new(Side::Source, sources, context.seed),
+                Endpoint::new(Side::Destination, destinations, context.seed),
             ],
-            deduplicator: Deduplicator::new(&setting.name, transfer.ack_mode),
-            setting,
+            deduplicator: Deduplicator::new(&context.name, transfer.ack_mode),
+            context,
             transfer,
             route,
             wanted: None,
@@ -113,18 +113,18 @@ impl Runner {
             counts: Counts::default(),
             last_problem: None,
             logged_us: 0,
-            owes_good_news: false,
+            must_log_recovery: false,
             now_us,
             wall_ms: 0,
-            has_news: true,
+            has_new_events: true,
             actions,
         }
     }
 
     pub fn handle(&mut self, now_us: u64, wall_ms: u64, event: Event) {
-        (self.now_us, self.wall_ms, self.has_news) = (now_us, wall_ms, true);
+        (self.now_us, self.wall_ms, self.has_new_events) = (now_us, wall_ms, true);
         match event {
-            Event::Connected { side, password } => self.ends[side as usize].connected(now_us, password, &self.setting),
+            Event::Connected { side, password } => self.ends[side as usize].connected(now_us, password, &self.context),
             Event::Bytes { side, bytes } => self.read(side, bytes),
             Event::Written { side, total } => {
                 self.end(side).session.written = total;
@@ -140,15 +140,16 @@ impl Runner {
                 self.route.local(local);
                 self.route_changed();
             }
-            Event::OverBudget(is_crowded) => self.is_over_budget = is_crowded,
-            Event::Stop(ending) => self.stop(ending),
+            Event::OverBudget(is_over_budget) => self.is_over_budget = is_over_budget,
+            Event::Stop(reason) => self.stop(reason),
         }
     }
 
     /// The next action. This also does what is due.
     pub fn poll(&mut self, now_us: u64) -> Option<Action> {
-        if self.actions.is_empty() && (self.has_news || self.next_deadline().is_some_and(|at_us| at_us <= now_us)) {
-            (self.now_us, self.has_news) = (now_us, false);
+        if self.actions.is_empty() && (self.has_new_events || self.next_deadline().is_some_and(|at_us| at_us <= now_us))
+        {
+            (self.now_us, self.has_new_events) = (now_us, false);
             self.advance();
         }
         self.actions.pop_front()
@@ -173,8 +174,8 @@ impl Runner {
             }
             self.ends[side as usize].flush(self.now_us, &mut self.actions);
         }
-        if self.owes_good_news && self.ending.is_none() && self.state() == State::Running {
-            self.owes_good_news = false;
+        if self.must_log_recovery && self.ending.is_none() && self.state() == State::Running {
+            self.must_log_recovery = false;
             self.actions.push_back(Action::Log { is_warning: false, text: "runs".to_owned() });
         }
     }
@@ -186,7 +187,7 @@ impl Runner {
 
     /// When [`Runner::poll`] has something to do without an event. An idle link between local ends has no such time.
     pub fn next_deadline(&self) -> Option<u64> {
-        if self.has_news || !self.actions.is_empty() {
+        if self.has_new_events || !self.actions.is_empty() {
             return Some(self.now_us);
         }
         let of_ends = SIDES.into_iter().flat_map(|side| {
@@ -254,7 +255,7 @@ impl Runner {
             remaining: self.quota.remaining,
             // After a cut, the upstream's own consumers get the messages that a queue's link could not acknowledge.
             repeats_nothing: self.deduplicator.is_duplicate_free()
-                && !matches!(self.setting.name.kind, LinkKind::Queue { .. }),
+                && !matches!(self.context.name.kind, LinkKind::Queue { .. }),
         }
     }
 
@@ -267,7 +268,7 @@ impl Runner {
         let is_repeated = self.last_problem.as_ref() == Some(&problem) && self.now_us < self.logged_us + QUIET_US;
         // A peer can cause many problems with the bytes of one read.
         if !is_repeated && self.actions.len() < 16 {
-            (self.logged_us, self.owes_good_news) = (self.now_us, true);
+            (self.logged_us, self.must_log_recovery) = (self.now_us, true);
             let text = format!("{}; {}", problem.cause, problem.advice);
             self.actions.push_back(Action::Log { is_warning: true, text });
         }

@@ -2,9 +2,9 @@
 
 use holdfast_amqp_codec::{FieldValue, Method, ShortStr};
 
-use super::connections::Loss;
-use super::endpoint::MESSAGES;
-use super::io::Action;
+use super::connection_handling::Loss;
+use super::connection_state::MESSAGES;
+use super::events_and_actions::Action;
 use super::message_buffer::{Address, Message, Origin};
 use super::{Runner, error_messages};
 use crate::client::{Content, Failure, Incoming};
@@ -73,7 +73,7 @@ impl Runner {
             self.deduplicator.source_opened(client.server_properties());
         }
         self.ends[Side::Source as usize].request(self.now_us, MESSAGES, &Method::ChannelOpen {});
-        self.source.check_at_us = (self.setting.name.kind != LinkKind::Shovel).then_some(self.now_us + CHECK_US);
+        self.source.check_at_us = (self.context.name.kind != LinkKind::Shovel).then_some(self.now_us + CHECK_US);
     }
 
     pub(super) fn source_lost(&mut self) {
@@ -124,11 +124,11 @@ impl Runner {
     fn take(&mut self, tag: u64) -> Option<Origin> {
         let origin = if self.transfer.ack_mode == AckMode::NoAck { Origin::Forgotten } else { Origin::Tag(tag) };
         let is_too_late = self.ending.is_some() && self.is_source_keeping() && self.held.bytes() > MAX_HELD_BYTES;
-        let has_no_room = self.source.overflows && self.held.len() > 0;
-        if has_no_room && self.source.first_left.is_none() {
+        let is_full = self.source.overflows && self.held.len() > 0;
+        if is_full && self.source.first_left.is_none() {
             self.transfer.prefetch = u16::try_from(self.held.len().div_ceil(2)).unwrap_or(u16::MAX);
         }
-        let is_left = is_too_late || has_no_room || self.quota.is_taken() || self.source.first_left.is_some();
+        let is_left = is_too_late || is_full || self.quota.is_taken() || self.source.first_left.is_some();
         if origin != Origin::Forgotten && is_left {
             self.source.first_left.get_or_insert(tag);
             return None;
@@ -142,7 +142,7 @@ impl Runner {
         let Some(origin) = self.take(tag) else { return };
         let name = self.end(Side::Source).name();
         let problem =
-            error_messages::too_large(&name, body_bytes, self.setting.max_message_bytes, origin == Origin::Forgotten);
+            error_messages::too_large(&name, body_bytes, self.context.max_message_bytes, origin == Origin::Forgotten);
         if origin == Origin::Forgotten {
             self.counts.dropped += 1;
             self.settle(origin);
@@ -257,7 +257,7 @@ impl Runner {
             self.route.check();
             self.route_changed();
         }
-        let may_go_on = self.ending.is_none() && self.setting.identity != RunMode::Preparing && !self.quota.is_taken();
+        let may_go_on = self.ending.is_none() && self.context.run_mode != RunMode::Preparing && !self.quota.is_taken();
         self.watch_overflow(may_go_on);
         let may_go_on = may_go_on && !self.source.overflows;
         // Without acknowledgements nothing else holds the source back, and what it has sent is lost with this member.
@@ -285,11 +285,11 @@ impl Runner {
     fn watch_overflow(&mut self, may_go_on: bool) {
         let source = &mut self.source;
         source.overflows |= source.overflows_at_us.take_if(|at_us| *at_us <= self.now_us).is_some();
-        let has_room = match source.first_left {
+        let has_capacity = match source.first_left {
             Some(_) => self.held.len() == 0,
             None => self.held.bytes() <= MAX_HELD_BYTES / 2 && !self.is_over_budget,
         };
-        if may_go_on && source.overflows && has_room && source.consuming == Consuming::No {
+        if may_go_on && source.overflows && has_capacity && source.consuming == Consuming::No {
             source.overflows = false;
             if source.first_left.take().is_some() {
                 let all = Method::BasicNack { delivery_tag: 0, multiple: true, requeue: true };

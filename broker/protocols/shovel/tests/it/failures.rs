@@ -353,7 +353,7 @@ proptest! {
 
     #[test]
     fn no_message_is_lost_and_the_link_recovers(
-        strikes in prop::collection::vec((0..13u8, 0..40usize), 0..60),
+        faults in prop::collection::vec((0..13u8, 0..40usize), 0..60),
         prefetch in 0..8u16,
         by_length: bool,
     ) {
@@ -363,8 +363,8 @@ proptest! {
         }));
         world.destination.bind("e", "0", "b");
         (0..40).for_each(|number| world.source.put("a", &(number % 3).to_string(), number.to_string().into()));
-        for (strike, number) in strikes {
-            match strike {
+        for (fault, number) in faults {
+            match fault {
                 0 => world.cut(Side::Source),
                 1 => world.cut(Side::Destination),
                 2 => world.destination.holds_confirms ^= true,

@@ -256,7 +256,7 @@ impl Broker {
         let name = if exchange.is_empty() { Some(routing_key.as_str()) } else { bound.map(|it| it.2.as_str()) };
         let mut is_taken = true;
         match name.and_then(|name| self.queues.get_mut(name)) {
-            Some(queue) if self.max_length.is_some_and(|most| queue.len() >= most) => is_taken = false,
+            Some(queue) if self.max_length.is_some_and(|max| queue.len() >= max) => is_taken = false,
             Some(queue) => {
                 queue.push_back(Stored {
                     exchange: exchange.to_string(),
@@ -338,24 +338,24 @@ pub struct World {
 impl World {
     /// A shovel from the queue `a` to the queue `b`. `options` replace parts of that, or remove them with `null`.
     pub fn new(options: Json) -> Self {
-        Self::with_identity(options, RunMode::Runs)
+        Self::with_run_mode(options, RunMode::Runs)
     }
 
-    pub fn with_identity(options: Json, identity: RunMode) -> Self {
+    pub fn with_run_mode(options: Json, run_mode: RunMode) -> Self {
         let (from, to) = (format!("amqp://u:{PASSWORD}@from/v"), format!("amqp://u:{PASSWORD}@to:5673"));
         let mut value = json!({ "src-uri": from, "src-queue": "a", "dest-uri": to, "dest-queue": "b" });
         let fields = value.as_object_mut().unwrap();
         fields.extend(options.as_object().unwrap().clone());
         fields.retain(|_, value| !value.is_null());
-        let setting = RunnerContext {
+        let context = RunnerContext {
             name: LinkName { vhost: "home".to_owned(), name: "mover".to_owned(), kind: LinkKind::Shovel },
             cluster_name: "here".to_owned(),
             member_name: "here-0".to_owned(),
-            identity,
+            run_mode,
             max_message_bytes: MAX_MESSAGE_BYTES,
             seed: 0,
         };
-        let runner = Runner::new(Plan::Shovel(Box::new(parameters::shovel(&value.to_string()).unwrap())), setting, 0);
+        let runner = Runner::new(Plan::Shovel(Box::new(parameters::shovel(&value.to_string()).unwrap())), context, 0);
         let (source, destination) = Default::default();
         Self { runner, source, destination, now_us: 0, log: Vec::new(), ends: Vec::new() }
     }

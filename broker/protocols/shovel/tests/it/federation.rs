@@ -299,10 +299,10 @@ fn only_a_deleted_link_cleans_up() {
         ("", StopReason::Deleted, 1, 1),
         (never, StopReason::Deleted, 0, 1),
     ];
-    for (options, ending, other_consumers, left) in cases {
+    for (options, reason, other_consumers, left) in cases {
         let (mut upstream, mut link) = Upstream::after(options, keys(&["a"]));
         upstream.consumers = other_consumers;
-        link.stop(ending);
+        link.stop(reason);
         upstream.serve(&mut *link);
         assert_eq!([upstream.queues.len(), upstream.collectors().len(), upstream.bindings.len()], [left; 3]);
         assert!(upstream.exchanges.contains_key("x"));

@@ -238,7 +238,7 @@ fn a_duration_begins_with_the_first_consumer() {
 
 #[test]
 fn a_runner_that_prepares_only_declares() {
-    let mut world = World::with_identity(json!({ "src-delete-after": "queue-length" }), RunMode::Preparing);
+    let mut world = World::with_run_mode(json!({ "src-delete-after": "queue-length" }), RunMode::Preparing);
     world.pass(1000);
     world.source.queues.get_mut("a").expect("declared");
     world.source.fill("a", 0..3);

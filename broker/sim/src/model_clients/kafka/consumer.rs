@@ -1,9 +1,9 @@
 //! A Kafka consumer that fetches partitions, and checks their records against the history. A record's timestamp has its
 //! producer and its number.
 
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::messages::{FetchRequest, ListOffsetsRequest, ToFetch, ToList};
 use holdfast_kafka::records::Unpacked;
+use holdfast_kafka::supported_apis::{Request, Response};
 
 use super::{Client, DELETE_RETENTION_MS, Stop, call, check, only};
 use crate::Violation;

@@ -1,11 +1,11 @@
 //! Simulated members of Kafka consumer groups, with the classic protocol or that of KIP-848.
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::messages::{
     ConsumerGroupHeartbeatRequest, HeartbeatRequest, JoinGroupRequest, OffsetCommitRequest, OffsetFetchRequest,
     Protocol, SyncGroupRequest, ToCommit, WantedOffsets,
 };
+use holdfast_kafka::supported_apis::{Request, Response};
 
 use super::{Client, Stop, call, check, only};
 use crate::Violation;
@@ -24,14 +24,14 @@ struct Committer<'a> {
 pub(super) async fn commit(client: &Client) -> Result<(), Violation> {
     let mut it = Committer { client, index: client.link.id() as i32 % 2, member: String::new(), generation: None };
     while !client.link.is_draining() {
-        client.retry(async || it.turn().await).await?;
+        client.retry(async || it.run_round().await).await?;
         client.pause(300_000).await;
     }
     client.retry(async || it.check_offset().await).await
 }
 
 impl Committer<'_> {
-    async fn turn(&mut self) -> Result<(), Stop> {
+    async fn run_round(&mut self) -> Result<(), Stop> {
         let client = self.client;
         self.check_offset().await?;
         let generation = match self.generation.filter(|_| client.link.chance(95)) {

@@ -2,12 +2,12 @@
 //! afterwards.
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::{
     DeleteRecordsRequest, FetchRequest, Fetched, ProduceRequest, ToFetch, ToProduce, ToTrim,
 };
 use holdfast_kafka::records::{Builder, Compression};
+use holdfast_kafka::supported_apis::{Request, Response};
 
 use super::{Client, Stop, TIMEOUT_MS, call, check, only};
 use crate::Violation;

@@ -15,13 +15,13 @@ use std::rc::Rc;
 
 use holdfast_engine::{Address, Listener, ListenerClient, Protocol};
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::frames::Frames;
 use holdfast_kafka::messages::{CreateTopicsRequest, NewTopic, OfTopic};
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 
 use super::amqp_api::{Amqp, Stop};
 use super::amqp_connection::AmqpConnection;
-use super::shared_model::SharedModel;
+use super::shared_routing_model::SharedModel;
 use crate::Violation;
 use crate::kafka::history_checker::{KafkaHistory, LOG, TABLE};
 
@@ -100,9 +100,9 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) fn new(link: Amqp, board: Rc<RefCell<SharedModel>>) -> Client {
-        link.wire().kafka = Some(Frames::default());
-        Client { link, shared_model: board }
+    pub(super) fn new(link: Amqp, shared_model: Rc<RefCell<SharedModel>>) -> Client {
+        link.amqp_connection().kafka = Some(Frames::default());
+        Client { link, shared_model }
     }
 
     pub(super) async fn live(self, part: KafkaRole) -> Result<(), Violation> {
@@ -120,7 +120,7 @@ impl Client {
     }
 
     fn history(&self) -> RefMut<'_, KafkaHistory> {
-        RefMut::map(self.shared_model.borrow_mut(), |board| &mut board.kafka)
+        RefMut::map(self.shared_model.borrow_mut(), |shared_model| &mut shared_model.kafka)
     }
 
     fn send(&self, request: &Request) -> Header {
@@ -128,7 +128,7 @@ impl Client {
     }
 
     fn send_older(&self, request: &Request, versions_back: i16) -> Header {
-        let mut wire = self.link.wire();
+        let mut wire = self.link.amqp_connection();
         wire.next_number += 1;
         let mut header = request.header(wire.next_number as i32);
         header.version -= versions_back;
@@ -150,7 +150,7 @@ impl Client {
             (has_come || wire.now_us >= until_us).then_some(has_come)
         };
         let has_come = self.link.until(None, has_come).await?;
-        self.link.wire().gave_up = !has_come;
+        self.link.amqp_connection().gave_up = !has_come;
         self.response(to).await
     }
 

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::{InitProducerIdRequest, ProduceRequest, ToProduce};
 use holdfast_kafka::records::{Builder, Compression};
+use holdfast_kafka::supported_apis::{Request, Response};
 
 use super::{Client, Stop, TIMEOUT_MS, call, check, only};
 use crate::Violation;
@@ -144,7 +144,7 @@ impl Producer<'_> {
     }
 
     fn acknowledged(&self, batch: &Batch, first: u64) -> Result<(), Stop> {
-        self.client.link.wire().confirmed += batch.records.len() as u64;
+        self.client.link.amqp_connection().confirmed += batch.records.len() as u64;
         let note =
             |(offset, record): (u64, &Record)| self.client.history().add_record(PARTITIONS[self.at], offset, *record);
         (first..).zip(&batch.records).try_for_each(note).map_err(Stop::from)

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::messages::{FetchRequest, Fetched, OffsetFetchRequest, ToFetch, WantedOffsets};
 use holdfast_kafka::records::Unpacked;
+use holdfast_kafka::supported_apis::{Request, Response};
 use holdfast_machines::queue::BatchHeader;
 
 use super::consumer::end_of;

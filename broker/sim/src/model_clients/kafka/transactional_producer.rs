@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, ProduceRequest,
     ToCommitInTxn, ToProduce, TxnOffsetCommitRequest,
 };
 use holdfast_kafka::records::{Builder, Compression};
+use holdfast_kafka::supported_apis::{Request, Response};
 use holdfast_machines::queue::BatchHeader;
 
 use super::{Client, Stop, TIMEOUT_MS, check, only};
@@ -147,7 +147,7 @@ impl<'a> TransactionalProducer<'a> {
             let commits = link.chance(65);
             self.client.history().transactions.all[number].may_commit = commits;
             self.end(commits).await?;
-            self.client.history().owed.transactions.extend(commits.then_some(number));
+            self.client.history().required.transactions.extend(commits.then_some(number));
             if link.chance(50) {
                 self.client.pause(150_000).await;
             }
@@ -176,10 +176,10 @@ impl<'a> TransactionalProducer<'a> {
     /// As if the network had held up a copy, on a connection that the producer has left.
     async fn repeat_last_end(&self) -> Result<(), Violation> {
         let (Some(request), link) = (&self.last_end, &self.client.link) else { return Ok(()) };
-        link.wire().gave_up = true;
+        link.amqp_connection().gave_up = true;
         link.connected().await;
         let response = self.attempt(request).await;
-        link.wire().gave_up = true;
+        link.amqp_connection().gave_up = true;
         match response.is_ok_and(|it| code_of(&it) == Code::NONE) {
             true => Err("a late EndTxn has ended the next transaction".into()),
             false => Ok(()),
@@ -205,7 +205,7 @@ impl<'a> TransactionalProducer<'a> {
             self.client.history().transactions.all[number].records.push(Written { partition, offset, key, id: record });
         }
         self.sequences.insert(partition, sequence + 1);
-        link.wire().confirmed += 1;
+        link.amqp_connection().confirmed += 1;
         Ok(())
     }
 

@@ -11,7 +11,7 @@ const MAX_KEY_BYTES: usize = 255;
 pub struct Denial {
     pub user: String,
     pub vhost: String,
-    pub lack: DenialReason,
+    pub reason: DenialReason,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,11 +64,11 @@ impl DenialReason {
 
 impl fmt::Display for Denial {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { user, vhost, lack } = self;
+        let Self { user, vhost, reason } = self;
         let mut refused = |permission: &Permission, what: fmt::Arguments<'_>| {
             write!(out, "{} access to {what} in vhost '{vhost}' refused for user '{user}'", permission.name())
         };
-        match lack {
+        match reason {
             DenialReason::Queue { permission, name } => refused(permission, format_args!("queue '{name}'")),
             DenialReason::Exchange { permission, name } => refused(permission, format_args!("exchange '{name}'")),
             DenialReason::Name { permission, name } => refused(permission, format_args!("'{name}'")),

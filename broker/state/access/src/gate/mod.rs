@@ -53,13 +53,13 @@ impl<'a> Gate<'a> {
     /// Names the first permission that the identity lacks. The audit log has got it.
     #[inline]
     pub fn admit<'r>(&self, operation: Operation, resource: Resource<'r>) -> Result<Permit<'r>, Box<Denial>> {
-        let Err(lack) = self.check(operation, resource) else { return Ok(Permit { operation, resource }) };
-        let lack = if self.identity.delegation().is_some_and(|it| it.was_undecided()) {
+        let Err(reason) = self.check(operation, resource) else { return Ok(Permit { operation, resource }) };
+        let reason = if self.identity.delegation().is_some_and(|it| it.was_undecided()) {
             DenialReason::Undecided
         } else {
-            lack
+            reason
         };
-        let denial = Box::new(Denial { user: self.identity.name.clone(), vhost: self.vhost.to_owned(), lack });
+        let denial = Box::new(Denial { user: self.identity.name.clone(), vhost: self.vhost.to_owned(), reason });
         self.audit.inspect(|audit| audit.denied(operation, resource, &denial));
         Err(denial)
     }
@@ -138,6 +138,6 @@ impl<'a> Gate<'a> {
     }
 }
 
-fn need(has_it: bool, lack: impl FnOnce() -> DenialReason) -> Result<(), DenialReason> {
-    if has_it { Ok(()) } else { Err(lack()) }
+fn need(has_it: bool, reason: impl FnOnce() -> DenialReason) -> Result<(), DenialReason> {
+    if has_it { Ok(()) } else { Err(reason()) }
 }

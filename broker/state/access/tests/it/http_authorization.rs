@@ -18,18 +18,15 @@ fn request(user: &Identity, queues: &[String], at_s: u64, decision: Decision) ->
     loop {
         delegation.begin_preflight(now);
         let allowed = queues.iter().filter(|name| gate.allows(Operation::Consume, Resource::Queue(name))).count();
-        let Some(AuthorizationRequest { of, queries: questions }) = delegation.take_authorization_request() else {
+        let Some(AuthorizationRequest { of, queries }) = delegation.take_authorization_request() else {
             return (asked, allowed);
         };
         if delegation.has_timed_out() {
             return (asked, 0);
         }
-        asked += questions.len();
-        let all = questions.into_iter().map(|question| AccessDecision {
-            query: question,
-            decision,
-            valid_for: Duration::from_secs(10),
-        });
+        asked += queries.len();
+        let all =
+            queries.into_iter().map(|query| AccessDecision { query, decision, valid_for: Duration::from_secs(10) });
         AuthorizationResponse { of, all: all.collect() }.record(now);
     }
 }

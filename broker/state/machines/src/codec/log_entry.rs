@@ -19,7 +19,7 @@ const ENTRY_HEADER: usize = 9;
 /// Says which gateway has sent a batch, and which numbers its commands have.
 ///
 /// All commands from one boot of a gateway to a group form one sequence. They have the numbers 1, 2, 3 … (see
-/// [`crate::command_sequences::Sequences`]).
+/// [`crate::command_deduplication::Sequences`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
     pub boot: crate::ids::BootId,

@@ -6,15 +6,15 @@
 //!
 //! Malformed input gives an error, never a panic or a large allocation.
 
-mod buffer;
+mod basic_types;
 mod log_entry;
-mod types;
+mod reader_writer;
 mod zero_copy;
 
-pub use buffer::{Codec, DecodeError, Reader, Writer};
 pub use log_entry::{
     Batch, CheckedBatch, Entry, EntryBuilder, Message, Origin, Positioned, batch_ranges, entry_time_ms, message_at,
 };
+pub use reader_writer::{Codec, DecodeError, Reader, Writer};
 pub use zero_copy::{PieceWriter, Pieces};
 
-pub(crate) use buffer::{codec_enum, codec_struct};
+pub(crate) use reader_writer::{codec_enum, codec_struct};

@@ -1,19 +1,19 @@
 //! The commands of the metadata machine.
 
-use super::access::tenant_settings::{Limits, TopicPermission, VhostDetails};
+use super::access::vhost_and_user_settings::{Limits, TopicPermission, VhostDetails};
 use super::backup_recovery::archive_state::ArchiveCommand;
-use super::backup_recovery::queue_recovery::NextIncarnation;
+use super::backup_recovery::forced_queue_recovery::NextIncarnation;
 use super::links::parameters::LinkCommand;
 use super::protocols::kafka_topics::TopicCommand;
 use super::protocols::mqtt_sessions::{ClientId, SessionCommand};
+use super::record_types::Vhost;
 use super::settings::policies::{NewPolicy, PolicyKind};
-use super::state::Vhost;
-use super::topology::closed_queues::ClosedQueues;
-use super::topology::free_memory::MetaMemoryKind;
+use super::topology::close_to_publishers::ClosedQueues;
+use super::topology::free_tenant_metadata::MetaMemoryKind;
 use super::topology::memory_budget::ChargedCommand;
 use super::topology::super_streams::NewSuperStream;
-use crate::arguments::Arguments;
 use crate::codec::{codec_enum, codec_struct};
+use crate::field_table::Arguments;
 use crate::ids::{BootId, MemberId, QueueId, RaftGroupId, ReplicaId, SessionId};
 use crate::version::MachineVersion;
 use bytes::Bytes;

@@ -3,8 +3,8 @@
 use super::command::Destination;
 use super::machine::MetaMachine;
 use super::placement::member_selection::{self, Load};
-use super::state::{Placement, QueueInfo, RaftGroupMetadata, Vhost};
-use super::topology::transient_queues::TransientQueueIndex;
+use super::record_types::{Placement, QueueInfo, RaftGroupMetadata, Vhost};
+use super::topology::transient_queue_index::TransientQueueIndex;
 use crate::ids::{MemberId, QueueId, RaftGroupId};
 use crate::invariant::Inconsistency;
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,8 +76,8 @@ impl MetaMachine {
                 bindings.iter().find(|it| it.destination != *destination || !vhost.exchanges.contains_key(&it.source));
             ensure(dangling.is_none(), || format!("{dangling:?} has no source or is in the wrong list"))?;
         }
-        let stranger = vhost.grants.keys().find(|user| !self.users.contains_key(*user));
-        ensure(stranger.is_none(), || format!("user {stranger:?} has permissions but does not exist"))
+        let unknown_user = vhost.grants.keys().find(|user| !self.users.contains_key(*user));
+        ensure(unknown_user.is_none(), || format!("user {unknown_user:?} has permissions but does not exist"))
     }
 
     fn check_group(&self, id: RaftGroupId, group: &RaftGroupMetadata) -> Checked {

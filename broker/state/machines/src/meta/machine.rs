@@ -1,27 +1,27 @@
 //! The metadata state machine: its state, the execution of commands, and snapshots.
 
 use super::access::recreated_names::CreationEras;
-use super::access::tenant_settings::Tenants;
+use super::access::vhost_and_user_settings::Tenants;
 use super::backup_recovery::archive_state::ArchiveRecord;
 use super::backup_recovery::in_place_restore::{InPlaceRestoreState, QueueToRestore};
-use super::backup_recovery::initial_replication::InitialReplication;
+use super::backup_recovery::replication_after_restore::InitialReplication;
 use super::backup_recovery::stream_restore::StreamRestore;
 use super::command::MetaCommand;
-use super::effect::{Change, MetaEffect, MetaReply, Refusal};
 use super::links::parameters::Links;
 use super::placement::member_selection::{self, ChosenMembers, Load};
 use super::placement::replication_factor::check_min_in_sync;
 use super::protocols::kafka_topics::TopicSettings;
 use super::protocols::mqtt_sessions::MqttSessions;
-use super::settings::policies::EffectivePolicy;
-use super::state::{
+use super::record_types::{
     ClusterInfo, ExchangeInfo, MemberInfo, Owner, Placement, QueueInfo, RaftGroupMetadata, UserInfo, Vhost,
 };
+use super::replies_and_changes::{Change, MetaEffect, MetaReply, Refusal};
+use super::settings::policies::EffectivePolicy;
 use super::topology::memory_accounting::Accounts;
 use super::topology::queues::Declarer;
-use super::topology::transient_queues::TransientQueueIndex;
+use super::topology::transient_queue_index::TransientQueueIndex;
 use crate::codec::{Batch, Codec, DecodeError, Entry, Positioned, Reader, Writer};
-use crate::command_sequences::{Admission, Sequences};
+use crate::command_deduplication::{Admission, Sequences};
 use crate::ids::{BootId, MemberId, QueueId, RaftGroupId};
 use crate::invariant::Inconsistency;
 use crate::machine::{ApplyMeta, Machine};
@@ -90,7 +90,7 @@ pub struct MetaMachine {
     /// Queues that a forced recovery has added without their declarations. Their own machines know only these settings.
     /// The next declaration of the queue adds the rest.
     pub(super) undeclared: BTreeMap<QueueId, QueueSettings>,
-    pub(super) first_copies: InitialReplication,
+    pub(super) initial_replication: InitialReplication,
     pub(super) creation_eras: CreationEras,
     pub(super) tenants: Tenants,
     pub(super) mqtt: MqttSessions,
@@ -377,7 +377,7 @@ impl Machine for MetaMachine {
             true if !self.mqtt.is_empty() => SNAPSHOT_WITH_MQTT,
             true if !self.topic_settings.is_empty() => SNAPSHOT_WITH_TOPICS,
             true if self.links != Links::default() => SNAPSHOT_WITH_LINKS,
-            true if !self.first_copies.awaited_by.is_empty() => SNAPSHOT_WITH_INITIAL_REPLICATION,
+            true if !self.initial_replication.awaited_by.is_empty() => SNAPSHOT_WITH_INITIAL_REPLICATION,
             true if self.archive != ArchiveRecord::default() => SNAPSHOT_WITH_ARCHIVE,
             true if !self.traced.is_empty() => SNAPSHOT_WITH_TRACING,
             true if !self.global_parameters.is_empty() => SNAPSHOT_WITH_GLOBAL_PARAMETERS,
@@ -402,7 +402,7 @@ impl Machine for MetaMachine {
                 self.archive.encode(out);
             }
             if format >= SNAPSHOT_WITH_INITIAL_REPLICATION {
-                self.first_copies.encode(out);
+                self.initial_replication.encode(out);
             }
             if format >= SNAPSHOT_WITH_LINKS {
                 self.links.encode(out);
@@ -449,7 +449,7 @@ impl Machine for MetaMachine {
                 machine.archive = Codec::decode(input)?;
             }
             if format >= SNAPSHOT_WITH_INITIAL_REPLICATION {
-                machine.first_copies = Codec::decode(input)?;
+                machine.initial_replication = Codec::decode(input)?;
             }
             if format >= SNAPSHOT_WITH_LINKS {
                 machine.links = Codec::decode(input)?;

@@ -1,7 +1,7 @@
 //! The metadata machine, the state machine of group 0: cluster, members, users, virtual hosts, exchanges, queues,
 //! policies.
 //!
-//! `machine` applies a `command` to the `state`, and returns an `effect`. The folders hold what the commands do.
+//! `machine` applies a `command` to the `record_types`, and returns an `replies_and_changes`. The folders hold what the commands do.
 //!
 //! | folder | holds |
 //! |---|---|
@@ -19,37 +19,36 @@ mod access;
 mod backup_recovery;
 mod cluster;
 mod command;
-mod effect;
 mod invariants;
 mod links;
 mod machine;
 mod pattern;
 mod placement;
 mod protocols;
+mod record_types;
+mod replies_and_changes;
 mod settings;
-mod state;
 mod topology;
 
 pub use access::password::StoredPassword;
 pub use access::quotas::Quotas;
 pub use access::recreated_names::AccessEra;
-pub use access::tenant_settings::{Limits, TopicPermission, VhostDetails};
 pub use access::users::Permission;
+pub use access::vhost_and_user_settings::{Limits, TopicPermission, VhostDetails};
 pub use backup_recovery::archive_state::{
     ArchiveCommand, ArchiveRecord, HandOver, HandOverStage, Promotion, Superseded,
 };
-pub use backup_recovery::cluster_recovery::{
+pub use backup_recovery::cluster_restore::{Rebootstrapped, Restoration, restored_incarnation};
+pub use backup_recovery::forced_cluster_recovery::{
     AdoptedQueue, RecoveredIncarnation, Recovery, SEEDED_GENERATION, SOURCE_GENERATION,
 };
-pub use backup_recovery::cluster_restore::{Rebootstrapped, Restoration, restored_incarnation};
+pub use backup_recovery::forced_queue_recovery::{FROM_A_COPY, FROM_NOTHING, NextIncarnation, first_term_of};
 pub use backup_recovery::in_place_restore::InPlaceRestoreState;
-pub use backup_recovery::queue_recovery::{FROM_A_COPY, FROM_NOTHING, NextIncarnation, first_term_of};
-pub use backup_recovery::stream_layouts::{RestoredStream, StreamLayout};
+pub use backup_recovery::partitions_to_restore::{RestoredStream, StreamLayout};
 pub use backup_recovery::stream_restore::{StreamRestore, StreamRestoreCommand};
 pub use cluster::canary_queues::{CANARY_TOPIC_PREFIX, CANARY_VHOST};
 pub use cluster::global_parameters::CLUSTER_NAME;
 pub use command::{Binding, Destination, ExpectedMember, MetaCommand, NewMember, NewUser};
-pub use effect::{Change, MetaEffect, MetaReply, Refusal};
 pub use links::federation::Upstreams;
 pub use links::parameters::{Author, Component, Creation, LinkCommand, LinkParameter, ParameterName, Pause};
 pub use machine::MetaMachine;
@@ -64,17 +63,18 @@ pub use protocols::kafka_topics::{
     EXISTS, KAFKA_REPLICAS, KAFKA_TOPIC, MAX_SHOWN_REPLICAS, TopicCommand, TopicDefault, TopicSettings,
 };
 pub use protocols::mqtt_sessions;
-pub use settings::policies::{ApplyTo, EffectivePolicy, NewPolicy, Policy, PolicyKind, keys_not_honoured};
-pub use settings::policy_error::PolicyError;
-pub use settings::policy_keys::Promote;
-pub use settings::queue_limits::DeadLetterTarget;
-pub use settings::streams::{PARTITION_ORDER, StreamRules, interval_ms};
-pub use state::{
+pub use record_types::{
     ClusterInfo, ExchangeInfo, ExchangeKind, MemberInfo, MemberLifecycle, Owner, Placement, QueueInfo,
     RaftGroupMetadata, Target, UserInfo, Vhost,
 };
-pub use topology::closed_queues::ClosedQueues;
-pub use topology::free_memory::MetaMemoryKind;
+pub use replies_and_changes::{Change, MetaEffect, MetaReply, Refusal};
+pub use settings::effective_queue_settings::DeadLetterTarget;
+pub use settings::policies::{ApplyTo, EffectivePolicy, NewPolicy, Policy, PolicyKind, keys_not_honoured};
+pub use settings::policy_error::PolicyError;
+pub use settings::policy_keys::Promote;
+pub use settings::streams::{PARTITION_ORDER, StreamRules, interval_ms};
+pub use topology::close_to_publishers::ClosedQueues;
+pub use topology::free_tenant_metadata::MetaMemoryKind;
 pub(crate) use topology::internal_queues::names as queue_names;
 pub use topology::internal_queues::names::qos_0_queue_name;
 pub use topology::internal_queues::names::{CONSUMER_GROUPS_QUEUE, name_in_restored_vhost};

@@ -2,10 +2,10 @@
 
 use super::browsing::WantedPage;
 use super::consumer_group_store::ConsumerGroupChange;
-use super::limits::QueueLimits;
+use super::limit_settings::QueueLimits;
 use super::link_deduplication::Provenance;
 use super::message_groups::Grouping;
-use super::mqtt::{MqttRequest, Qos2Mark};
+use super::mqtt_state::{MqttRequest, Qos2Mark};
 use super::stream::{
     BatchSender, Decision, Pack, RestoredChunk, StreamOutline, StreamStart, TransactionalSender, UseTime,
 };
@@ -273,7 +273,7 @@ pub enum QueueCommand {
     StoreOffset {
         queue: QueueId,
         consumer: ConsumerId,
-        turn: u64,
+        epoch: u64,
         /// The lowest offset that is not settled.
         offset: u64,
         /// Ends the epoch. The consumer waits for another one.
@@ -385,7 +385,7 @@ codec_enum!(QueueCommand, "queue command" {
     41 => Pack { queue, pack },
     42 => Trim { queue, before },
     43 => JoinStream { queue, consumer, name, start },
-    44 => StoreOffset { queue, consumer, turn, offset, release },
+    44 => StoreOffset { queue, consumer, epoch, offset, release },
     45 => ResetOffset { queue, name, to },
     49 => ResumeName { queue, consumer, name },
     59 => LeadersClock { now_ms },

@@ -1,8 +1,8 @@
 //! A consumer of a queue and its unsettled deliveries.
 
 use super::consumer_rotation::RotationSlot;
-use super::incarnation_numbering::last_number_before;
 use super::message_record::MessageRecord;
+use super::numbering_after_recovery::last_number_before;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::invariant;
 use crate::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};

@@ -14,8 +14,8 @@
 
 use super::command::Span;
 use super::dead_letter_counts::{DeadLetterCount, DeadLetterCounts};
-use super::incarnation_numbering::{NUMBERS_PER_INCARNATION, last_number_before};
 use super::message_record::MessageRecord;
+use super::numbering_after_recovery::{NUMBERS_PER_INCARNATION, last_number_before};
 use super::repacking::ToScan;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum};
 use crate::ids::{MessageRef, QueueId, RaftGroupId};
@@ -189,9 +189,9 @@ impl Codec for DeadLetters {
 
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
         let (last, waiting): (_, PackedMap<PendingDeadLetter>) = (Codec::decode(input)?, Codec::decode(input)?);
-        let mut tallies = DeadLetterCounts::default();
-        waiting.iter().for_each(|one| tallies.add(QueueId(one.queue), one.reason, &one.message));
-        Ok(DeadLetters { last, waiting, counts: tallies })
+        let mut counts = DeadLetterCounts::default();
+        waiting.iter().for_each(|one| counts.add(QueueId(one.queue), one.reason, &one.message));
+        Ok(DeadLetters { last, waiting, counts })
     }
 }
 
@@ -562,7 +562,7 @@ mod tests {
     /// Regression: a group that was created after a forced recovery got the id of a group that the recovered metadata
     /// did not know. Queues mistook its first dead letters for those of the old group and ignored them.
     #[test]
-    fn dead_letters_numbered_anew_after_a_recovery_are_stored() {
+    fn dead_letters_numbered_again_after_a_recovery_are_stored() {
         let mut arrivals = ReceivedDeadLetters::default();
         let (first, other, gone) = (last_number_before(2), RaftGroupId(8), RaftGroupId(9));
         for (group, number) in [(FROM, 3), (FROM, first + 1), (other, first + 4), (gone, 1)] {

@@ -85,7 +85,7 @@ impl Queue {
     pub(super) fn is_duplicate(&self, message: &Message) -> bool {
         planted_bug!(DuplicateStored => return false);
         self.limits.deduplicates
-            && self.value_of(message).is_some_and(|value| self.known_values.places.contains_key(&value))
+            && self.value_of(message).is_some_and(|value| self.deduplication_index.places.contains_key(&value))
     }
 
     /// Stores a message that is no duplicate.
@@ -98,7 +98,7 @@ impl Queue {
         if self.limits.deduplicates
             && let Some(value) = self.value_of(message)
         {
-            self.known_values.add(value, held.at);
+            self.deduplication_index.add(value, held.at);
         }
         let held = self.ready.grouped.as_mut().map_or(held, |line| line.assign(held, message));
         self.ready.put_back(held);

@@ -1,7 +1,7 @@
 //! The outputs (effects) of queue commands, such as confirms, deliveries and replies, for gateways and for the Raft
 //! leader.
 
-use super::mqtt::{PacketId, Search};
+use super::mqtt_state::{PacketId, Search};
 use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::{BootId, ConsumerId, MessageRef, QueueId};
@@ -86,7 +86,7 @@ pub enum QueueEffect {
         consumer: ConsumerId,
         queue: QueueId,
         /// With a higher number than the consumer has had, it reads from `stored`.
-        turn: u64,
+        epoch: u64,
         /// The stored offset of its name.
         stored: u64,
         /// Another consumer is due. This one takes no more messages, and releases the epoch once it has settled all.
@@ -108,7 +108,7 @@ codec_enum!(QueueEffect, "queue effect" {
     9 => QueueUnknown { queue },
     10 => DeadLetters { last },
     11 => Deadline { at_ms },
-    12 => StreamConsumerEpoch { consumer, queue, turn, stored, ends },
+    12 => StreamConsumerEpoch { consumer, queue, epoch, stored, ends },
     13 => PackDue { queue },
 });
 
@@ -256,7 +256,7 @@ pub enum QueueReply {
     LostProgress {
         /// Of the last message that the queue has taken from the source, or 0. Boxed to keep all replies small.
         position: Box<u128>,
-        room: super::QueueCapacity,
+        capacity: super::QueueCapacity,
     },
     /// To `TakeDeadLetter`: the queue has stored the dead letter, either now or earlier. To `Offer`: the queue has
     /// stored the message.
@@ -316,7 +316,7 @@ codec_enum!(QueueReply, "queue reply" {
     13 => Gone,
     14 => RestoreEnded,
     100 => Drained { last, is_final },
-    60 => LostProgress { position, room },
+    60 => LostProgress { position, capacity },
     15 => Taken,
     16 => Full,
     65 => PacketIds { open },
@@ -351,11 +351,11 @@ impl QueueReply {
                 (406, format!("no memory for a new consumer name: {advice} (stream '{queue}' in vhost '{vhost}')"))
             }
             QueueReply::TooManyNames => {
-                let (most, advice) = (super::MAX_NAMES, "delete the stored offsets that are not needed any more");
+                let (max, advice) = (super::MAX_NAMES, "delete the stored offsets that are not needed any more");
                 (
                     406,
                     format!(
-                        "stream '{queue}' in vhost '{vhost}' has {most} named consumers, which is the limit; {advice}"
+                        "stream '{queue}' in vhost '{vhost}' has {max} named consumers, which is the limit; {advice}"
                     ),
                 )
             }

@@ -39,7 +39,9 @@ impl QueueMachine {
             {
                 return Err(broken(format!("{consumer:?} has outlived its boot")));
             }
-            if let Some((consumer, _)) = queue.positions().find(|(consumer, _)| !self.users.may_use(*consumer, *id)) {
+            if let Some((consumer, _)) =
+                queue.positions().find(|(consumer, _)| !self.channel_index.may_use(*consumer, *id))
+            {
                 return Err(broken(format!("{consumer:?} is missing in the index of users")));
             }
         }
@@ -110,7 +112,7 @@ impl Queue {
         if self.deadline_ms().unwrap_or_default() != self.noted_deadline_ms {
             return Err(format!("its deadline is {:?}, and {} is noted", self.deadline_ms(), self.noted_deadline_ms));
         }
-        if self.known_values.len() > self.ready.len() + unacked as usize {
+        if self.deduplication_index.len() > self.ready.len() + unacked as usize {
             return Err("it knows more values than it has messages".to_owned());
         }
         let ready_bytes = self.ready.iter().map(|message| u64::from(message.size)).sum::<u64>();

@@ -3,7 +3,7 @@
 use super::dead_letter_counts::Amount;
 use super::dead_letter_store::{DeadMessage, DeathReason, RemovedMessages};
 use super::effect::{QueueEffect, QueueReply};
-use super::limits::{Overflow, QueueLimits};
+use super::limit_settings::{Overflow, QueueLimits};
 use super::machine::QueueMachine;
 use super::message_record::MessageRecord;
 use super::state::Queue;
@@ -30,8 +30,8 @@ impl QueueCapacity {
 
     /// The capacity of a queue with these limits while it is empty.
     pub fn within(limits: &QueueLimits) -> QueueCapacity {
-        let most = |limit: Option<u64>| limit.filter(|_| limits.refuses_publishes()).unwrap_or(u64::MAX);
-        QueueCapacity { messages: most(limits.max_length), bytes: most(limits.max_bytes) }
+        let max = |limit: Option<u64>| limit.filter(|_| limits.refuses_publishes()).unwrap_or(u64::MAX);
+        QueueCapacity { messages: max(limits.max_length), bytes: max(limits.max_bytes) }
     }
 
     /// Whether a message with a body of this size fits.
@@ -75,8 +75,8 @@ impl QueueMachine {
     /// The capacity that a queue has for dead letters; `None` if the queue does not exist.
     pub fn capacity(&self, id: QueueId) -> Option<QueueCapacity> {
         let queue = self.queues.get(&id)?;
-        let (most, used) = (QueueCapacity::within(&queue.limits), queue.counted());
-        let left = most.messages.checked_sub(used.messages).zip(most.bytes.checked_sub(used.bytes));
+        let (max, used) = (QueueCapacity::within(&queue.limits), queue.counted());
+        let left = max.messages.checked_sub(used.messages).zip(max.bytes.checked_sub(used.bytes));
         Some(left.map_or(QueueCapacity::NONE, |(messages, bytes)| QueueCapacity { messages, bytes }))
     }
 
@@ -126,7 +126,7 @@ impl QueueMachine {
         queue.dispatch(now_ms, effects);
         let mut departed = RemovedMessages::default();
         while queue.is_too_long()
-            && let Some(message) = queue.ready.pop_least()
+            && let Some(message) = queue.ready.pop_lowest_priority()
         {
             queue.give_up(message, DeathReason::MaxLength, &mut departed);
         }
@@ -140,15 +140,15 @@ impl QueueMachine {
         let (now_ms, has_gap) = (self.time_ms(), self.has_gap);
         let letters = self.counted_dead_letters(id);
         let Some(queue) = self.touch(id).filter(|queue| queue.limits.refuses_publishes() && !has_gap) else { return };
-        let is_short_of_room = |queue: &Queue| {
+        let lacks_capacity = |queue: &Queue| {
             let all = queue.counted().plus(letters).plus(Amount { messages, bytes });
             queue.limits.exceeded_by(all.messages, all.bytes)
         };
-        if is_short_of_room(queue) {
+        if lacks_capacity(queue) {
             queue.dispatch(now_ms, effects);
         }
-        if is_short_of_room(queue) {
-            self.turns_away.insert(id, messages);
+        if lacks_capacity(queue) {
+            self.rejecting_queues.insert(id, messages);
         }
     }
 
@@ -179,7 +179,7 @@ impl QueueMachine {
             return Ok(QueueReply::Taken);
         }
         let (now_ms, has_gap) = (self.time_ms(), self.has_gap);
-        let left = self.turns_away.get_mut(&id).filter(|left| **left > 0);
+        let left = self.rejecting_queues.get_mut(&id).filter(|left| **left > 0);
         let is_turned_away = left.map(|left| *left -= 1).is_some();
         let version = self.version();
         let letters = self.counted_dead_letters(id);

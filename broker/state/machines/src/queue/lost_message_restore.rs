@@ -63,7 +63,7 @@ impl QueueMachine {
     pub(super) fn lost_progress(&self, id: QueueId, source: u64) -> QueueReply {
         match self.lost_position(id, source) {
             Some(position) => {
-                QueueReply::LostProgress { position: Box::new(position), room: self.capacity_below_limits(id) }
+                QueueReply::LostProgress { position: Box::new(position), capacity: self.capacity_below_limits(id) }
             }
             None => QueueReply::NoSuchQueue,
         }

@@ -3,11 +3,11 @@
 use super::channel_index::ChannelIndex;
 use super::command::{QueueCommand, QueueSettings};
 use super::consumer::{Consumer, Tag};
-use super::data_loss::depends_on_queue_state;
+use super::continue_after_data_loss::depends_on_queue_state;
 use super::dead_letter_store::{DeadLetterOrigin, DeadLetters, RemovedMessages};
 use super::deleted_queues::DeletedQueues;
 use super::effect::{Delivery, QueueEffect, QueueReply, QueueStats};
-use super::live_entries::LiveIndexes;
+use super::log_entry_refcounts::LiveIndexes;
 use super::message_rates::ApplyTimes;
 use super::message_record::MessageRecord;
 use super::repacking::{Place, Repacked};
@@ -15,7 +15,7 @@ use super::replicated_clock::decode_time;
 use super::state::{EndedBy, Queue};
 use super::ttl::{Extensions, MOVE_AT_ONCE};
 use crate::codec::{Batch, Codec, DecodeError, Entry, Message, Positioned};
-use crate::command_sequences::{Admission, Sequences};
+use crate::command_deduplication::{Admission, Sequences};
 use crate::ids::{BootId, ChannelRef, ConsumerId, MessageRef, QueueId, RaftGroupId, SessionId};
 use crate::invariant::Inconsistency;
 use crate::machine::{ApplyMeta, Machine};
@@ -73,23 +73,23 @@ pub struct QueueMachine {
     pub(super) repacked: Repacked,
     /// Messages that left queues of this group and are not yet stored in all their target queues.
     pub(super) dead_letters: DeadLetters,
-    pub(super) mqtt: super::mqtt::MqttState,
+    pub(super) mqtt: super::mqtt_state::MqttState,
     /// Not in snapshots: derived from the queues.
-    pub(super) users: ChannelIndex,
+    pub(super) channel_index: ChannelIndex,
     /// Not in snapshots: the queues with a deadline, ordered by the group time of their next one.
     pub(super) deadlines: BTreeSet<(u64, QueueId)>,
     /// Not in snapshots: how many more messages the current entry may expire, or put back in their places after their
     /// delay before redelivery.
     pub(super) may_move: usize,
     /// Not in snapshots: when entries were applied.
-    pub(super) marks: ApplyTimes,
+    pub(super) apply_times: ApplyTimes,
     /// Not in snapshots: entries without live messages that [`Machine::take_dead`] has not returned yet.
     dead: Vec<u64>,
     /// Not in snapshots: queues that may have messages to deliver at the end of the entry.
     touched: BTreeSet<QueueId>,
     /// Not in snapshots: how many of the next offers in the current batch a queue refuses. They belong to a transaction
     /// for which the queue has no capacity ([`QueueCommand::CheckCapacity`]).
-    pub(super) turns_away: BTreeMap<QueueId, u64>,
+    pub(super) rejecting_queues: BTreeMap<QueueId, u64>,
     /// Not in snapshots: an earlier log entry is lost ([`QueueMachine::continue_after_loss`]).
     pub(super) has_gap: bool,
     /// Not in snapshots: false if no queue is a stream.
@@ -211,7 +211,7 @@ impl QueueMachine {
         self.sequences = Sequences::default();
         self.queues.values_mut().for_each(|queue| queue.forget_consumers());
         self.streams_mut().for_each(|(_, stream)| stream.forget_consumers());
-        self.users = ChannelIndex::default();
+        self.channel_index = ChannelIndex::default();
     }
 
     /// The highest command number that was applied from a gateway; 0 if there was none.
@@ -255,7 +255,7 @@ impl QueueMachine {
             }
             return;
         };
-        self.turns_away.clear();
+        self.rejecting_queues.clear();
         let boot = origin.boot;
         let skip = match self.sequences.admit(&origin, batch.commands.len()) {
             Admission::Apply { skip } => skip,
@@ -507,7 +507,7 @@ impl QueueMachine {
                 let new = Consumer { tag, no_ack, exclusive, prefetch, credit_to, priority, ..Consumer::default() };
                 match self.touch(queue).map(|queue| queue.subscribe(consumer, new)) {
                     Some(Ok(())) => {
-                        self.users.add(&self.queues, consumer, queue);
+                        self.channel_index.add(&self.queues, consumer, queue);
                         QueueReply::Subscribed
                     }
                     Some(Err(_)) => QueueReply::ExclusiveUse,
@@ -568,12 +568,12 @@ impl QueueMachine {
         let remaining = of.stats().ready;
         self.renew_lease_of(queue);
         let Some(delivery) = got else { return QueueReply::Empty };
-        self.users.add(&self.queues, consumer, queue);
+        self.channel_index.add(&self.queues, consumer, queue);
         QueueReply::Got { delivery, remaining }
     }
 
     fn recover(&mut self, range: RangeInclusive<ConsumerId>) {
-        for id in self.users.queues_of(&self.queues, &range) {
+        for id in self.channel_index.queues_of(&self.queues, &range) {
             let mut departed = RemovedMessages::default();
             let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.has_consumer_in(&range)) else { continue };
             queue.recover(range.clone(), self.time_ms, &mut departed);
@@ -589,7 +589,7 @@ impl QueueMachine {
         effects: &mut Vec<QueueEffect>,
     ) {
         self.leave_streams(&range, effects);
-        for id in self.users.queues_of(&self.queues, &range) {
+        for id in self.channel_index.queues_of(&self.queues, &range) {
             let mut departed = RemovedMessages::default();
             let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.has_consumer_in(&range)) else { continue };
             let ended = queue.close(range.clone(), ended_by, self.time_ms, &mut departed);
@@ -757,7 +757,7 @@ impl Machine for QueueMachine {
         let deaths = self.dead.len();
         let (dead_letters, deadline_ms) = (self.dead_letters.last(), self.next_deadline_ms());
         self.advance_time(Stamp::from_bits(entry.time_ms), meta.index);
-        self.marks.record(meta.index, self.time_ms);
+        self.apply_times.record(meta.index, self.time_ms);
         self.prepare_streams(&entry);
         self.may_move = MOVE_AT_ONCE;
         self.new_places.clear();
@@ -788,8 +788,8 @@ impl Machine for QueueMachine {
         }
         // The leader must learn a new deadline. It must also learn a deadline that has already passed: more messages
         // are due than one entry may move, so the leader must propose another entry immediately.
-        let is_news = |at_ms: &u64| Some(*at_ms) != deadline_ms || *at_ms <= self.time_ms;
-        if let Some(at_ms) = self.next_deadline_ms().filter(is_news) {
+        let is_new = |at_ms: &u64| Some(*at_ms) != deadline_ms || *at_ms <= self.time_ms;
+        if let Some(at_ms) = self.next_deadline_ms().filter(is_new) {
             effects.push(QueueEffect::Deadline { at_ms });
         }
         invariant!(self.dead_letters.last() >= dead_letters, "the numbers of dead letters never go back");
@@ -870,11 +870,11 @@ impl Machine for QueueMachine {
     fn restore(bytes: &Bytes) -> Result<QueueMachine, DecodeError> {
         snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_REPACKED, bytes, |format, input| {
             let version = Codec::decode(input)?;
-            let (time_ms, adrift_since) = decode_time(input)?;
+            let (time_ms, no_cluster_time_since) = decode_time(input)?;
             let mut machine = QueueMachine {
                 version,
                 time_ms,
-                no_cluster_time_since: adrift_since,
+                no_cluster_time_since,
                 queues: Codec::decode(input)?,
                 deleted: Codec::decode(input)?,
                 sequences: Codec::decode(input)?,

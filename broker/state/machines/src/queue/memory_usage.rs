@@ -22,7 +22,7 @@ impl Queue {
         let holders = self.consumers.values().map(|it| &it.unacked).filter(|it| !it.is_empty());
         let unacked: usize = holders.map(|it| CONSUMER_BYTES + it.memory_bytes().max(it.len() * UNACKED_BYTES)).sum();
         // The topics of retained messages are in `QueueMachine::mqtt_bytes`.
-        let ids = Some(&self.known_values).filter(|_| !self.retains());
+        let ids = Some(&self.deduplication_index).filter(|_| !self.retains());
         let deduplication = ids.map_or(0, |ids| ids.len() * DEDUPLICATION_BYTES + ids.bytes as usize);
         let stream = self.stream.as_ref().map_or(0, |stream| stream.index_bytes());
         ready + unacked + deduplication + self.forwarded.weight * FORWARDED_BYTES + stream

@@ -54,7 +54,7 @@ impl QueueingProperties {
 }
 
 fn read(flags: u16, mut list: &[u8]) -> Option<QueueingProperties> {
-    let mut wishes = QueueingProperties::default();
+    let mut queueing = QueueingProperties::default();
     for flag in [CONTENT_TYPE, CONTENT_ENCODING, HEADERS, DELIVERY_MODE, PRIORITY, CORRELATION_ID, REPLY_TO, EXPIRATION]
     {
         if flags & flag == 0 {
@@ -76,12 +76,12 @@ fn read(flags: u16, mut list: &[u8]) -> Option<QueueingProperties> {
         let (value, rest) = list.split_at_checked(len)?;
         list = rest;
         match flag {
-            PRIORITY => wishes.priority = value[0],
-            EXPIRATION => wishes.ttl_ms = std::str::from_utf8(value).ok()?.parse().ok(),
+            PRIORITY => queueing.priority = value[0],
+            EXPIRATION => queueing.ttl_ms = std::str::from_utf8(value).ok()?.parse().ok(),
             _ => {}
         }
     }
-    Some(wishes)
+    Some(queueing)
 }
 
 #[cfg(test)]

@@ -155,7 +155,7 @@ impl QueueMachine {
     /// Group time at which the entry at this index was applied, or a little earlier. `None` if that was before this
     /// replica started, and the time must be read from the entry.
     pub fn applied_ms(&self, index: u64) -> Option<u64> {
-        self.marks.before(index).or_else(|| self.time_of_repacked_ms(index))
+        self.apply_times.before(index).or_else(|| self.time_of_repacked_ms(index))
     }
 }
 

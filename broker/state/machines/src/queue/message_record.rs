@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn properties_of_the_same_size_take_no_room() {
+    fn properties_of_the_same_size_take_no_space() {
         let bytes = |properties_bytes| {
             let at = |index| MessageRef { index, sub: 0 };
             let line = (1..=1000).map(|index| MessageRecord {

@@ -27,8 +27,7 @@ codec_struct! {
 
 impl Queue {
     fn exceeds(&self, OfflineLimit { messages, bytes }: OfflineLimit) -> bool {
-        messages.is_some_and(|most| self.ready.len() as u64 > most)
-            || bytes.is_some_and(|most| self.backlog_bytes() > most)
+        messages.is_some_and(|max| self.ready.len() as u64 > max) || bytes.is_some_and(|max| self.backlog_bytes() > max)
     }
 
     pub(super) fn has_mqtt_backlog(&self) -> bool {

@@ -176,9 +176,9 @@ impl ReadyMessages {
 
     /// Moves messages whose delay has ended by `now_ms` back to their lines, at most `most` of them. Returns how many
     /// were moved.
-    pub(super) fn wake(&mut self, now_ms: u64, most: usize) -> usize {
-        let mut woken = self.grouped.as_mut().map_or(0, |grouped| grouped.wake(now_ms, most));
-        while woken < most
+    pub(super) fn wake(&mut self, now_ms: u64, max: usize) -> usize {
+        let mut woken = self.grouped.as_mut().map_or(0, |grouped| grouped.wake(now_ms, max));
+        while woken < max
             && let Some(next) = self.delayed.first().filter(|next| next.0.ready_ms <= now_ms)
         {
             self.delayed.remove(&next.key());
@@ -219,10 +219,10 @@ impl ReadyMessages {
         for message in &expiring {
             self.remove(message.priority, &message.at);
         }
-        let resting = std::mem::take(&mut self.delayed);
-        self.bytes -= resting.iter().map(|resting| u64::from(resting.0.size)).sum::<u64>();
-        self.body_bytes -= resting.iter().map(|resting| resting.0.body_bytes()).sum::<u64>();
-        for message in expiring.into_iter().chain(resting.iter().map(|resting| resting.0)) {
+        let delayed = std::mem::take(&mut self.delayed);
+        self.bytes -= delayed.iter().map(|delayed| u64::from(delayed.0.size)).sum::<u64>();
+        self.body_bytes -= delayed.iter().map(|delayed| delayed.0.body_bytes()).sum::<u64>();
+        for message in expiring.into_iter().chain(delayed.iter().map(|delayed| delayed.0)) {
             self.put_back(jump.applied_to(message));
         }
     }
@@ -274,7 +274,7 @@ impl ReadyMessages {
     }
 
     /// Takes the message that a full queue drops first: the oldest one of the lowest priority.
-    pub(super) fn pop_least(&mut self) -> Option<MessageRecord> {
+    pub(super) fn pop_lowest_priority(&mut self) -> Option<MessageRecord> {
         if let Some(at) = self.oldest_if_grouped() {
             return self.remove_grouped(&at, None);
         }
@@ -304,14 +304,14 @@ impl ReadyMessages {
 
     /// The messages in the order in which they are delivered, the delayed ones last, without the first `skip` ones.
     pub(super) fn in_order(&self, mut skip: usize) -> impl Iterator<Item = MessageRecord> {
-        let resting = self.delayed.skipping(skip.saturating_sub(self.undelayed_count()));
+        let delayed = self.delayed.skipping(skip.saturating_sub(self.undelayed_count()));
         let lowest = self.lowest_skipping(skip.saturating_sub(self.higher.values().map(PackedMap::len).sum()));
         let lines = self.higher.values().rev().flat_map(move |line| {
             let skipped_here = skip.min(line.len());
             skip -= skipped_here;
             line.skipping(skipped_here)
         });
-        lines.chain(lowest).chain(resting.map(|resting| resting.0))
+        lines.chain(lowest).chain(delayed.map(|delayed| delayed.0))
     }
 
     /// The messages of priority 0. Whole blocks can be skipped unless two lines must be merged.
@@ -357,7 +357,7 @@ impl ReadyMessages {
 
     pub(super) fn contains(&self, at: &MessageRef) -> bool {
         self.higher.values().chain([&self.line]).chain(self.grouped_messages()).any(|line| line.get(at).is_some())
-            || self.delayed.iter().any(|resting| resting.0.at == *at)
+            || self.delayed.iter().any(|delayed| delayed.0.at == *at)
     }
 
     /// The size of a message without a priority.
@@ -436,14 +436,14 @@ impl ReadyMessages {
 
     /// All messages: those of priority 0 first, each priority in order, and then the delayed ones.
     pub(super) fn iter(&self) -> impl Iterator<Item = MessageRecord> {
-        self.lines().chain(self.delayed.iter().map(|resting| resting.0))
+        self.lines().chain(self.delayed.iter().map(|delayed| delayed.0))
     }
 
     /// Copies that have at least the messages from `first` to `last`.
     pub(super) fn to_scan(&self, first: MessageRef, last: MessageRef) -> impl Iterator<Item = ToScan> {
         let lines = self.higher.values().chain([&self.line]).chain(self.grouped_messages());
-        let resting: ToScan = Box::new(self.delayed.copy_of(..).map(|resting| resting.0));
-        lines.map(move |line| Box::new(line.copy_of(first..=last)) as ToScan).chain([resting])
+        let delayed: ToScan = Box::new(self.delayed.copy_of(..).map(|delayed| delayed.0));
+        lines.map(move |line| Box::new(line.copy_of(first..=last)) as ToScan).chain([delayed])
     }
 
     fn lines(&self) -> impl Iterator<Item = MessageRecord> {

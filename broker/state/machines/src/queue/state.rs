@@ -8,7 +8,7 @@ use super::dead_letter_store::{DeadLetterOrigin, DeadMessage, DeathReason, Recei
 use super::deduplication::DeduplicationIndex;
 use super::effect::{CancelReason, Delivery, QueueEffect, QueueStats};
 use super::in_place_restore::Restore;
-use super::limits::QueueLimits;
+use super::limit_settings::QueueLimits;
 use super::link_deduplication::ForwardedIds;
 use super::lost_message_restore::LostPositions;
 use super::message_groups::Taker;
@@ -46,11 +46,11 @@ pub(super) struct Queue {
     pub(super) active_consumer: Option<ConsumerId>,
     /// Group time since which only movers get messages.
     pub(super) paused_since_ms: Option<u64>,
-    /// See [`super::message_operations`].
+    /// See [`super::pause_move_delete`].
     pub(super) movers: BTreeSet<ConsumerId>,
     /// Derived from the machine's version.
     pub(super) times_deliveries: bool,
-    pub(super) known_values: DeduplicationIndex,
+    pub(super) deduplication_index: DeduplicationIndex,
     pub(super) forwarded: ForwardedIds,
     /// A stream has its messages here, and none in `ready`.
     pub(super) stream: Option<Box<Stream>>,
@@ -106,7 +106,7 @@ impl Queue {
             paused_since_ms: None,
             movers: BTreeSet::new(),
             times_deliveries: false,
-            known_values: DeduplicationIndex::default(),
+            deduplication_index: DeduplicationIndex::default(),
             forwarded: ForwardedIds::default(),
             stream: None,
             groups: None,
@@ -197,7 +197,7 @@ impl Queue {
                 match outcome {
                     Outcome::Ack => {
                         self.activity.acknowledged.count(now_ms);
-                        self.known_values.forget(&message.at);
+                        self.deduplication_index.forget(&message.at);
                         departed.gone.push(message.at.index);
                     }
                     Outcome::Reject => self.give_up(message, DeathReason::Rejected, departed),
@@ -255,7 +255,7 @@ impl Queue {
         planted_bug!(RejectedStillKnown if reason == DeathReason::Rejected => return);
         planted_bug!(ExpiredStillKnown if reason == DeathReason::Expired => return);
         planted_bug!(DroppedStillKnown if reason == DeathReason::MaxLength => return);
-        self.known_values.forget(&message.at);
+        self.deduplication_index.forget(&message.at);
     }
 
     pub(super) fn set_prefetch(&mut self, id: &ConsumerId, prefetch: u32) {
@@ -409,7 +409,7 @@ impl Queue {
         }
         if !lost.is_empty() || self.stream.as_ref().is_some_and(|stream| stream.indexes().any(is_lost_entry)) {
             self.arrivals.forget_what_is_here();
-            self.known_values.forget_entries(is_lost_at);
+            self.deduplication_index.forget_entries(is_lost_at);
             // A link may bring a lost message again.
             self.forwarded.forget_up_to(u64::MAX);
         }
@@ -429,7 +429,7 @@ impl Queue {
         planted_bug!(PurgeTakesAll => self.forget_unsettled(gone));
         gone.reserve(self.ready.len());
         for message in self.ready.iter() {
-            self.known_values.forget(&message.at);
+            self.deduplication_index.forget(&message.at);
             gone.push(message.at.index);
         }
         self.ready.purge();

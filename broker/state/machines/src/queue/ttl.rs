@@ -12,7 +12,7 @@ use super::command::QueueSettings;
 use super::dead_letter_store::{DeathReason, RemovedMessages};
 use super::deduplication::DeduplicationIndex;
 use super::effect::QueueEffect;
-use super::limits::QueueLimits;
+use super::limit_settings::QueueLimits;
 use super::machine::{QueueMachine, size_of};
 use super::message_properties::{QueueingProperties, delay_ms};
 use super::message_record::MessageRecord;
@@ -52,12 +52,12 @@ impl Queue {
         now_ms: u64,
         version: MachineVersion,
     ) -> MessageRecord {
-        let wishes = QueueingProperties::of(&message.properties);
+        let queueing = QueueingProperties::of(&message.properties);
         let ttl_ms = match self.limits.delays {
             // In the queue of an exchange with delays, a message is due when its delay is over. Its own time to live
             // begins only then.
             true => Some(delay_ms(&message.properties)),
-            false => self.limits.message_ttl_ms.into_iter().chain(wishes.ttl_ms).min(),
+            false => self.limits.message_ttl_ms.into_iter().chain(queueing.ttl_ms).min(),
         };
         let uncounted = if self.limits.max_bytes.is_some() { message.properties.len() as u32 } else { 0 };
         let is_measured = version >= MachineVersion::DETAILED_REPORTS;
@@ -66,7 +66,7 @@ impl Queue {
             size: size_of(message),
             uncounted,
             properties_bytes: if is_measured { message.properties.len() as u32 } else { 0 },
-            priority: wishes.priority.min(self.limits.max_priority),
+            priority: queueing.priority.min(self.limits.max_priority),
             due_ms: ttl_ms.map_or(0, |ttl_ms| now_ms.saturating_add(ttl_ms).max(1)),
             ..MessageRecord::default()
         }
@@ -136,9 +136,9 @@ impl QueueMachine {
     pub(super) fn wake_messages(&mut self) {
         let now_ms = self.time_ms();
         for id in self.due_queues(now_ms) {
-            let most = self.may_move;
+            let max = self.may_move;
             if let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.ready.first_ready_ms().is_some()) {
-                self.may_move -= queue.ready.wake(now_ms, most);
+                self.may_move -= queue.ready.wake(now_ms, max);
                 self.touch(id);
                 self.update_deadline(id);
             }
@@ -239,15 +239,16 @@ impl QueueMachine {
             limits: queue.limits,
             lease_ends_ms: queue.lease_ends_ms,
             active_consumer: queue.active_consumer,
-            known_values: queue.known_values.pairs(),
+            known_values: queue.deduplication_index.pairs(),
         };
         self.queues.iter().filter(|(_, queue)| has_any(queue)).map(|(id, queue)| (*id, of(queue))).collect()
     }
 
     pub(super) fn extend(&mut self, extensions: Extensions) {
-        for (id, Extension { limits, lease_ends_ms, active_consumer, known_values }) in extensions {
+        for (id, Extension { limits, lease_ends_ms, active_consumer, known_values: deduplication_index }) in extensions
+        {
             if let Some(queue) = self.queues.get_mut(&id) {
-                queue.known_values = DeduplicationIndex::of(known_values);
+                queue.deduplication_index = DeduplicationIndex::of(deduplication_index);
                 (queue.limits, queue.lease_ends_ms, queue.active_consumer) = (limits, lease_ends_ms, active_consumer);
             }
         }

@@ -1,6 +1,6 @@
 //! Exchanges of the type `x-federation-upstream`, which prevent loops of federated messages.
 
-use crate::arguments::{Arguments, Value};
+use crate::field_table::{Arguments, Value};
 use crate::meta::{Binding, Destination};
 use crate::version::MachineVersion;
 

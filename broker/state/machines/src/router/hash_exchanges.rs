@@ -2,7 +2,7 @@
 
 use super::Publication;
 use super::binding_targets::Target;
-use crate::arguments::{Arguments, Value};
+use crate::field_table::{Arguments, Value};
 use crate::meta::{Binding, ExchangeKind};
 use crate::snapshot::digest;
 use bytes::Bytes;

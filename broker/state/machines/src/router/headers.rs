@@ -1,7 +1,7 @@
 //! Matching of message headers with the bindings of a headers exchange (AMQP 0-9-1 §3.1.3.4, with RabbitMQ's
 //! `-with-x`).
 
-use crate::arguments::{Arguments, Value};
+use crate::field_table::{Arguments, Value};
 
 /// True if a message's headers match the arguments of a binding.
 pub(super) fn matches(binding: &Arguments, headers: &Arguments) -> bool {

@@ -10,7 +10,7 @@ pub(crate) use binding_targets::Target;
 pub(crate) use federation_upstream::MAX_HOPS;
 pub(crate) use hash_exchanges::weight;
 
-use crate::arguments::Arguments;
+use crate::field_table::Arguments;
 use crate::ids::QueueId;
 use crate::meta::{Binding, Destination, ExchangeInfo, ExchangeKind, QueueOperation, Refusal, Vhost, queue_names};
 use crate::planted_bug;

@@ -60,7 +60,7 @@ fn a_released_version_accepts_the_patterns_that_its_build_accepts() {
 }
 
 #[test]
-fn a_snapshot_tells_a_new_user_or_vhost_from_its_namesake() {
+fn a_snapshot_tells_a_new_user_or_vhost_from_a_deleted_one_of_its_name() {
     let put_vhost = || MetaCommand::PutVhost { name: "v".into() };
     let again = || {
         let (user, vhost) =

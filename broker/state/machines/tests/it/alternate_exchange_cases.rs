@@ -3,7 +3,7 @@
 use crate::support::*;
 use bytes::Bytes;
 use holdfast_machines::Publication;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, SessionId};
 use holdfast_machines::meta::{
     ApplyTo, Binding, Destination, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewPolicy, PolicyKind,

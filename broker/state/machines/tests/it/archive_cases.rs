@@ -31,7 +31,7 @@ fn supersede(tail_archived: bool) -> ArchiveCommand {
 }
 
 #[test]
-fn tokens_take_bounded_room_and_that_of_the_newest_page_stays() {
+fn tokens_take_bounded_space_and_that_of_the_newest_page_stays() {
     let mut group = cluster();
     run(&mut group, ArchiveCommand::Write { url: "old".into(), token: 1, found: 0 });
     let mut sizes = Vec::new();

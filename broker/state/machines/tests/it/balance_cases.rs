@@ -1,7 +1,7 @@
 //! Which replicas and which leaderships of existing queues move to other members.
 
 use crate::support::*;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId, ReplicaId, SessionId};
 use holdfast_machines::meta::{
     ApplyTo, DiskUsage, MetaCommand, MetaMachine, NewMember, NewPolicy, PolicyKind, RaftGroupMetadata, Relocation,
@@ -318,8 +318,8 @@ proptest! {
         let leaders = leaders(&group);
         for (id, info) in queue_groups(&group).into_iter().filter(|(id, _)| !short.contains(id)) {
             let leads = |member: MemberId| leaders[&member.0];
-            let least = voters(&info).into_iter().map(leads).min().expect("it has voters");
-            prop_assert!(leads(info.target.preferred_leader) < least + 2, "group {id} could be led elsewhere: {leaders:?}");
+            let min = voters(&info).into_iter().map(leads).min().expect("it has voters");
+            prop_assert!(leads(info.target.preferred_leader) < min + 2, "group {id} could be led elsewhere: {leaders:?}");
         }
         prop_assert_eq!(rest(&mut group), [], "new leaders give no reason to move replicas");
         for ((id, old), (_, declared, _)) in before.iter().zip(&queues) {

@@ -2,7 +2,7 @@
 
 use crate::balance_cases::{cluster, declare, join, queue_groups, relocate, settle, voters};
 use crate::support::*;
-use holdfast_machines::arguments::Arguments;
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::meta::{
     DiskUsage, Fit, MetaCommand, MetaMachine, NewSuperStream, Partitions, Relocation, Volume,

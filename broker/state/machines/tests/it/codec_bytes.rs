@@ -2,8 +2,8 @@
 
 use crate::support::*;
 use bytes::Bytes;
-use holdfast_machines::arguments::{Arguments, Value};
 use holdfast_machines::codec::{Batch, Codec, DecodeError, Entry, EntryBuilder, Message, Origin, message_at};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, SessionId};
 use holdfast_machines::meta::{Binding, Destination, MetaCommand, MetaEffect, MetaMachine};
 use holdfast_machines::queue::{Outcome, QueueCommand, QueueEffect, QueueMachine};

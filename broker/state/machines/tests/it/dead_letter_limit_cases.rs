@@ -50,7 +50,7 @@ fn a_full_queue_takes_a_refused_dead_letter_later_once_and_in_order() {
         let offered = |group: &mut Queue, number, after| ask(group, letter(number, IfFull::Wait { after }));
         assert_eq!([1, 2, 3, 1].map(|number| offered(&mut group, number, number - 1)), [Taken, Taken, Full, Taken]);
         assert_eq!(
-            (group.machine.capacity(QUEUE).map(|room| room.messages), group.machine.dead_letter_count()),
+            (group.machine.capacity(QUEUE).map(|capacity| capacity.messages), group.machine.dead_letter_count()),
             (Some(0), 0)
         );
         ask(&mut group, QueueCommand::Purge { queue: QUEUE });

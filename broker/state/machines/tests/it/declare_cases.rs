@@ -4,7 +4,7 @@
 use crate::support::*;
 use bytes::Bytes;
 use holdfast_machines::MachineVersion;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, SessionId};
 use holdfast_machines::meta::{Binding, Destination, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember};
 
@@ -180,16 +180,16 @@ fn other_exchanges_accept_the_arguments_of_hashing_ones() {
 #[test]
 fn arguments_that_contradict_message_groups_are_rejected_by_name() {
     let by = |text: &str| ("x-message-group-by", Value::string(text));
-    let most = |number| ("x-message-group-max-unacked", Value::I32(number));
+    let max = |number| ("x-message-group-max-unacked", Value::I32(number));
     // The last argument is the one to be named.
     let invalid = [
         vec![by("order-id")],
         vec![by("header:")],
         vec![by("header: id")],
         vec![("x-message-group-by", Value::Bool(true))],
-        vec![most(2)],
-        vec![by("group-id"), most(0)],
-        vec![by("group-id"), most(65_536)],
+        vec![max(2)],
+        vec![by("group-id"), max(0)],
+        vec![by("group-id"), max(65_536)],
         vec![by("group-id"), ("x-max-priority", Value::I32(5))],
         vec![by("group-id"), ("x-single-active-consumer", Value::Bool(true))],
         vec![("x-queue-type", Value::string("stream")), by("routing-key")],
@@ -204,8 +204,8 @@ fn arguments_that_contradict_message_groups_are_rejected_by_name() {
             "old logs replay as before"
         );
     }
-    assert_eq!(ask(&mut group, queue("durable", &[by("header:id"), most(9)])), "ok");
-    for other in [vec![], vec![by("header:id")], vec![by("routing-key"), most(9)]] {
+    assert_eq!(ask(&mut group, queue("durable", &[by("header:id"), max(9)])), "ok");
+    for other in [vec![], vec![by("header:id")], vec![by("routing-key"), max(9)]] {
         assert!(ask(&mut group, queue("durable", &other)).starts_with("406 inequivalent arg 'x-message-group-"));
     }
 }

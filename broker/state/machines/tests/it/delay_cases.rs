@@ -4,8 +4,8 @@
 use crate::support::*;
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue};
-use holdfast_machines::arguments::{Arguments, Value};
 use holdfast_machines::codec::{Batch, EntryBuilder, Message};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, QueueId, SessionId};
 use holdfast_machines::meta::{
     Binding, Destination, Limits, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, Permission,
@@ -85,13 +85,17 @@ fn a_multiplier_makes_the_pauses_grow_exponentially() {
 }
 
 #[test]
-fn time_limits_that_began_adrift_are_postponed_by_the_jump_to_the_agreed_time() {
-    let adrift = |time_ms| Stamp::NoClusterTime(time_ms).to_bits();
+fn time_limits_that_began_without_cluster_time_are_postponed_by_the_jump_to_the_agreed_time() {
+    let without_cluster_time = |time_ms| Stamp::NoClusterTime(time_ms).to_bits();
     let ready = |group: &Queue| group.machine.stats(QUEUE).expect("a queue").ready;
     let retry = Some(Retry { min_ms: 100, max_ms: 100, multiplier: None });
     let mut group = queue_with(QueueLimits { message_ttl_ms: Some(1_000), retry, ..QueueLimits::default() });
-    at(&mut group, adrift(2_000), vec![subscribe(consumer(1), 1), publish("rests"), publish("held"), publish("ready")]);
-    at(&mut group, adrift(2_050), vec![settle(consumer(1), 1, 1, Outcome::Requeue)]);
+    at(
+        &mut group,
+        without_cluster_time(2_000),
+        vec![subscribe(consumer(1), 1), publish("rests"), publish("held"), publish("ready")],
+    );
+    at(&mut group, without_cluster_time(2_050), vec![settle(consumer(1), 1, 1, Outcome::Requeue)]);
     expire(&mut group, 9_050);
     assert_eq!((ready(&group), group.machine.next_deadline_ms()), (2, Some(9_150)));
     at(&mut group, 9_999, vec![settle(consumer(1), 2, 2, Outcome::Return)]);
@@ -102,12 +106,16 @@ fn time_limits_that_began_adrift_are_postponed_by_the_jump_to_the_agreed_time() 
     let mut group = queue_with(QueueLimits { delays: true, ..QueueLimits::default() });
     let delayed = || vec![with_header("x-delay", FieldValue::I32(500))];
     at(&mut group, 2_000, delayed());
-    at(&mut group, adrift(2_100), delayed());
+    at(&mut group, without_cluster_time(2_100), delayed());
     expire(&mut group, 9_100);
     assert_eq!((ready(&group), group.machine.next_deadline_ms()), (1, Some(9_600)), "the older one keeps its time");
 
     let mut group = queue_with(QueueLimits { expires_ms: Some(5_000), ..QueueLimits::default() });
-    apply_at(&mut group, adrift(2_000), &Batch { origin: None, commands: vec![QueueCommand::RenewLeases] });
+    apply_at(
+        &mut group,
+        without_cluster_time(2_000),
+        &Batch { origin: None, commands: vec![QueueCommand::RenewLeases] },
+    );
     expire(&mut group, 9_000);
     assert_eq!(group.machine.next_deadline_ms(), Some(14_000));
 }

@@ -3,7 +3,7 @@
 
 use crate::support::*;
 use bytes::Bytes;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, SessionId};
 use holdfast_machines::meta::{
     ApplyTo, Binding, Destination, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewPolicy, PolicyKind,
@@ -136,7 +136,7 @@ fn a_message_is_collected_unless_it_has_made_its_hops_or_comes_from_the_downstre
 }
 
 #[test]
-fn a_queue_wants_messages_while_it_is_empty_and_a_client_has_room() {
+fn a_queue_wants_messages_while_it_is_empty_and_a_client_has_capacity() {
     let mut of_a_link = subscribe(consumer(1), 1);
     if let QueueCommand::Subscribe { priority, .. } = &mut of_a_link {
         *priority = -1;

@@ -2,8 +2,8 @@
 
 use crate::support::*;
 use bytes::Bytes;
-use holdfast_machines::arguments::Arguments;
 use holdfast_machines::codec::Message;
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{BootId, SessionId};
 use holdfast_machines::meta::{
     Binding, Destination, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewUser, Permission, Vhost,

@@ -37,7 +37,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 fn limits() -> impl Strategy<Value = QueueLimits> {
     let overflow = prop_oneof![Just(Overflow::DropHead), Just(Overflow::Reject), Just(Overflow::RejectAndDeadLetter)];
-    let some = |most: u64| prop::option::of(0..most);
+    let some = |max: u64| prop::option::of(0..max);
     let retry =
         prop::option::of((1..20u64, 20..50u64).prop_map(|(min_ms, max_ms)| Retry { min_ms, max_ms, multiplier: None }));
     (some(50), some(5), some(30), overflow, 0..4u8, any::<bool>(), retry).prop_map(
@@ -138,15 +138,15 @@ impl Run {
             false => QueueCommand::Publish { queue: QUEUE, message },
         }]);
         let ready = self.group.machine.stats(QUEUE).expect("a queue").ready;
-        let most =
+        let max =
             self.limits.max_length.unwrap_or(u64::MAX).min(self.limits.max_bytes.map_or(u64::MAX, |bytes| bytes / 5));
         // Requeued messages may exceed the limit, but then a publish must not add another one. Delayed messages count
         // as ready here, but not for the limit.
-        let is_within = ready <= if refuses { most.max(before) } else { most };
-        assert!(is_within || self.limits.retry.is_some(), "{ready} are ready, {most} may be");
+        let is_within = ready <= if refuses { max.max(before) } else { max };
+        assert!(is_within || self.limits.retry.is_some(), "{ready} are ready, {max} may be");
         let is_full = effects.iter().any(|effect| matches!(effect, QueueEffect::Reply { reply: QueueReply::Full, .. }));
         // Nobody takes the dead letters here. They count when a client publishes.
-        assert!(!is_full || before + letters >= most, "refused with {before} and {letters} dead letters of {most}");
+        assert!(!is_full || before + letters >= max, "refused with {before} and {letters} dead letters of {max}");
     }
 
     fn take(&mut self, step: &Step) {

@@ -1,7 +1,7 @@
 //! `ha-sync-mode: manual`: which new replicas wait until they are synchronised, and for how long.
 
 use crate::support::*;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId, ReplicaId, SessionId};
 use holdfast_machines::machine::Machine;
 use holdfast_machines::meta::{
@@ -224,7 +224,7 @@ fn a_manual_policy_delays_only_additional_replicas() {
 fn a_forced_recovery_restores_only_as_many_replicas_as_before() {
     let mut group = queue_of(2, 3);
     set_policy(&mut group, 3, "manual");
-    let reborn = |index| RecoveredIncarnation {
+    let recovered = |index| RecoveredIncarnation {
         incarnation: Incarnation { counter: 1, nonce: 9 },
         member: MemberId(1),
         index,
@@ -233,7 +233,7 @@ fn a_forced_recovery_restores_only_as_many_replicas_as_before() {
     let recovery = Recovery {
         epoch: 2,
         members: [MemberId(1)].into(),
-        groups: [(RaftGroupId::META, reborn(50)), (QUEUE, reborn(20))].into(),
+        groups: [(RaftGroupId::META, recovered(50)), (QUEUE, recovered(20))].into(),
         last_group: RaftGroupId(1),
         last_queue: holdfast_machines::ids::QueueId(1),
         last_member: MemberId(3),

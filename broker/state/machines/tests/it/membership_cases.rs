@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use holdfast_machines::Machine;
-use holdfast_machines::arguments::Arguments;
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId, ReplicaId, SessionId};
 use holdfast_machines::meta::{
     MemberLifecycle, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, Placement, RaftGroupMetadata,

@@ -50,9 +50,15 @@ fn of_session(id: usize, command: SessionCommand) -> MetaCommand {
 fn claim(user: &str, id: usize, will_bytes: usize) -> MetaCommand {
     let message = Message { body: vec![0; will_bytes].into(), ..Message::default() };
     let will = Some(Will { message, retain: false, delay_s: 9, user: Some(user.into()) }.into());
-    let terms = MqttSessionOptions { user: user.into(), skips_qos_0: true };
-    let claim =
-        SessionCommand::ClaimWith { terms, clean_start: false, expiry_s: 9, will, is_forced: false, predecessor: None };
+    let options = MqttSessionOptions { user: user.into(), skips_qos_0: true };
+    let claim = SessionCommand::ClaimWith {
+        options,
+        clean_start: false,
+        expiry_s: 9,
+        will,
+        is_forced: false,
+        predecessor: None,
+    };
     of_session(id, claim)
 }
 

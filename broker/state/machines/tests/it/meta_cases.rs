@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use bytes::Bytes;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, MemberId, QueueId, RaftGroupId, ReplicaId, SessionId};
 use holdfast_machines::meta::{
     Binding, Change, Destination, ExpectedMember, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember,
@@ -160,9 +160,9 @@ fn a_member_keeps_its_id_and_a_new_disk_gets_a_new_one() {
         ask(&mut group, MetaCommand::AddMember { member: member(2) }),
         MetaReply::MemberAdded { member: MemberId(2) }
     );
-    let reborn = NewMember { uuid: "other".into(), boot: None, ..member(2) };
+    let recovered = NewMember { uuid: "other".into(), boot: None, ..member(2) };
     assert_eq!(
-        ask(&mut group, MetaCommand::AddMember { member: reborn }),
+        ask(&mut group, MetaCommand::AddMember { member: recovered }),
         MetaReply::MemberAdded { member: MemberId(4) }
     );
 }

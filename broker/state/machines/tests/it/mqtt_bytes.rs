@@ -6,7 +6,7 @@ use holdfast_machines::codec::{Codec, Message};
 use holdfast_machines::ids::{MessageRef, QueueId, SessionId};
 use holdfast_machines::meta::mqtt_sessions::{ClientId, RETAINED_QUEUE, SessionCommand, Will};
 use holdfast_machines::meta::{MetaCommand, MetaMachine, NewMember, NewUser};
-use holdfast_machines::queue::mqtt::{MqttRequest, Opening, PacketId, Qos2ExchangeId, Qos2Mark, Search};
+use holdfast_machines::queue::mqtt_state::{MqttRequest, Opening, PacketId, Qos2ExchangeId, Qos2Mark, Search};
 use holdfast_machines::queue::{QueueCommand, QueueLimits, QueueMachine};
 use holdfast_machines::{Machine, MachineVersion};
 use std::fmt::Debug;

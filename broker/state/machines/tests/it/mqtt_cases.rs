@@ -4,7 +4,7 @@ use crate::support::*;
 use holdfast_machines::Machine;
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{QueueId, SessionId};
-use holdfast_machines::queue::mqtt::{
+use holdfast_machines::queue::mqtt_state::{
     MAX_MARKS, MqttRequest, OfflineLimit, Opening, PacketId, Qos2ExchangeId, Qos2Mark,
 };
 use holdfast_machines::queue::{Overflow, QueueCommand, QueueLimits, QueueMachine, QueueReply};

@@ -3,8 +3,8 @@
 
 use crate::support::*;
 use holdfast_machines::MachineVersion;
-use holdfast_machines::arguments::{Arguments, Value};
 use holdfast_machines::codec::Message;
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, ConsumerId, Incarnation, MemberId, QueueId, RaftGroupId, SessionId};
 use holdfast_machines::meta::{
     ApplyTo, Binding, Destination, ExpectedMember, MetaCommand, MetaMachine, NewMember, NewPolicy, NextIncarnation,

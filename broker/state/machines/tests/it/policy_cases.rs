@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use holdfast_machines::MachineVersion;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, MemberId, QueueId, RaftGroupId, SessionId};
 use holdfast_machines::meta::{
     ApplyTo, Change, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewPolicy, Placement, PolicyKind,

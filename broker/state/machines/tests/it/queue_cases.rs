@@ -101,8 +101,8 @@ fn messages_go_to_consumers_with_free_prefetch_in_turn() {
             publish("d"),
         ],
     );
-    let turns: Vec<_> = numbers(&effects).iter().map(|(consumer, number, _)| (consumer.number, *number)).collect();
-    assert_eq!(turns, [(1, 1), (2, 1), (1, 2), (1, 3)]);
+    let receivers: Vec<_> = numbers(&effects).iter().map(|(consumer, number, _)| (consumer.number, *number)).collect();
+    assert_eq!(receivers, [(1, 1), (2, 1), (1, 2), (1, 3)]);
 }
 
 #[test]
@@ -117,8 +117,8 @@ fn a_consumer_with_higher_priority_is_served_first() {
         QueueCommand::Subscribe { queue, consumer: id, tag, no_ack, exclusive, prefetch, credit_to, priority: 5 };
     let effects =
         group.send(HOME, vec![subscribe(consumer(1), 0), important, publish("a"), publish("b"), publish("c")]);
-    let turns: Vec<_> = numbers(&effects).iter().map(|(consumer, ..)| consumer.number).collect();
-    assert_eq!(turns, [2, 2, 1]);
+    let receivers: Vec<_> = numbers(&effects).iter().map(|(consumer, ..)| consumer.number).collect();
+    assert_eq!(receivers, [2, 2, 1]);
 }
 
 #[test]

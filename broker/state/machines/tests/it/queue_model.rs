@@ -93,7 +93,7 @@ impl Model {
         self.count(|place| matches!(place, MessageState::With(holder, _) if *holder == id))
     }
 
-    fn has_room(&self, id: ConsumerId) -> bool {
+    fn has_capacity(&self, id: ConsumerId) -> bool {
         let known = &self.consumers[&id];
         known.active
             && known.last < known.credit_to
@@ -138,7 +138,7 @@ impl Model {
     }
 
     fn deliver(&mut self, delivery: &Delivery) {
-        assert!(self.has_room(delivery.consumer), "no more than the prefetch and the credit allow");
+        assert!(self.has_capacity(delivery.consumer), "no more than the prefetch and the credit allow");
         let known = self.consumers.get_mut(&delivery.consumer).expect("a consumer");
         known.last += 1;
         assert_eq!(known.last, delivery.number, "numbers are consecutive");
@@ -234,7 +234,7 @@ impl Model {
         let ready = self.count(|place| *place == MessageState::Ready);
         assert_eq!((stats.ready, stats.unacked), (ready, self.count(|place| matches!(place, MessageState::With(..)))));
         assert_eq!(stats.consumers, self.consumers.values().filter(|known| known.active).count() as u64);
-        assert!(ready == 0 || !self.consumers.keys().any(|id| self.has_room(*id)), "a consumer with room is idle");
+        assert!(ready == 0 || !self.consumers.keys().any(|id| self.has_capacity(*id)), "a consumer with room is idle");
         let live: BTreeSet<u64> = self
             .messages
             .iter()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::support::*;
 use holdfast_machines::Machine;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId, ReplicaId, SessionId};
 use holdfast_machines::meta::{
     AdoptedQueue, FROM_A_COPY, FROM_NOTHING, MemberLifecycle, MetaCommand, MetaEffect, MetaMachine, MetaReply,

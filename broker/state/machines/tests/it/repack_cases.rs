@@ -56,9 +56,9 @@ impl Log {
 
     fn repack_commands(&self) -> Vec<QueueCommand> {
         let (machine, mut repack) = (&self.group.machine, Repack::default());
-        let mut survey = machine.scan_live(machine.oldest_live().unwrap()..=u64::MAX).unwrap();
-        while !survey.advance(3) {}
-        while let Some(entry) = survey.pop() {
+        let mut scan = machine.scan_live(machine.oldest_live().unwrap()..=u64::MAX).unwrap();
+        while !scan.advance(3) {}
+        while let Some(entry) = scan.pop() {
             repack.append(Repack::of(&entry, &self.payloads[&entry.index], machine).unwrap());
         }
         repack.into_commands()

@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use bytes::Bytes;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, QueueId, SessionId};
 use holdfast_machines::meta::{Binding, Destination, MetaCommand, MetaMachine, NewMember};
 use holdfast_machines::{Publication, RouteError};

@@ -4,7 +4,7 @@
 
 use crate::support::*;
 use bytes::Bytes;
-use holdfast_machines::arguments::Arguments;
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{ConsumerId, QueueId, SessionId};
 use holdfast_machines::meta::{Binding, Destination, MetaCommand, MetaMachine, NewMember};
 use holdfast_machines::queue::{QueueCommand, QueueMachine};
@@ -16,8 +16,8 @@ const MAX: f64 = 32.0;
 /// Checks that eight times as many operations take about eight times as long. `run` returns the time of the part that
 /// is measured.
 fn expect_linear(few: usize, run: impl Fn(usize) -> Duration) {
-    let least = |count: usize| (0..3).map(|_| run(count)).min().expect("three runs").as_secs_f64();
-    let growth = least(8 * few) / least(few);
+    let fastest = |count: usize| (0..3).map(|_| run(count)).min().expect("three runs").as_secs_f64();
+    let growth = fastest(8 * few) / fastest(few);
     assert!(growth < MAX, "eight times as many take {growth:.0} times as long");
 }
 

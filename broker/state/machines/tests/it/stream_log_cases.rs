@@ -196,7 +196,7 @@ fn retention_by_age_needs_no_publisher_and_may_empty_the_stream() {
 }
 
 #[test]
-fn a_jump_of_the_time_does_not_age_messages_that_arrived_adrift() {
+fn a_jump_of_the_time_does_not_age_messages_that_arrived_without_cluster_time() {
     let mut log = StreamLog::new(StreamRules { max_age_ms: Some(1_600), ..UNLIMITED });
     log.publish_each(&["old"]);
     log.now_ms = Stamp::NoClusterTime(1_500).to_bits();
@@ -318,7 +318,7 @@ fn lost_payloads_leave_holes() {
 
 /// Regression: a bootstrap member has no cluster time, so both restores had the time of the backup.
 #[test]
-fn two_restores_that_are_adrift_jump_by_the_clocks_of_their_leaders() {
+fn two_restores_that_are_without_cluster_time_jump_by_the_clocks_of_their_leaders() {
     let [earlier, later] = [1, 2].map(|hours| {
         let mut log = StreamLog::of(QueueMachine::new(), UNLIMITED, SUMMER_MS);
         log.recover(2);

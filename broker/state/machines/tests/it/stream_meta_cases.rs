@@ -2,7 +2,7 @@
 //! arguments that are taken and refused.
 
 use crate::support::*;
-use holdfast_machines::arguments::{Arguments, Value};
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::{BootId, QueueId, SessionId};
 use holdfast_machines::meta::{
     ApplyTo, Binding, Change, Destination, Limits, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember,

@@ -122,13 +122,13 @@ impl Model {
         let last = self.kept.drain(..dropped).next_back();
         if let Some(last) = last {
             let is_old = self.rules.max_age_ms.is_some_and(|age_ms| now_ms - last.arrived_ms > age_ms);
-            assert!(is_old || self.rules.max_bytes.is_some_and(|most| size(&self.kept) >= most), "{last:?}");
+            assert!(is_old || self.rules.max_bytes.is_some_and(|max| size(&self.kept) >= max), "{last:?}");
         }
         if let Some((age_ms, first)) = self.rules.max_age_ms.zip(self.kept.first()) {
             assert!(now_ms - first.arrived_ms <= age_ms + age_ms / 16);
         }
         let largest_entry = 9 * 200;
-        assert!(self.rules.max_bytes.is_none_or(|most| size(&self.kept) <= most + most / 16 + largest_entry));
+        assert!(self.rules.max_bytes.is_none_or(|max| size(&self.kept) <= max + max / 16 + largest_entry));
     }
 
     fn check_reading(&self, place: Index) {

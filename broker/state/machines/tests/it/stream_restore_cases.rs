@@ -2,7 +2,7 @@
 
 use crate::support::stream::*;
 use crate::support::*;
-use holdfast_machines::arguments::Value;
+use holdfast_machines::field_table::Value;
 use holdfast_machines::ids::{BootId, RaftGroupId, SessionId};
 use holdfast_machines::meta::{
     KAFKA_TOPIC, Limits, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewSuperStream, Partitions,
@@ -191,9 +191,9 @@ fn a_topic_is_locked_until_all_its_parts_appear_at_once() {
 fn a_refused_or_abandoned_restore_leaves_nothing() {
     let limit =
         MetaCommand::SetVhostLimits { vhost: "/".into(), limits: Limits { queues: Some(3), ..Limits::default() } };
-    for obstacle in [creation("new"), exchange("new.by-key"), declare_queue("new#1", SessionId::default()), limit] {
+    for blocker in [creation("new"), exchange("new.by-key"), declare_queue("new#1", SessionId::default()), limit] {
         let mut group = with_topic();
-        group.lead(obstacle);
+        group.lead(blocker);
         let before = group.machine.queue_count();
         assert_eq!((code(&mut group, begin("new", "r")), group.machine.queue_count()), (406, before));
     }

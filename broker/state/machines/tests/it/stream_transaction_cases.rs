@@ -83,8 +83,12 @@ fn an_open_transaction_outlasts_its_first_records_and_keeps_its_producer() {
 #[test]
 fn aborted_transactions_are_charged_and_limited_until_their_records_go() {
     let mut log = StreamLog::new(UNLIMITED);
-    for turn in 0..120 {
-        log.send(vec![write(1, u64::from(turn) + 1, turn), end(1, u64::from(turn) + 1, 0, Abort), publish("between")]);
+    for round in 0..120 {
+        log.send(vec![
+            write(1, u64::from(round) + 1, round),
+            end(1, u64::from(round) + 1, 0, Abort),
+            publish("between"),
+        ]);
     }
     let charged = |log: &StreamLog| log.stream().transaction_users().map(|(_, bytes)| bytes).sum::<u64>();
     let before = charged(&log);
@@ -102,9 +106,9 @@ fn aborted_transactions_are_charged_and_limited_until_their_records_go() {
 fn aborts_in_a_row_cost_as_much_as_one_and_hide_nothing_committed() {
     let mut log = StreamLog::new(UNLIMITED);
     log.ask(write(2, 1, 0));
-    for turn in 0..200 {
-        let number = u64::from(turn) + 1;
-        log.send(vec![write(1, number, turn), end(1, number, 0, if turn == 100 { Commit } else { Abort })]);
+    for round in 0..200 {
+        let number = u64::from(round) + 1;
+        log.send(vec![write(1, number, round), end(1, number, 0, if round == 100 { Commit } else { Abort })]);
     }
     log.send(vec![write(2, 1, 1), write(1, 201, 200), end(1, 201, 0, Abort), end(2, 1, 0, Commit)]);
     log.group.reload();

@@ -88,7 +88,7 @@ fn a_new_group_gets_the_clusters_machine_version() {
     assert_eq!(group.lead(raise), []);
     declare(&mut group, "late");
     group.reload();
-    let births = [1, 2].map(|id| group.machine.initial_version(RaftGroupId(id)));
-    assert_eq!(births, [MachineVersion::OLDEST, MachineVersion::NEWEST]);
+    let initial_versions = [1, 2].map(|id| group.machine.initial_version(RaftGroupId(id)));
+    assert_eq!(initial_versions, [MachineVersion::OLDEST, MachineVersion::NEWEST]);
     assert_eq!(group.machine.version(), MachineVersion::NEWEST);
 }

@@ -94,19 +94,19 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     fn records(
         &self,
         indexes: impl Iterator<Item = u64>,
-        allowance: &mut ExportBudget,
+        budget: &mut ExportBudget,
         find: impl Fn(u64) -> Option<(u64, Location)>,
     ) -> Option<Vec<Record>> {
         let mut records = Vec::new();
         for index in indexes {
-            if allowance.is_used_up() {
+            if budget.is_used_up() {
                 break;
             }
             let (term, content) = match self.log().cached(index) {
                 Some(payload) => (self.log().term(index).ok()?, Content::InMemory(payload)),
                 None => find(index).map(|(term, location)| (term, Content::OnDisk(location)))?,
             };
-            allowance.take(1, content.bytes());
+            budget.take(1, content.bytes());
             records.push(Record { index, term, content });
         }
         Some(records)
@@ -150,13 +150,13 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Returns the encoded machine at the group's creation, with its index and term, if the log still begins there.
     pub fn initial_machine(&self, key: RaftGroupKey) -> Option<MachineAt<Bytes>> {
         let group = self.source(key).filter(|group| group.log().entries_after() == INITIAL_INDEX)?;
-        Some(MachineAt { index: INITIAL_INDEX, term: INITIAL_TERM, machine: group.birth.clone()? })
+        Some(MachineAt { index: INITIAL_INDEX, term: INITIAL_TERM, machine: group.initial_machine.clone()? })
     }
 
     /// Returns the first of the applied entries `after + 1..=to`, as the journal has them. `None` if they are not here.
-    pub fn entries(&self, key: RaftGroupKey, after: u64, to: u64, allowance: &mut ExportBudget) -> Option<Vec<Record>> {
+    pub fn entries(&self, key: RaftGroupKey, after: u64, to: u64, budget: &mut ExportBudget) -> Option<Vec<Record>> {
         let group = self.source(key).filter(|group| to <= group.applied)?;
-        group.records(after + 1..=to, allowance, |index| group.log().entry_at(index))
+        group.records(after + 1..=to, budget, |index| group.log().entry_at(index))
     }
 
     /// Pins the machine's present state with its live payloads above `after`, until [`Host::unpin`]. From now on the log
@@ -186,14 +186,14 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         key: RaftGroupKey,
         id: PinId,
         after: u64,
-        allowance: &mut ExportBudget,
+        budget: &mut ExportBudget,
     ) -> Option<StatePiece<M>> {
         self.with_pins(key, |group| group.pins.iter_mut().find(|pin| pin.id == id).map(|pin| pin.from = after + 1))??;
         let group = self.source(key)?;
         let state = &group.pins.iter().find(|pin| pin.id == id)?.state;
-        let live = state.machine.first_live_from(after + 1, allowance.records + 1);
+        let live = state.machine.first_live_from(after + 1, budget.records + 1);
         let find = |index| Some((0, group.log().location(index)?));
-        let mut payloads = group.records(live.iter().copied(), allowance, find)?;
+        let mut payloads = group.records(live.iter().copied(), budget, find)?;
         payloads.iter_mut().for_each(|payload| payload.term = 0);
         Some(StatePiece { end: (payloads.len() == live.len()).then(|| state.clone()), payloads })
     }

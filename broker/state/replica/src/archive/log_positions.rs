@@ -68,7 +68,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             term: group.term(),
             applied: group.applied,
             is_partial: group.lacks_up_to() > 0,
-            leads: if leads { group.voter_halves.iter().map(replicas).collect() } else { Vec::new() },
+            leads: if leads { group.voter_sets.iter().map(replicas).collect() } else { Vec::new() },
         })
     }
 

@@ -2,14 +2,14 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `leadership` | the lease, effects that wait for it, transfers |
-//! | `heartbeats` | keeps a leader in office while it sends large entries |
+//! | `lease_and_transfer` | the lease, effects that wait for it, transfers |
+//! | `heartbeat_priority` | keeps a leader in office while it sends large entries |
 //! | `leader_failover` | which voter campaigns first when a member dies |
-//! | `slow_network` | a leader whose followers get entries too late hands leadership over |
-//! | `resignation` | tells the peers that a replica is out of service |
+//! | `slow_network_handover` | a leader whose followers get entries too late hands leadership over |
+//! | `announce_stopped_replica` | tells the peers that a replica is out of service |
 
-pub(crate) mod heartbeats;
+pub(crate) mod announce_stopped_replica;
+pub(crate) mod heartbeat_priority;
 pub(crate) mod leader_failover;
-pub(crate) mod leadership;
-pub(crate) mod resignation;
-pub(crate) mod slow_network;
+pub(crate) mod lease_and_transfer;
+pub(crate) mod slow_network_handover;

@@ -17,7 +17,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// replicas are about to be removed.
     fn counted_voters(&self) -> impl Iterator<Item = &Progress> {
         let raft = &self.raw.raft;
-        let voters = self.voter_halves.first().map(Vec::as_slice).unwrap_or_default();
+        let voters = self.voter_sets.first().map(Vec::as_slice).unwrap_or_default();
         voters.iter().filter_map(|voter| raft.prs().get(*voter))
     }
 
@@ -47,7 +47,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// A new leader does not know yet which entries the other voters have. Until it knows, each voter that answers
     /// counts.
     pub fn voters_in_sync<E>(&self, cx: &Context<E>) -> usize {
-        let voters = self.voter_halves.first().map(Vec::as_slice).unwrap_or_default();
+        let voters = self.voter_sets.first().map(Vec::as_slice).unwrap_or_default();
         voters.iter().filter(|voter| self.is_in_sync(**voter, cx)).count()
     }
 
@@ -63,7 +63,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// As `voters_in_sync`, but a voter counts only once it has answered this leader.
     pub fn voters_known_in_sync<E>(&self, cx: &Context<E>) -> usize {
         let has_answered = |voter: u64| self.raw.raft.prs().get(voter).is_some_and(|progress| progress.matched > 0);
-        let voters = self.voter_halves.first().map(Vec::as_slice).unwrap_or_default();
+        let voters = self.voter_sets.first().map(Vec::as_slice).unwrap_or_default();
         voters.iter().filter(|voter| has_answered(**voter) && self.is_in_sync(**voter, cx)).count()
     }
 }

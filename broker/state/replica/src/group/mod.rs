@@ -32,14 +32,14 @@ use crate::api::{HostOutput, PeerStatus, ProposalId, ProposeError, RaftGroupStat
 use crate::archive::export::Pin;
 use crate::archive::log_retention::Floor;
 use crate::elections::leader_failover::LateVotes;
-use crate::elections::slow_network::ReplicationWait;
+use crate::elections::slow_network_handover::ReplicationWait;
 use crate::envelope::{Body, entry};
 use crate::host::context::{Context, Header, mix};
 use crate::host::replica_lifecycle::INITIAL_INDEX;
 use crate::log::GroupLog;
-use crate::log::background_encoding::Preparing;
+use crate::log::background_snapshot_codec::Preparing;
+use crate::log::fork_detection::TermHistory;
 use crate::log::replay_budget::Tail;
-use crate::log::term_history::TermHistory;
 use crate::membership::change_durability::ChangeDurability;
 use crate::membership::encoding::StoredConf;
 use crate::repair::stuck_replicas::LaggingReplica;
@@ -80,10 +80,10 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     /// The last leader that was heard, its term, and the newest `sent_at` of its envelopes.
     pub echo: Option<(ReplicaId, u64, Instant)>,
     /// For a joint membership, one list for each half.
-    pub voter_halves: Vec<Vec<u64>>,
+    pub voter_sets: Vec<Vec<u64>>,
     /// The index of the last membership change that was applied; 0 for the initial membership.
     pub changed_at: u64,
-    pub change_known: ChangeDurability,
+    pub change_durability: ChangeDurability,
     /// On the leader: when it sent the newest envelope that each peer has echoed.
     pub heard: BTreeMap<u64, Instant>,
     /// On the leader: when it last sent entries to each peer in raft-rs' probe state.
@@ -156,7 +156,7 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
 
     pub archived: Floor,
     /// The encoded machine at the group's creation, while the archive may need it.
-    pub birth: Option<Bytes>,
+    pub initial_machine: Option<Bytes>,
     /// The states that are being shipped to the archive.
     pub pins: Vec<Pin<M>>,
     /// The commit index that the replica began with.
@@ -248,9 +248,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             written_state,
             last_write: None,
             echo: None,
-            voter_halves: Vec::new(),
+            voter_sets: Vec::new(),
             changed_at: start.changed_at,
-            change_known: ChangeDurability::new(start.changed_at),
+            change_durability: ChangeDurability::new(start.changed_at),
             heard: BTreeMap::new(),
             probed: BTreeMap::new(),
             late_votes: LateVotes::default(),
@@ -286,7 +286,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             deferred_dead: Vec::new(),
             dead_but_needed: BTreeSet::new(),
             archived: Floor::default(),
-            birth,
+            initial_machine: birth,
             pins: Vec::new(),
             started_commit: start.commit,
             started_commit_term,
@@ -311,11 +311,11 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         Ok(group)
     }
 
-    /// Updates `voter_halves` after a possible change of the membership.
+    /// Updates `voter_sets` after a possible change of the membership.
     pub fn update_membership(&mut self) {
         let conf = self.conf();
-        self.voter_halves = vec![conf.voters, conf.voters_outgoing];
-        self.voter_halves.retain(|half| !half.is_empty());
+        self.voter_sets = vec![conf.voters, conf.voters_outgoing];
+        self.voter_sets.retain(|half| !half.is_empty());
     }
 
     pub fn log(&self) -> &GroupLog<R> {

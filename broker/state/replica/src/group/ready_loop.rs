@@ -165,7 +165,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                     );
                     self.installing = false;
                     self.checkpoint = index;
-                    self.change_known.here = self.change_known.here.max(self.change_known.in_snapshot);
+                    self.change_durability.here = self.change_durability.here.max(self.change_durability.in_snapshot);
                     self.raw.advance_apply_to(index);
                 }
                 for message in messages {

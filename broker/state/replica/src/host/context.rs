@@ -27,7 +27,7 @@ pub(crate) struct Context<E> {
     pub outbox: VecDeque<HostOutput<E>>,
     pub writes: WriteBatches,
     pub cache: Cache,
-    pub pace: SnapshotRateLimiter,
+    pub snapshot_rate_limiter: SnapshotRateLimiter,
     /// Members that the caller of the replica host considers dead or unreachable.
     pub suspected: BTreeSet<MemberId>,
     /// Members that report that their disks have stalled.

@@ -40,13 +40,12 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
                     && repair.group.key == moved.key
                 {
                     repair.group.body_moved(moved);
-                } else if let Some(Replica::Succeeding(succession)) =
-                    self.replicas.get_mut(&RaftGroupId(moved.key.group))
+                } else if let Some(Replica::Succeeding(takeover)) = self.replicas.get_mut(&RaftGroupId(moved.key.group))
                 {
-                    if succession.incarnation.key == moved.key {
-                        move_body(&mut succession.bodies, moved.index, moved.from, moved.to);
-                    } else if succession.group.key == moved.key {
-                        succession.group.body_moved(moved);
+                    if takeover.incarnation.key == moved.key {
+                        move_body(&mut takeover.bodies, moved.index, moved.from, moved.to);
+                    } else if takeover.group.key == moved.key {
+                        takeover.group.body_moved(moved);
                     }
                 } else if let Some(retired) = self.retired.get_mut(&RaftGroupId(moved.key.group))
                     && retired.group.key == moved.key

@@ -44,7 +44,7 @@ use crate::api::{
 };
 use crate::archive::log_retention::{Archived, RetiredReplica};
 use crate::config::HostConfig;
-use crate::elections::resignation::Resignation;
+use crate::elections::announce_stopped_replica::Resignation;
 use crate::envelope::{Body, Envelope};
 use crate::group::Group;
 use crate::group::write_batches::{AfterWrite, WriteBatches};
@@ -83,11 +83,11 @@ pub struct Host<M: Machine, R: EntryReader> {
 impl<M: Machine, R: EntryReader> Host<M, R> {
     /// The same seed and the same calls give the same outputs.
     pub fn new(config: HostConfig, me: MemberId, seed: u64, reader: R, now: Instant) -> Self {
-        let room = DiskBudget::new(config.disk_reservations.clone());
+        let disk_budget = DiskBudget::new(config.disk_reservations.clone());
         let parking = ParkedEnvelopes::new(config.parked_messages, config.parked_groups, config.park_for);
         let cx = Context {
             cache: Cache::new(config.cache_bytes),
-            pace: SnapshotRateLimiter::new(config.copy_bytes_per_second, now),
+            snapshot_rate_limiter: SnapshotRateLimiter::new(config.copy_bytes_per_second, now),
             reads_left: config.max_tick_reads,
             archived: Archived::new(config.keeps_for_archive),
             config,
@@ -112,7 +112,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             unchecked_tail_bytes: 0,
             last_encoding: 0,
             draining_until: None,
-            disk_budget: room,
+            disk_budget,
             disk_age: Duration::ZERO,
             left_slow_links: None,
             history_until: None,
@@ -183,7 +183,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             Replica::Running(group) => Some(Some(group.me.generation)),
             Replica::StartRepair(repair) => Some(Some(repair.generation())),
             Replica::RunningRepair(repair) => Some(Some(repair.group.me.generation)),
-            Replica::Succeeding(succession) => Some(Some(succession.incarnation.generation)),
+            Replica::Succeeding(takeover) => Some(Some(takeover.incarnation.generation)),
             Replica::Quarantined { generation, .. } => Some(*generation),
         }
     }
@@ -286,9 +286,9 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// Returns the members that vote, as two lists for a joint membership. Empty without a running replica.
-    pub fn voter_halves(&self, group: RaftGroupId) -> Vec<Vec<MemberId>> {
+    pub fn voter_sets(&self, group: RaftGroupId) -> Vec<Vec<MemberId>> {
         let members = |half: &Vec<u64>| half.iter().map(|id| ReplicaId::from_raft_id(*id).member).collect();
-        self.running(group).map_or_else(Vec::new, |group| group.voter_halves.iter().map(members).collect())
+        self.running(group).map_or_else(Vec::new, |group| group.voter_sets.iter().map(members).collect())
     }
 
     /// Returns the term of the last entry of the group's log here; 0 without a running replica.
@@ -349,7 +349,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
                 let group = &repair.group;
                 Some(RaftGroupStatus::quarantined(group.key, Some(group.me.generation), &repair.why))
             }
-            Replica::Succeeding(succession) => Some(succession.status()),
+            Replica::Succeeding(takeover) => Some(takeover.status()),
             Replica::Quarantined { key, generation, unfit } => {
                 Some(RaftGroupStatus::quarantined(*key, *generation, &unfit.why))
             }
@@ -513,8 +513,8 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
                         repair.placed(record);
                         continue;
                     }
-                    Some(Replica::Succeeding(succession)) => {
-                        succession.placed(record);
+                    Some(Replica::Succeeding(takeover)) => {
+                        takeover.placed(record);
                         continue;
                     }
                     _ => continue,
@@ -629,8 +629,8 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 
     /// Resumes snapshot transfers that waited for the copy rate limit.
     fn send_held_back(&mut self) {
-        self.cx.pace.fill(self.cx.now);
-        while let Some((id, to)) = self.cx.pace.next() {
+        self.cx.snapshot_rate_limiter.fill(self.cx.now);
+        while let Some((id, to)) = self.cx.snapshot_rate_limiter.next() {
             self.guarded(id, |group, cx| group.continue_sending(to, cx));
         }
     }

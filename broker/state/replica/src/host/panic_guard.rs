@@ -95,14 +95,14 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// Takes a replica out of service, and tells its peers, so that they do not wait for it as their leader.
-    pub(crate) fn quarantine(&mut self, id: RaftGroupId, unfit: impl Into<QuarantineCause>) {
+    pub(crate) fn quarantine(&mut self, id: RaftGroupId, cause: impl Into<QuarantineCause>) {
         let Some(replica) = self.replicas.get(&id) else { return };
-        let (key, unfit) = (replica.key(), unfit.into());
-        let why = unfit.why.clone();
+        let (key, cause) = (replica.key(), cause.into());
+        let why = cause.why.clone();
         error!(group = %id, why, "quarantined");
         let generation = self.generation(id).flatten();
         self.resign(id);
-        self.replicas.insert(id, Replica::Quarantined { key, generation, unfit });
+        self.replicas.insert(id, Replica::Quarantined { key, generation, unfit: cause });
         self.cx.outbox.push_back(HostOutput::Quarantined { group: id, why });
     }
 

@@ -23,9 +23,9 @@ use crate::group::{Group, Start};
 use crate::host::Host;
 use crate::host::replica_state::Replica;
 use crate::log::GroupLog;
-use crate::log::term_history::TermHistory;
+use crate::log::fork_detection::TermHistory;
 use crate::membership::encoding::StoredConf;
-use crate::recovery::copy_error::CopyError;
+use crate::recovery::unusable_replica_error::CopyError;
 use crate::repair::version_mismatch::QuarantineCause;
 use holdfast_machines::time::Instant;
 
@@ -85,29 +85,29 @@ fn conf_state(voters: &[MemberId], learners: &[MemberId]) -> ConfState {
 
 impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Creates an initial replica of a new group. The disk must not hold anything of the group.
-    pub fn create_group(&mut self, birth: RaftGroupSpec<M>, now: Instant) -> Result<(), CreateError> {
+    pub fn create_group(&mut self, spec: RaftGroupSpec<M>, now: Instant) -> Result<(), CreateError> {
         self.cx.now = now;
-        self.check_absent(birth.key)?;
-        if birth.voters.is_empty() {
+        self.check_absent(spec.key)?;
+        if spec.voters.is_empty() {
             return Err(CreateError::NoVoters);
         }
-        if let Some(leader) = birth.leader.filter(|leader| !birth.voters.contains(leader)) {
+        if let Some(leader) = spec.leader.filter(|leader| !spec.voters.contains(leader)) {
             return Err(CreateError::LeaderNotAVoter { leader });
         }
-        if !birth.voters.contains(&self.cx.me) && !birth.learners.contains(&self.cx.me) {
+        if !spec.voters.contains(&self.cx.me) && !spec.learners.contains(&self.cx.me) {
             return Err(CreateError::NotAMember);
         }
-        let id = RaftGroupId(birth.key.group);
-        let key = birth.key;
-        let conf = conf_state(&birth.voters, &birth.learners);
-        let vote = birth.leader.map_or(0, |leader| leader.0);
+        let id = RaftGroupId(spec.key.group);
+        let key = spec.key;
+        let conf = conf_state(&spec.voters, &spec.learners);
+        let vote = spec.leader.map_or(0, |leader| leader.0);
         info!(group = %id, leader = vote, "a group is born");
         let stored = StoredConf { conf: conf.clone(), ..StoredConf::default() };
-        self.write_initial_record(key, INITIAL_TERM, vote, INITIAL_INDEX, &stored, &birth.machine);
-        if birth.leader == Some(self.cx.me) {
+        self.write_initial_record(key, INITIAL_TERM, vote, INITIAL_INDEX, &stored, &spec.machine);
+        if spec.leader == Some(self.cx.me) {
             let batch = self.cx.writes.push(Op::Reset { key, index: INITIAL_INDEX, term: INITIAL_TERM });
             let _ = self.cx.writes.after(batch, AfterWrite::Born { key });
-            self.replicas.insert(id, Replica::Forming(Box::new(Forming { spec: birth })));
+            self.replicas.insert(id, Replica::Forming(Box::new(Forming { spec })));
             return Ok(());
         }
         self.cx.writes.push(Op::Reset { key, index: INITIAL_INDEX, term: INITIAL_TERM });
@@ -120,7 +120,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             generation: 0,
             changed_at: 0,
             log,
-            machine: birth.machine,
+            machine: spec.machine,
             applied: INITIAL_INDEX,
             vote: (INITIAL_TERM, vote),
             commit: INITIAL_INDEX,
@@ -219,17 +219,17 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Called when the creation record of the chosen leader's replica is durable. The replica now leads term 1.
     pub(crate) fn begin_to_lead(&mut self, id: RaftGroupId) {
         let Some(Replica::Forming(forming)) = self.replicas.remove(&id) else { return };
-        let birth = forming.spec;
-        let conf = conf_state(&birth.voters, &birth.learners);
+        let spec = forming.spec;
+        let conf = conf_state(&spec.voters, &spec.learners);
         // `become_candidate` raises the term by one. The replica must therefore start from term 0 to lead term 1.
         let state = hard_state(0, 0, INITIAL_INDEX);
         let log = GroupLog::new(self.reader.clone(), state, conf, EntryId { index: INITIAL_INDEX, term: INITIAL_TERM });
         self.start(Start {
-            key: birth.key,
+            key: spec.key,
             generation: 0,
             changed_at: 0,
             log,
-            machine: birth.machine,
+            machine: spec.machine,
             applied: INITIAL_INDEX,
             vote: (INITIAL_TERM, self.cx.me.0),
             commit: INITIAL_INDEX,
@@ -243,7 +243,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             group.raw.raft.become_leader();
             group.raw.raft.bcast_append();
         });
-        self.unpark(birth.key);
+        self.unpark(spec.key);
     }
 
     /// Starts a replica that was found on disk, as a follower. A damaged replica first gets the lost records from its
@@ -384,9 +384,9 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
         planted_bug!(DeletedGroupKept => return);
         info!(group = %id, "destroyed");
-        if let Some(Replica::Succeeding(succession)) = self.replicas.remove(&id) {
+        if let Some(Replica::Succeeding(takeover)) = self.replicas.remove(&id) {
             // The old incarnation's copy was to become the first replica of this incarnation. It is destroyed too.
-            let key = succession.group.key;
+            let key = takeover.group.key;
             self.cx.writes.forget(key);
             self.cx.writes.push(Op::Destroy { key });
         }

@@ -46,7 +46,7 @@ impl<M: Machine, R: EntryReader> Replica<M, R> {
             Replica::StartRepair(repair) => repair.key(),
             Replica::Running(group) => group.key,
             Replica::RunningRepair(repair) => repair.group.key,
-            Replica::Succeeding(succession) => succession.incarnation.key,
+            Replica::Succeeding(takeover) => takeover.incarnation.key,
             Replica::Quarantined { key, .. } => *key,
         }
     }

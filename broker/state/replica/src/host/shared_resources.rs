@@ -75,12 +75,12 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 
     /// Tells whether snapshots are being sent, or wait for the rate limit.
     pub fn is_copying(&self) -> bool {
-        self.cx.pace.is_used()
+        self.cx.snapshot_rate_limiter.is_used()
     }
 
     /// The rate limit for snapshots.
     pub fn set_copy_rate(&mut self, bytes_per_second: u64) {
-        self.cx.pace.set_rate(bytes_per_second);
+        self.cx.snapshot_rate_limiter.set_rate(bytes_per_second);
     }
 
     /// Handles the reports of [`holdfast_journal::Journal::maintenance_report`]. Ignores reports about groups or incarnations that

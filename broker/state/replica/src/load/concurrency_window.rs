@@ -18,8 +18,8 @@ pub struct ConcurrencyWindow {
 }
 
 impl ConcurrencyWindow {
-    pub fn new(most: usize) -> Self {
-        Self { size: most, max: most }
+    pub fn new(max: usize) -> Self {
+        Self { size: max, max }
     }
 
     pub fn size(&self) -> usize {

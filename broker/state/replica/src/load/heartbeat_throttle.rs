@@ -94,10 +94,10 @@ impl HeartbeatThrottle {
         if awake.len() <= self.ration || now >= self.overloaded_until {
             return awake.iter().copied().collect();
         }
-        let mut in_turn = awake.range(self.next..).chain(awake.range(..self.next)).copied();
+        let mut round_robin = awake.range(self.next..).chain(awake.range(..self.next)).copied();
         let mut due: Vec<RaftGroupId> =
-            in_turn.by_ref().take(self.ration).filter(|it| *it != RaftGroupId::META).collect();
-        self.next = in_turn.next().unwrap_or(RaftGroupId::META);
+            round_robin.by_ref().take(self.ration).filter(|it| *it != RaftGroupId::META).collect();
+        self.next = round_robin.next().unwrap_or(RaftGroupId::META);
         due.extend(awake.get(&RaftGroupId::META));
         due
     }

@@ -68,12 +68,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_turn_begins_when_another_has_finished_or_lasted_too_long() {
-        let mut turns = GroupWorkQueue::default();
-        [5, 4, 5, 3, 2, 1].into_iter().for_each(|group| turns.wait(RaftGroupId(group)));
+    fn a_task_begins_when_another_has_finished_or_lasted_too_long() {
+        let mut work_queue = GroupWorkQueue::default();
+        [5, 4, 5, 3, 2, 1].into_iter().for_each(|group| work_queue.wait(RaftGroupId(group)));
         let mut begun = |now, finished| {
-            turns.end_finished(now, |group| group.0 == finished);
-            let begin = || turns.next(2).inspect(|group| turns.begin(*group, now));
+            work_queue.end_finished(now, |group| group.0 == finished);
+            let begin = || work_queue.next(2).inspect(|group| work_queue.begin(*group, now));
             std::iter::from_fn(begin).map(|group| group.0).collect::<Vec<_>>()
         };
         assert_eq!(begun(Instant(0), 0), [5, 4]);

@@ -13,7 +13,7 @@ use raft::GetEntriesContext;
 use crate::api::HostOutput;
 use crate::group::Group;
 use crate::host::context::Context;
-use crate::log::background_encoding::Encoding;
+use crate::log::background_snapshot_codec::Encoding;
 
 /// A result is dropped if it arrives while the replica is being repaired.
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(5);

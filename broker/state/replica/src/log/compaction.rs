@@ -11,7 +11,7 @@ use tracing::debug;
 use crate::group::Group;
 use crate::host::context::Context;
 use crate::host::journal_maintenance::PINNED_BEYOND_MEASURE;
-use crate::log::background_encoding::{Purpose, StateLabel};
+use crate::log::background_snapshot_codec::{Purpose, StateLabel};
 use crate::log::replay_budget::{MIN_GAIN, Tail};
 
 /// The size of an entry on disk without its payload. In memory it is smaller.
@@ -159,7 +159,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let dead_but_needed = self.add_needed_by_snapshots(&mut live, above + 1..=up_to);
         self.dead_but_needed.extend(dead_but_needed);
         let live = self.log_mut().compact(above, up_to, live);
-        (self.pinning, self.birth) = (0, None);
+        (self.pinning, self.initial_machine) = (0, None);
         debug_assert_eq!(self.forgotten_bodies(), [0; 0], "payloads of {} that nobody will give up", self.id);
         debug!(group = %self.id, up_to, live = live.len(), too_large, "compacted");
         self.push_applied_lazily(cx);

@@ -10,19 +10,19 @@
 //! | `replay_budget` | takes early checkpoints, so that a start has little to replay |
 //! | `idle_compaction` | compacts the logs of slow and idle queues |
 //! | `replay_progress` | the progress of the replay at a start |
-//! | `background_encoding` | encodes large machine states on another thread |
-//! | `term_history` | how the last terms began, by which diverged replicas are found after compaction |
+//! | `background_snapshot_codec` | encodes large machine states on another thread |
+//! | `fork_detection` | how the last terms began, by which diverged replicas are found after compaction |
 
-pub(crate) mod background_encoding;
+pub(crate) mod background_snapshot_codec;
 pub(crate) mod body_locations;
 pub(crate) mod cache_eviction;
 mod catch_up_reads;
 pub(crate) mod compaction;
+pub(crate) mod fork_detection;
 pub(crate) mod idle_compaction;
 mod raft_storage;
 pub(crate) mod replay_budget;
 pub(crate) mod replay_progress;
-pub(crate) mod term_history;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};

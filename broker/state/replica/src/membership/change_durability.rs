@@ -49,10 +49,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Any other replica goes by its own disk.
     pub fn is_change_durable(&self) -> bool {
         let changed_at = self.changed_at;
-        if changed_at == 0 || self.change_known.here < changed_at || !self.is_leader() {
-            return self.change_known.here >= changed_at;
+        if changed_at == 0 || self.change_durability.here < changed_at || !self.is_leader() {
+            return self.change_durability.here >= changed_at;
         }
-        self.voter_halves.iter().all(|half| {
+        self.voter_sets.iter().all(|half| {
             let knows = half.iter().filter(|id| self.is_change_known_by(**id)).count();
             // If at least half of the voters know the change, every majority includes one of them.
             knows >= half.len().div_ceil(2) && self.has_what_was_decided_before(half)
@@ -63,22 +63,22 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// confirmed. The leader must also have applied the first entry of its own term.
     fn has_what_was_decided_before(&self, half: &[u64]) -> bool {
         let progress = |id: &u64| self.raw.raft.prs().get(*id);
-        let has = |id: &&u64| progress(id).is_some_and(|it| it.matched >= self.change_known.decided_before);
+        let has = |id: &&u64| progress(id).is_some_and(|it| it.matched >= self.change_durability.decided_before);
         self.is_leading() && half.iter().filter(has).count() > half.len() / 2
     }
 
     fn is_change_known_by(&self, id: u64) -> bool {
         let known = if id == self.me.raft_id() {
-            Some(self.change_known.here)
+            Some(self.change_durability.here)
         } else {
-            self.change_known.elsewhere.get(&id).copied()
+            self.change_durability.elsewhere.get(&id).copied()
         };
         known.is_some_and(|known| known >= self.changed_at)
     }
 
     /// Called when the commit index of the membership change at `index` is durable here.
     pub fn change_written(&mut self, index: u64, cx: &mut Context<M::Effect>) {
-        self.change_known.here = self.change_known.here.max(index);
+        self.change_durability.here = self.change_durability.here.max(index);
         if let Some(leader) = self.leader().filter(|leader| *leader != self.me) {
             self.send_known_change(leader, cx);
         }
@@ -88,7 +88,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// On the leader, asks each voter that has not reported the last change whether it knows the change.
     pub fn ask_for_change(&mut self, cx: &mut Context<M::Effect>) {
-        if !self.is_leader() || self.change_known.here < self.changed_at || self.is_change_durable() {
+        if !self.is_leader() || self.change_durability.here < self.changed_at || self.is_change_durable() {
             return;
         }
         let asked: Vec<ReplicaId> =
@@ -100,13 +100,13 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     fn send_known_change(&mut self, to: ReplicaId, cx: &mut Context<M::Effect>) {
         let header = self.header(to, cx);
-        cx.send(header, Body::ChangeKnown { index: self.change_known.here });
+        cx.send(header, Body::ChangeKnown { index: self.change_durability.here });
     }
 
     /// Handles another replica's report of the last change that it knows. A follower answers its leader with such a
     /// report.
     pub fn change_known_by(&mut self, from: ReplicaId, index: u64, cx: &mut Context<M::Effect>) {
-        let known = self.change_known.elsewhere.entry(from.raft_id()).or_default();
+        let known = self.change_durability.elsewhere.entry(from.raft_id()).or_default();
         *known = index.max(*known);
         if self.leader() == Some(from) {
             self.send_known_change(from, cx);
@@ -116,17 +116,17 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Reports the last change when it may be acted upon, but only once.
     pub fn report_change(&mut self, cx: &mut Context<M::Effect>) {
-        if self.change_known.told >= self.changed_at || !self.is_change_durable() {
+        if self.change_durability.told >= self.changed_at || !self.is_change_durable() {
             return;
         }
-        self.change_known.told = self.changed_at;
+        self.change_durability.told = self.changed_at;
         let (voters, learners) = (self.voters(), self.learners());
         self.emit(HostOutput::MembershipChanged { group: self.id, index: self.changed_at, voters, learners }, cx);
     }
 
     /// Called when this replica became leader. Its predecessor may not have reported the last change.
     pub fn report_change_again(&mut self, cx: &mut Context<M::Effect>) {
-        self.change_known.told = 0;
+        self.change_durability.told = 0;
         self.report_change(cx);
         self.ask_for_change(cx);
     }

@@ -24,7 +24,7 @@ fn bad<T>(text: String) -> Result<T, ProposeError> {
 impl<M: Machine, R: EntryReader> Group<M, R> {
     /// If the membership is joint, decisions need majorities of two sets of voters.
     pub fn is_joint(&self) -> bool {
-        self.voter_halves.len() > 1
+        self.voter_sets.len() > 1
     }
 
     pub fn not_leader(&self) -> ProposeError {
@@ -148,7 +148,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         }
         self.changed_at = entry.index;
-        self.change_known.decided_before = decided;
+        self.change_durability.decided_before = decided;
         self.update_membership();
         let (voters, learners) = (self.voters(), self.learners());
         if voters.contains(&self.me) {

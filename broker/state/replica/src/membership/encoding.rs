@@ -5,7 +5,7 @@ use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, Conf
 
 use crate::api::{HOST_PAYLOAD, MembershipChange};
 use crate::byte_codec::{Malformed, Reader, put_varint};
-use crate::log::term_history::TermHistory;
+use crate::log::fork_detection::TermHistory;
 use holdfast_machines::ids::ReplicaId;
 
 const CONF_VERSION: u8 = 2;

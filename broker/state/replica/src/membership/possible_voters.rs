@@ -8,7 +8,7 @@ use holdfast_machines::ids::RaftGroupId;
 use crate::group::Group;
 use crate::host::Host;
 use crate::membership::encoding::decode_change;
-use crate::recovery::salvage::{VoterHalves, changed, halves_of};
+use crate::recovery::read_offline_replica::{VoterSets, changed, voter_sets_of};
 
 /// The largest entry of a membership change. It is enough for about twenty replicas that change together.
 const LONGEST_CHANGE: u32 = 256;
@@ -18,23 +18,23 @@ const LONGEST_CHANGE: u32 = 256;
 pub struct Membership {
     /// The index of the change; 0 for the initial membership.
     pub since: u64,
-    pub halves: VoterHalves,
+    pub voter_sets: VoterSets,
 }
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Returns the membership in force, and those that later entries of the log lead to, whether or not these entries
     /// are committed. Empty for a replica that has joined and received nothing yet.
     fn memberships(&self) -> Vec<Membership> {
-        let mut known = vec![Membership { since: self.changed_at, halves: halves_of(&self.conf()) }];
+        let mut known = vec![Membership { since: self.changed_at, voter_sets: voter_sets_of(&self.conf()) }];
         let log = self.log();
         for since in log.short_above(self.applied, LONGEST_CHANGE) {
             let Some(Ok(payload)) = log.payload(since) else { continue };
             if let (Ok(change), Some(last)) = (decode_change(&payload), known.last()) {
-                let halves = changed(last.halves.clone(), &change);
-                known.push(Membership { since, halves });
+                let voter_sets = changed(last.voter_sets.clone(), &change);
+                known.push(Membership { since, voter_sets });
             }
         }
-        known.retain(|membership| !membership.halves.is_empty());
+        known.retain(|membership| !membership.voter_sets.is_empty());
         known
     }
 }

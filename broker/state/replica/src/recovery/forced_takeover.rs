@@ -31,9 +31,9 @@ use crate::host::replica_lifecycle::INITIAL_INDEX;
 use crate::host::replica_state::Replica;
 use crate::log::GroupLog;
 use crate::log::body_locations::{Bodies, PlacedBody};
-use crate::log::term_history::TermHistory;
+use crate::log::fork_detection::TermHistory;
 use crate::membership::encoding::StoredConf;
-use crate::recovery::salvage::first_records;
+use crate::recovery::read_offline_replica::first_records;
 use crate::snapshot::disk_reservation::{DiskBudget, DiskReservation};
 
 /// The bytes of message contents that are written in one piece, before other work has its turn.
@@ -92,10 +92,10 @@ impl<M: Machine, R: EntryReader> Takeover<M, R> {
 
     /// Tells whether the copying can go on. The disk must have space for the rest of the payloads. If all payloads are
     /// written already, no space is needed: the next step destroys the old copy, which frees space.
-    fn has_space(&self, room: &DiskBudget) -> bool {
+    fn has_space(&self, disk_budget: &DiskBudget) -> bool {
         let is_enough = match self.reservation {
-            None => room.has(self.bytes) || room.fits_small(self.bytes),
-            Some(_) => !room.is_low() || room.is_small(self.bytes),
+            None => disk_budget.has(self.bytes) || disk_budget.fits_small(self.bytes),
+            Some(_) => !disk_budget.is_low() || disk_budget.is_small(self.bytes),
         };
         is_enough || self.copied == self.live.len()
     }
@@ -200,7 +200,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.cx.writes.push(Op::Destroy { key: incarnation.key });
         let sizes = group.log().body_locations(&live).flatten().map(|location| u64::from(location.len) + RECORD_BYTES);
         let bytes = sizes.sum();
-        let succession = Takeover {
+        let takeover = Takeover {
             incarnation,
             group,
             live,
@@ -210,7 +210,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             out_of_space: false,
             bodies: Bodies::default(),
         };
-        self.replicas.insert(id, Replica::Succeeding(Box::new(succession)));
+        self.replicas.insert(id, Replica::Succeeding(Box::new(takeover)));
         self.continue_copying(id);
         Ok(())
     }
@@ -247,37 +247,37 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 
     /// Writes the next piece of the payloads. Once all are durable, the new incarnation begins.
     pub(crate) fn continue_copying(&mut self, id: RaftGroupId) {
-        let Some(Replica::Succeeding(succession)) = self.replicas.get_mut(&id) else { return };
-        let key = succession.incarnation.key;
-        if !succession.has_space(&self.cx.disk_budget) {
-            succession.reservation = None;
+        let Some(Replica::Succeeding(takeover)) = self.replicas.get_mut(&id) else { return };
+        let key = takeover.incarnation.key;
+        if !takeover.has_space(&self.cx.disk_budget) {
+            takeover.reservation = None;
             // Retry at each tick too. Another copy may be using the space, and no report of the journal says when that
             // copy ends.
             self.start_repairs.insert(id);
-            if !std::mem::replace(&mut succession.out_of_space, true) {
-                let bytes = succession.bytes;
+            if !std::mem::replace(&mut takeover.out_of_space, true) {
+                let bytes = takeover.bytes;
                 warn!(group = %id, bytes, "the copy waits for disk space: consume other queues, or enlarge the volume");
             }
             // Drops the part of the copy that is written already. No record of it is on its way to the disk, since each
             // piece waits until the previous piece is durable.
-            if std::mem::take(&mut succession.copied) > 0 {
-                succession.bodies = Bodies::default();
+            if std::mem::take(&mut takeover.copied) > 0 {
+                takeover.bodies = Bodies::default();
                 self.cx.writes.push(Op::Destroy { key });
             }
             return;
         }
-        succession.out_of_space = false;
+        takeover.out_of_space = false;
         self.start_repairs.remove(&id);
-        succession.reservation.get_or_insert_with(|| self.cx.disk_budget.reserve(succession.bytes));
+        takeover.reservation.get_or_insert_with(|| self.cx.disk_budget.reserve(takeover.bytes));
         let (mut bytes, mut batch) = (0, None);
         while bytes < PIECE_BYTES
-            && let Some(index) = succession.live.get(succession.copied).copied()
+            && let Some(index) = takeover.live.get(takeover.copied).copied()
         {
-            let why = match succession.group.log().payload(index) {
+            let why = match takeover.group.log().payload(index) {
                 Some(Ok(payload)) => {
                     bytes += payload.len().max(1);
                     batch = Some(self.cx.writes.push(Op::Body { key, index, payload }));
-                    succession.copied += 1;
+                    takeover.copied += 1;
                     continue;
                 }
                 Some(Err(error)) => error.to_string(),
@@ -295,8 +295,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 
     /// Called when the journal has reported the free space. Resumes copies that waited for space.
     pub(crate) fn resume_takeovers_with_space(&mut self) {
-        let waits =
-            |replica: &Replica<M, R>| matches!(replica, Replica::Succeeding(succession) if succession.out_of_space);
+        let waits = |replica: &Replica<M, R>| matches!(replica, Replica::Succeeding(takeover) if takeover.out_of_space);
         let waiting: Vec<RaftGroupId> =
             self.replicas.iter().filter(|(_, replica)| waits(replica)).map(|(id, _)| *id).collect();
         waiting.into_iter().for_each(|id| self.continue_copying(id));
@@ -305,17 +304,17 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Gives up on this copy, which stays on disk unchanged. The group can perhaps continue from another member's
     /// copy.
     fn abort_takeover(&mut self, id: RaftGroupId, why: String) {
-        let Some(Replica::Succeeding(succession)) = self.replicas.remove(&id) else { return };
-        let (key, generation) = (succession.group.key, Some(succession.group.me.generation));
-        self.cx.writes.forget(succession.incarnation.key);
-        self.cx.writes.push(Op::Destroy { key: succession.incarnation.key });
+        let Some(Replica::Succeeding(takeover)) = self.replicas.remove(&id) else { return };
+        let (key, generation) = (takeover.group.key, Some(takeover.group.me.generation));
+        self.cx.writes.forget(takeover.incarnation.key);
+        self.cx.writes.push(Op::Destroy { key: takeover.incarnation.key });
         self.replicas.insert(id, Replica::Quarantined { key, generation, unfit: why.clone().into() });
         self.cx.outbox.push_back(HostOutput::Quarantined { group: id, why });
     }
 
     fn complete_takeover(&mut self, id: RaftGroupId) {
-        let Some(Replica::Succeeding(succession)) = self.replicas.remove(&id) else { return };
-        let Takeover { incarnation, group, live, bodies, .. } = *succession;
+        let Some(Replica::Succeeding(takeover)) = self.replicas.remove(&id) else { return };
+        let Takeover { incarnation, group, live, bodies, .. } = *takeover;
         let old = group.key;
         let last = group.log().last();
         let term = group.log().term(last).unwrap_or_default();

@@ -2,10 +2,10 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `salvage` | reads a stopped member's copy of the group |
-//! | `copy_error` | why such a copy cannot be used |
+//! | `read_offline_replica` | reads a stopped member's copy of the group |
+//! | `unusable_replica_error` | why such a copy cannot be used |
 //! | `forced_takeover` | turns a running member's copy into the first replica of the next incarnation |
 
-pub(crate) mod copy_error;
 pub(crate) mod forced_takeover;
-pub(crate) mod salvage;
+pub(crate) mod read_offline_replica;
+pub(crate) mod unusable_replica_error;

@@ -24,7 +24,7 @@ use crate::host::Host;
 use crate::host::context::{Context, Header};
 use crate::host::replica_lifecycle::INITIAL_INDEX;
 use crate::host::replica_state::Replica;
-use crate::log::term_history::TermHistory;
+use crate::log::fork_detection::TermHistory;
 use crate::membership::encoding::StoredConf;
 use crate::repair::version_mismatch::QuarantineCause;
 
@@ -163,7 +163,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         earlier.insert(peer.raft_id());
         let is_majority = |half: &Vec<u64>| half.iter().filter(|id| earlier.contains(id)).count() > half.len() / 2;
         // The membership must be the one under which the entry was committed.
-        if self.applied == self.started_commit && self.voter_halves.iter().all(is_majority) {
+        if self.applied == self.started_commit && self.voter_sets.iter().all(is_majority) {
             self.diverge(format!("entries were committed here in term {own}, which a majority has not reached"));
         }
     }

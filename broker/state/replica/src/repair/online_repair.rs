@@ -242,7 +242,7 @@ impl<M: Machine, R: EntryReader> OnlineRepair<M, R> {
             return Err(format!("its log ends at {} although {} was committed", before.log().last(), state.commit));
         }
         // Everything that was applied is on disk by now, including the last membership change.
-        before.change_known.here = before.changed_at;
+        before.change_durability.here = before.changed_at;
         let mut log = before.log_mut().take();
         log.begin_again(state.clone(), conf);
         let start = Start {
@@ -259,7 +259,7 @@ impl<M: Machine, R: EntryReader> OnlineRepair<M, R> {
         };
         let group = Group::new(start, cx).map_err(|error| format!("raft refuses to go on: {error}"))?;
         Ok(Group {
-            change_known: before.change_known,
+            change_durability: before.change_durability,
             checkpoint: before.checkpoint,
             checkpoint_pending: before.checkpoint_pending,
             checkpoint_size: before.checkpoint_size,
@@ -270,7 +270,7 @@ impl<M: Machine, R: EntryReader> OnlineRepair<M, R> {
             checkpoint_lost: before.checkpoint_lost,
             checkpoint_wanted: before.checkpoint_wanted,
             archived: before.archived,
-            birth: before.birth,
+            initial_machine: before.initial_machine,
             deferred_dead: before.deferred_dead,
             ..group
         })
@@ -378,14 +378,14 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 
     pub(crate) fn take_found(&mut self, id: RaftGroupId, peer: ReplicaId, entries: Vec<FoundEntry>, gone: &[u64]) {
         let Some(Replica::RunningRepair(repair)) = self.replicas.get_mut(&id) else { return };
-        let news = repair.take(peer, entries, gone);
+        let has_progress = repair.take(peer, entries, gone);
         if repair.compacted.is_unrecoverable(&repair.wanted, repair.group.peers()) {
             self.abort_online_repair(id, "its peers have compacted what it lost");
         }
         let Some(Replica::RunningRepair(repair)) = self.replicas.get_mut(&id) else { return };
-        if news && !repair.wanted.is_empty() {
+        if has_progress && !repair.wanted.is_empty() {
             repair.ask(peer, &mut self.cx);
-        } else if news {
+        } else if has_progress {
             self.drive_online_repairs(id);
         }
     }
@@ -401,7 +401,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.start_repairs.remove(&id);
         let (key, generation, entries) = (repair.group.key, repair.group.me.generation, repair.found.len());
         let again = std::mem::take(&mut repair.again);
-        let (begun, news) = match repair.rebuild.take() {
+        let (begun, has_progress) = match repair.rebuild.take() {
             Some(rebuild) => {
                 let begin = || repair.group.rebuilt(rebuild.checkpoint.flatten(), &self.cx);
                 (guarded(begin).unwrap_or_else(|panic| Err(panic.message.into())), HostOutput::Rebuilt { group: id })
@@ -422,7 +422,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
                 self.replicas.insert(id, Replica::Running(Box::new(group)));
                 self.cx.active.insert(id);
                 self.cx.dirty.insert(id);
-                self.cx.outbox.push_back(news);
+                self.cx.outbox.push_back(has_progress);
                 self.begin_online_repair(
                     id,
                     &again,

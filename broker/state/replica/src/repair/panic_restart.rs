@@ -126,7 +126,13 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             history: stored.history,
         };
         let group = Group::new(start, cx).map_err(|error| format!("raft refuses to go on: {error}"))?;
-        let (archived, birth) = (self.archived, self.birth);
-        Ok(Group { checkpoint_size: checkpoint.machine.len() as u64, deferred_dead, archived, birth, ..group })
+        let (archived, initial_machine) = (self.archived, self.initial_machine);
+        Ok(Group {
+            checkpoint_size: checkpoint.machine.len() as u64,
+            deferred_dead,
+            archived,
+            initial_machine,
+            ..group
+        })
     }
 }

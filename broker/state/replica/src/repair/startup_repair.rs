@@ -482,16 +482,16 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             (Some(Replica::StartRepair(repair)), Body::Fetched { entries, gone })
                 if generations.to == repair.generation() =>
             {
-                let news = repair.take(peer, entries, &gone);
+                let has_progress = repair.take(peer, entries, &gone);
                 let is_hopeless = repair.compacted.is_unrecoverable(&repair.wanted, repair.peers(self.cx.me));
                 if is_hopeless && !repair.overdue {
                     repair.overdue = true;
                     let why = format!("its peers have compacted what it lost: {}", repair.why);
                     self.cx.outbox.push_back(HostOutput::Quarantined { group: id, why });
                 }
-                if repair.wanted.is_empty() && news {
+                if repair.wanted.is_empty() && has_progress {
                     self.write_repair(id);
-                } else if news {
+                } else if has_progress {
                     self.cx.send(repair.header(peer), repair.fetch_request());
                 }
             }
@@ -581,11 +581,11 @@ impl FetchResponse {
     /// Returns false if the answer is full. The first entry always fits.
     fn add(&mut self, found: FoundEntry) -> bool {
         self.bytes += found.payload.len() as u64;
-        let has_room = self.bytes <= self.max_bytes || self.entries.is_empty();
-        if has_room {
+        let has_capacity = self.bytes <= self.max_bytes || self.entries.is_empty();
+        if has_capacity {
             self.entries.push(found);
         }
-        has_room
+        has_capacity
     }
 }
 

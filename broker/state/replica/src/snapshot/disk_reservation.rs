@@ -49,8 +49,8 @@ pub(crate) struct DiskBudget {
 }
 
 impl DiskBudget {
-    pub fn new(claims: DiskReservations) -> Self {
-        Self { reservations: claims, ..Self::default() }
+    pub fn new(reservations: DiskReservations) -> Self {
+        Self { reservations, ..Self::default() }
     }
 
     pub fn set_space(&mut self, space: Space) {
@@ -144,10 +144,10 @@ impl SpaceBackoff {
 
     /// Tells whether the next snapshot must wait, because it would fill the disk again or compete with another copy.
     /// Its size is not known yet, so it is assumed to be as large as the last one.
-    pub fn must_wait(&self, room: &DiskBudget, now: Instant) -> bool {
-        let longest = if room.is_low() { self.first_pause * LONGEST_WHILE_LOW } else { self.pause };
+    pub fn must_wait(&self, disk_budget: &DiskBudget, now: Instant) -> bool {
+        let longest = if disk_budget.is_low() { self.first_pause * LONGEST_WHILE_LOW } else { self.pause };
         let is_early = now.since(self.since) < self.pause.min(longest);
-        (is_early || room.reserved() > 0) && !room.has(self.bytes)
+        (is_early || disk_budget.reserved() > 0) && !disk_budget.has(self.bytes)
     }
 }
 
@@ -157,22 +157,22 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    fn told(claims: &DiskReservations, free_bytes: u64) -> DiskBudget {
-        let mut room = DiskBudget::new(claims.clone());
-        room.set_space(Space {
+    fn told(reservations: &DiskReservations, free_bytes: u64) -> DiskBudget {
+        let mut disk_budget = DiskBudget::new(reservations.clone());
+        disk_budget.set_space(Space {
             total_bytes: 1 << 20,
             free_bytes,
             limit_bytes: 1_000,
             low: free_bytes < 1_000,
             ..Space::default()
         });
-        room
+        disk_budget
     }
 
     #[test]
     fn two_hosts_cannot_take_the_same_free_space() {
-        let claims = DiskReservations::default();
-        let (mut one, mut other) = (told(&claims, 900), told(&claims, 900));
+        let reservations = DiskReservations::default();
+        let (mut one, mut other) = (told(&reservations, 900), told(&reservations, 900));
         assert!(one.allows_more(0, 400));
         one.take(400);
         assert!(!other.allows_more(0, 100), "half of what must stay free is left");
@@ -190,25 +190,27 @@ mod tests {
     #[test]
     fn pauses_between_snapshots_grow_less_while_publishers_are_blocked() {
         let (roomy, low) = (told(&DiskReservations::default(), 1_500), told(&DiskReservations::default(), 900));
-        let mut crowded = SpaceBackoff::again(None, 700, Instant(0), MINUTE);
-        let is_pause = |crowded: &SpaceBackoff, room, minutes| crowded.must_wait(room, Instant(0) + MINUTE * minutes);
-        assert!(!is_pause(&crowded, &roomy, 1) && !is_pause(&crowded, &low, 1));
+        let mut backoff = SpaceBackoff::again(None, 700, Instant(0), MINUTE);
+        let is_pause = |backoff: &SpaceBackoff, disk_budget, minutes| {
+            backoff.must_wait(disk_budget, Instant(0) + MINUTE * minutes)
+        };
+        assert!(!is_pause(&backoff, &roomy, 1) && !is_pause(&backoff, &low, 1));
         for _ in 0..10 {
-            crowded = SpaceBackoff::again(Some(crowded), 700, Instant(0), MINUTE);
+            backoff = SpaceBackoff::again(Some(backoff), 700, Instant(0), MINUTE);
         }
-        assert!(is_pause(&crowded, &roomy, 63) && !is_pause(&crowded, &roomy, 64));
-        assert!(is_pause(&crowded, &low, 4) && !is_pause(&crowded, &low, 5));
-        assert!(!is_pause(&crowded, &told(&DiskReservations::default(), 2_700), 0), "there is room for it now");
+        assert!(is_pause(&backoff, &roomy, 63) && !is_pause(&backoff, &roomy, 64));
+        assert!(is_pause(&backoff, &low, 4) && !is_pause(&backoff, &low, 5));
+        assert!(!is_pause(&backoff, &told(&DiskReservations::default(), 2_700), 0), "there is room for it now");
     }
 
     #[test]
     fn a_retried_snapshot_waits_while_another_has_reserved_space() {
-        let room = told(&DiskReservations::default(), 2_700);
+        let disk_budget = told(&DiskReservations::default(), 2_700);
         let other = SpaceBackoff::again(None, 700, Instant(0), MINUTE);
         let later = Instant(0) + 2 * MINUTE;
-        let promise = room.reserve(700);
-        assert!(other.must_wait(&room, later));
+        let promise = disk_budget.reserve(700);
+        assert!(other.must_wait(&disk_budget, later));
         drop(promise);
-        assert!(!other.must_wait(&room, later));
+        assert!(!other.must_wait(&disk_budget, later));
     }
 }

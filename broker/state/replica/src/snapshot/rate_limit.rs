@@ -24,9 +24,9 @@ pub(crate) struct SnapshotRateLimiter {
 
 impl SnapshotRateLimiter {
     pub fn new(bytes_per_second: u64, now: Instant) -> Self {
-        let mut pace = Self { bytes_per_second, left: 0, filled: now, sent: false, waiting: VecDeque::new() };
-        pace.left = pace.burst();
-        pace
+        let mut limiter = Self { bytes_per_second, left: 0, filled: now, sent: false, waiting: VecDeque::new() };
+        limiter.left = limiter.burst();
+        limiter
     }
 
     fn burst(&self) -> i64 {
@@ -83,33 +83,33 @@ mod tests {
 
     #[test]
     fn a_snapshot_transfer_counts_as_active_without_waiting() {
-        let mut pace = SnapshotRateLimiter::new(1_000, Instant(0));
-        assert!(!pace.is_used());
-        pace.sent(1);
-        assert!(pace.is_used() && pace.has_budget());
-        pace.fill(Instant(50_000));
-        assert!(!pace.is_used());
+        let mut limiter = SnapshotRateLimiter::new(1_000, Instant(0));
+        assert!(!limiter.is_used());
+        limiter.sent(1);
+        assert!(limiter.is_used() && limiter.has_budget());
+        limiter.fill(Instant(50_000));
+        assert!(!limiter.is_used());
     }
 
     #[test]
     fn waiting_snapshot_transfers_continue_in_turn() {
         let to = ReplicaId { member: MemberId(2), generation: 0 };
         let at = |ms: u64| Instant(ms * 1_000);
-        let mut pace = SnapshotRateLimiter::new(1_000, at(0));
-        pace.sent(600);
-        assert!(!pace.has_budget(), "a quarter of a second's worth is there at the start, and 600 is over it");
-        pace.wait(RaftGroupId(7), to);
-        pace.wait(RaftGroupId(3), to);
-        pace.fill(at(300));
-        assert_eq!(pace.next(), None, "50 bytes are still owed");
-        pace.fill(at(400));
-        assert_eq!(pace.next(), Some((RaftGroupId(7), to)));
-        pace.sent(50);
-        assert_eq!(pace.next(), None);
-        pace.fill(at(60_000));
-        assert_eq!(pace.next(), Some((RaftGroupId(3), to)));
-        assert_eq!(pace.next(), None);
-        pace.sent(250);
-        assert!(!pace.has_budget(), "what was not sent in a minute is not sent at once");
+        let mut limiter = SnapshotRateLimiter::new(1_000, at(0));
+        limiter.sent(600);
+        assert!(!limiter.has_budget(), "a quarter of a second's worth is there at the start, and 600 is over it");
+        limiter.wait(RaftGroupId(7), to);
+        limiter.wait(RaftGroupId(3), to);
+        limiter.fill(at(300));
+        assert_eq!(limiter.next(), None, "50 bytes are still owed");
+        limiter.fill(at(400));
+        assert_eq!(limiter.next(), Some((RaftGroupId(7), to)));
+        limiter.sent(50);
+        assert_eq!(limiter.next(), None);
+        limiter.fill(at(60_000));
+        assert_eq!(limiter.next(), Some((RaftGroupId(3), to)));
+        assert_eq!(limiter.next(), None);
+        limiter.sent(250);
+        assert!(!limiter.has_budget(), "what was not sent in a minute is not sent at once");
     }
 }

@@ -11,7 +11,7 @@ use crate::api::{HostOutput, PayloadError};
 use crate::group::Group;
 use crate::host::context::Context;
 use crate::log::GroupLog;
-use crate::log::background_encoding::Encoding;
+use crate::log::background_snapshot_codec::Encoding;
 
 /// One reading fills the window of a transfer this many times.
 const WINDOWS: usize = 2;
@@ -58,18 +58,18 @@ impl ReadAhead {
 impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Has the first of these payloads read, and returns the id of the reading.
     pub fn read_ahead(&self, indexes: &[u64], cx: &mut Context<M::Effect>) -> u64 {
-        let most = cx.config.snapshot_chunk_bytes * cx.config.snapshot_window * WINDOWS;
+        let max = cx.config.snapshot_chunk_bytes * cx.config.snapshot_window * WINDOWS;
         let (mut wanted, mut places, mut bytes) = (Vec::new(), Vec::<Location>::new(), 0);
         for (index, place) in indexes.iter().map_while(|index| Some((*index, self.log().location(*index)?))) {
             wanted.push(index);
             places.push(place);
             bytes += place.len as usize;
-            if bytes >= most {
+            if bytes >= max {
                 break;
             }
         }
         // Until they are read, the bytes count as sent. Otherwise the transfers of all groups would read at once.
-        cx.pace.sent(bytes);
+        cx.snapshot_rate_limiter.sent(bytes);
         let (id, reader) = (cx.next_encoding(), self.log().reader().clone());
         let work = move || {
             let mut payloads = BTreeMap::new();

@@ -22,7 +22,7 @@ use crate::group::Group;
 use crate::group::write_batches::AfterWrite;
 use crate::host::context::Context;
 use crate::host::panic_guard::Panic;
-use crate::log::background_encoding::{AnyDecoded, Encoding};
+use crate::log::background_snapshot_codec::{AnyDecoded, Encoding};
 use crate::log::body_locations::{Bodies, PlacedBody, Seeker};
 use crate::membership::encoding::StoredConf;
 use crate::repair::version_mismatch::QuarantineCause;
@@ -126,7 +126,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             // If another snapshot is unfinished, its sender has given it up. It is dropped here, because its
             // reservation of disk space could keep the new snapshot waiting.
             self.incoming = None;
-            if self.space_backoff.is_some_and(|crowded| crowded.must_wait(&cx.disk_budget, cx.now)) {
+            if self.space_backoff.is_some_and(|backoff| backoff.must_wait(&cx.disk_budget, cx.now)) {
                 // No answer is sent, so the sender repeats its offer until it gives up. After a refusal, it would
                 // immediately encode the whole state again.
                 return;
@@ -158,7 +158,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 machine: None,
                 bodies: Bodies::default(),
                 bytes: received.map_or(0, |received| received.bytes),
-                _reservation: self.space_backoff.map(|crowded| cx.disk_budget.reserve(crowded.bytes)),
+                _reservation: self.space_backoff.map(|backoff| cx.disk_budget.reserve(backoff.bytes)),
                 written: 0,
                 out_of_space: false,
                 last_heard: cx.now,
@@ -423,7 +423,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let (key, conf, live) = (self.key, install.conf.encode(), install.live);
         self.changed_at = install.conf.changed_at;
         self.missing_up_to = install.conf.missing_up_to;
-        self.change_known.in_snapshot = self.changed_at;
+        self.change_durability.in_snapshot = self.changed_at;
         self.checkpoint_size = install.machine_bytes.len() as u64;
         cx.writes.push(Op::Checkpoint { key, index, term, conf, machine: install.machine_bytes });
         cx.writes.push(Op::Reset { key, index, term });
@@ -436,7 +436,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.checkpoint_pending = None;
         self.deferred_dead.clear();
         self.dead_but_needed.clear();
-        (self.birth, self.pins) = Default::default();
+        (self.initial_machine, self.pins) = Default::default();
         self.distrust_bodies = false;
         (self.space_backoff, self.received) = (None, None);
         self.installing = true;

@@ -25,7 +25,7 @@ use crate::byte_codec::{put_bytes, put_varint};
 use crate::envelope::{Body, SnapshotChunk, SnapshotOffer, SnapshotState};
 use crate::group::Group;
 use crate::host::context::{Context, mix};
-use crate::log::background_encoding::{Preparing, Purpose, State, StateLabel};
+use crate::log::background_snapshot_codec::{Preparing, Purpose, State, StateLabel};
 use crate::membership::encoding::StoredConf;
 use crate::snapshot::read_ahead::{NoChunk, Read, ReadAhead};
 
@@ -263,7 +263,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Continues the transfer that has waited for these payloads.
     pub fn snapshot_payloads_read(&mut self, read: Read, cx: &mut Context<M::Effect>) {
-        cx.pace.give_back(read.bytes);
+        cx.snapshot_rate_limiter.give_back(read.bytes);
         let waiting = self.outgoing.iter_mut().find(|(_, outgoing)| outgoing.ahead.in_flight == Some(read.id));
         let Some((&to, outgoing)) = waiting else { return };
         outgoing.ahead = ReadAhead { in_flight: None, payloads: read.payloads };
@@ -279,18 +279,18 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 return;
             }
             // The metadata are exempt from the rate limit, since a member without them can serve nobody.
-            if !cx.pace.has_budget() && self.id != RaftGroupId::META {
+            if !cx.snapshot_rate_limiter.has_budget() && self.id != RaftGroupId::META {
                 if !std::mem::replace(&mut outgoing.held_back, true) {
-                    cx.pace.wait(self.id, to);
+                    cx.snapshot_rate_limiter.wait(self.id, to);
                 }
                 return;
             }
             let chunk = match self.chunk(to, cx.config.snapshot_chunk_bytes) {
                 Ok(chunk) => chunk,
                 Err(NoChunk::OnDisk(number)) => {
-                    let under_way = Some(self.read_ahead(&content.live[number..], cx));
+                    let in_flight = Some(self.read_ahead(&content.live[number..], cx));
                     if let Some(outgoing) = self.outgoing.get_mut(&to) {
-                        outgoing.ahead = ReadAhead { in_flight: under_way, ..ReadAhead::default() };
+                        outgoing.ahead = ReadAhead { in_flight, ..ReadAhead::default() };
                     }
                     return;
                 }
@@ -306,7 +306,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 outgoing.last_sent = cx.now;
             }
             let header = self.header(to, cx);
-            cx.pace.sent(chunk.piece.len());
+            cx.snapshot_rate_limiter.sent(chunk.piece.len());
             cx.send(header, Body::SnapshotChunk(chunk));
         }
     }

@@ -10,13 +10,13 @@ use crate::repair::rot;
 use crate::snapshots::{assert_caught_up, chunks, come_back, config, far_behind_with};
 
 /// With this configuration, even small states are encoded outside the replica host.
-fn aside() -> HostConfig {
+fn background_config() -> HostConfig {
     HostConfig { background_encode_records: 1, ..config() }
 }
 
 #[test]
 fn publishes_are_confirmed_while_a_checkpoint_is_encoded() {
-    let mut cluster = Cluster::with_config(3, 61, aside());
+    let mut cluster = Cluster::with_config(3, 61, background_config());
     cluster.create(&[1, 2, 3], Some(1));
     cluster.run_ms(50);
     for id in 1..=3 {
@@ -42,7 +42,7 @@ fn publishes_are_confirmed_while_a_checkpoint_is_encoded() {
 
 #[test]
 fn a_snapshot_includes_messages_consumed_while_it_is_encoded() {
-    let mut cluster = far_behind_with(62, aside());
+    let mut cluster = far_behind_with(62, background_config());
     cluster.member(1).encodes_later = true;
     come_back(&mut cluster);
     cluster.run_ms(500);
@@ -63,7 +63,7 @@ fn a_snapshot_includes_messages_consumed_while_it_is_encoded() {
 
 #[test]
 fn a_checkpoint_encoded_during_a_backup_is_stored_after_it() {
-    let mut cluster = Cluster::with_config(3, 63, aside());
+    let mut cluster = Cluster::with_config(3, 63, background_config());
     cluster.create(&[1, 2, 3], Some(1));
     cluster.run_ms(50);
     cluster.member(1).encodes_later = true;
@@ -81,7 +81,7 @@ fn a_checkpoint_encoded_during_a_backup_is_stored_after_it() {
 
 #[test]
 fn a_replica_repaired_while_encoding_takes_its_next_checkpoint() {
-    let mut cluster = Cluster::with_config(3, 64, aside());
+    let mut cluster = Cluster::with_config(3, 64, background_config());
     cluster.create(&[1, 2, 3], Some(1));
     cluster.run_ms(50);
     cluster.put_slowly(1, 0..70);
@@ -100,7 +100,7 @@ fn a_replica_repaired_while_encoding_takes_its_next_checkpoint() {
 
 #[test]
 fn a_panic_while_encoding_restarts_only_that_replica() {
-    let mut cluster = Cluster::with_config(3, 65, aside());
+    let mut cluster = Cluster::with_config(3, 65, background_config());
     cluster.create(&[1, 2, 3], Some(1));
     cluster.run_ms(50);
     cluster.member(2).encodes_later = true;
@@ -122,7 +122,7 @@ fn a_panic_while_encoding_restarts_only_that_replica() {
 
 #[test]
 fn a_large_received_state_is_decoded_on_another_thread() {
-    let mut cluster = far_behind_with(66, aside());
+    let mut cluster = far_behind_with(66, background_config());
     cluster.member(3).encodes_later = true;
     come_back(&mut cluster);
     cluster.run_ms(3_000);

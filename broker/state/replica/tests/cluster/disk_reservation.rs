@@ -12,7 +12,7 @@ use crate::snapshots::{assert_caught_up, chunks, come_back, config, far_behind_w
 const LIMIT: u64 = 6_400;
 
 /// Reports to a member how many bytes are free, as its journal would.
-fn tell_room(cluster: &mut Cluster, id: u64, free_bytes: u64) {
+fn report_free_space(cluster: &mut Cluster, id: u64, free_bytes: u64) {
     let space =
         Space { total_bytes: 1 << 30, free_bytes, limit_bytes: LIMIT, reserve_bytes: 0, low: free_bytes < LIMIT };
     let maintenance = MaintenanceReport { space: Some(space), ..MaintenanceReport::default() };
@@ -31,9 +31,9 @@ fn consume_all_but(cluster: &mut Cluster, left: usize) {
 /// Creates another group on these members, led by the first of them.
 fn create(cluster: &mut Cluster, group: u64, members: &[u64]) {
     let key = group_key(RaftGroupId(group), Incarnation { counter: 1, nonce: 77 });
-    let birth = RaftGroupSpec { key, ..cluster.birth(members, Some(members[0])) };
+    let spec = RaftGroupSpec { key, ..cluster.group_spec(members, Some(members[0])) };
     for id in members {
-        cluster.with(*id, |host, now| host.create_group(birth.clone(), now)).unwrap();
+        cluster.with(*id, |host, now| host.create_group(spec.clone(), now)).unwrap();
     }
 }
 
@@ -52,16 +52,16 @@ fn a_snapshot_is_given_up_when_the_disk_is_nearly_full() {
     let give_up = std::time::Duration::from_secs(3);
     let mut cluster = far_behind_with(31, HostConfig { snapshot_give_up: give_up, ..config() });
     let before = cluster.member(3).disk.bodies();
-    tell_room(&mut cluster, 3, 1 << 20);
+    report_free_space(&mut cluster, 3, 1 << 20);
     come_back(&mut cluster);
     cluster.run_until(5_000, |cluster| cluster.member(3).disk.bodies().len() > before.len() + 20);
-    tell_room(&mut cluster, 3, LIMIT - 1);
+    report_free_space(&mut cluster, 3, LIMIT - 1);
     cluster.run_ms(500);
     assert_eq!(cluster.member(3).disk.bodies(), before);
     let sent = chunks(&cluster);
     cluster.run_ms(2_000);
     assert_eq!(chunks(&cluster), sent, "it is not sent again at once");
-    tell_room(&mut cluster, 3, 2 * LIMIT);
+    report_free_space(&mut cluster, 3, 2 * LIMIT);
     cluster.run_ms(300);
     assert_eq!(chunks(&cluster), sent, "there is no more room than the last time");
     cluster.run_ms(60_000);
@@ -75,11 +75,11 @@ fn a_snapshot_is_given_up_when_the_disk_is_nearly_full() {
 #[test]
 fn a_snapshot_is_retried_as_soon_as_there_is_more_free_space() {
     let mut cluster = far_behind_with(32, config());
-    tell_room(&mut cluster, 3, LIMIT - 1);
+    report_free_space(&mut cluster, 3, LIMIT - 1);
     come_back(&mut cluster);
     cluster.run_ms(5_000);
     assert_eq!(cluster.members[&3].snapshots_installed, 0);
-    tell_room(&mut cluster, 3, 1 << 20);
+    report_free_space(&mut cluster, 3, 1 << 20);
     cluster.run_until(3_000, |cluster| cluster.members[&3].snapshots_installed == 1);
     assert_caught_up(&mut cluster);
 }
@@ -92,7 +92,7 @@ fn a_snapshot_of_an_empty_queue_is_installed_on_a_full_disk() {
         cluster.propose(1, take(index)).unwrap();
         cluster.run_ms(1);
     }
-    tell_room(&mut cluster, 3, 10);
+    report_free_space(&mut cluster, 3, 10);
     come_back(&mut cluster);
     assert_caught_up(&mut cluster);
     assert_eq!((cluster.members[&3].snapshots_installed, cluster.member(3).disk.bodies()), (1, vec![]));
@@ -104,20 +104,20 @@ fn a_snapshot_of_an_empty_queue_is_installed_on_a_full_disk() {
 #[test]
 fn a_forced_recovery_waits_for_free_space() {
     // The copy takes 3 MB: 30 messages of 100 kB.
-    for room_at_first in [2_900_000, 1 << 30] {
+    for initial_free_bytes in [2_900_000, 1 << 30] {
         let mut cluster = half_of_two(34);
-        tell_room(&mut cluster, 2, room_at_first);
+        report_free_space(&mut cluster, 2, initial_free_bytes);
         begin(&mut cluster, 2).unwrap();
         // The disk becomes nearly full while the second part is written.
         cluster.complete_write(2);
-        tell_room(&mut cluster, 2, LIMIT - 1);
+        report_free_space(&mut cluster, 2, LIMIT - 1);
         cluster.run_ms(5_000);
         assert_eq!(cluster.role(2), Role::Forming);
         cluster.member(2).disk.check_mirror();
-        tell_room(&mut cluster, 2, 2_900_000);
+        report_free_space(&mut cluster, 2, 2_900_000);
         cluster.run_ms(5_000);
         assert_eq!(cluster.role(2), Role::Forming);
-        tell_room(&mut cluster, 2, 3_200_000);
+        report_free_space(&mut cluster, 2, 3_200_000);
         cluster.run_until(5_000, |cluster| cluster.leading() == Some(2));
         assert_eq!(cluster.ledger(2).numbers(), (0..30).collect::<Vec<_>>());
         cluster.crash(2);
@@ -133,7 +133,7 @@ fn a_forced_recovery_waits_for_free_space() {
 fn a_snapshot_may_use_half_of_the_space_that_must_stay_free() {
     let mut cluster = far_behind_with(35, config());
     consume_all_but(&mut cluster, 50);
-    tell_room(&mut cluster, 3, LIMIT - 1);
+    report_free_space(&mut cluster, 3, LIMIT - 1);
     come_back(&mut cluster);
     cluster.run_until(5_000, |cluster| cluster.members[&3].snapshots_installed == 1);
     assert_caught_up(&mut cluster);
@@ -143,7 +143,7 @@ fn a_snapshot_may_use_half_of_the_space_that_must_stay_free() {
 /// space. The second has fewer messages.
 fn at_the_second_try(seed: u64) -> Cluster {
     let mut cluster = far_behind_with(seed, config());
-    tell_room(&mut cluster, 3, LIMIT - 1);
+    report_free_space(&mut cluster, 3, LIMIT - 1);
     come_back(&mut cluster);
     cluster.run_ms(5_000);
     assert_eq!((cluster.members[&3].snapshots_installed, cluster.member(3).disk.bodies().len()), (0, 0));
@@ -198,12 +198,12 @@ fn many_small_snapshots_together_fit_in_the_free_space() {
         cluster.run_ms(10);
     }
     cluster.run_ms(100);
-    tell_room(&mut cluster, 3, FREE);
+    report_free_space(&mut cluster, 3, FREE);
     come_back(&mut cluster);
     cluster.run_ms(5_000);
     let installed = cluster.members[&3].snapshots_installed;
     assert!((1..=FREE / 89).contains(&installed), "{installed} messages of 89 bytes");
-    tell_room(&mut cluster, 3, 1 << 20);
+    report_free_space(&mut cluster, 3, 1 << 20);
     cluster.run_until(5_000, |cluster| cluster.members[&3].snapshots_installed == 20);
 }
 
@@ -216,7 +216,7 @@ fn forced_recoveries_that_only_fit_one_at_a_time_run_in_turn() {
     cluster.run_ms(100);
     put(&mut cluster, 6, 0..30, 100_000);
     cluster.run_ms(200);
-    tell_room(&mut cluster, 2, 3_200_000);
+    report_free_space(&mut cluster, 2, 3_200_000);
     begin(&mut cluster, 2).unwrap();
     let key = group_key(RaftGroupId(6), Incarnation { counter: 2, nonce: 5 });
     let incarnation = NextIncarnation { key, generation: 7, changed_at: 2, first_term: 1 << 33 };

@@ -372,14 +372,14 @@ fn an_idle_group_compacts_its_log_once_a_backup_needs_it_no_more() {
             cluster.run_ms(1_000);
         }
         cluster.with(1, |host, now| host.keep_history(now + Duration::from_secs(5), now));
-        let news = match is_stored_meanwhile {
+        let report = match is_stored_meanwhile {
             true => MaintenanceReport {
                 checkpoints: cluster.member(1).disk.store_checkpoints(),
                 ..MaintenanceReport::default()
             },
             false => pinning,
         };
-        cluster.with(1, |host, now| host.handle_maintenance(&news, now));
+        cluster.with(1, |host, now| host.handle_maintenance(&report, now));
         cluster.run_ms(1_000);
         assert!(cluster.status(1).compacted < cluster.status(1).last);
         if is_ended_early {

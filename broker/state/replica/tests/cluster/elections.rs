@@ -30,7 +30,7 @@ fn a_new_group_without_a_chosen_leader_elects_one() {
 }
 
 #[test]
-fn a_chosen_leader_sends_nothing_before_its_birth_record_is_on_disk() {
+fn a_chosen_leader_sends_nothing_before_its_creation_record_is_on_disk() {
     let mut cluster = Cluster::new(3, 3);
     cluster.member(1).stalled = true;
     cluster.create(&[1, 2, 3], Some(1));
@@ -73,28 +73,28 @@ fn a_chosen_leader_that_restarts_must_be_elected() {
 }
 
 #[test]
-fn a_group_can_be_created_again_after_its_birth_record_was_lost() {
+fn a_group_can_be_created_again_after_its_creation_record_was_lost() {
     let mut cluster = Cluster::new(3, 5);
     cluster.member(1).stalled = true;
     cluster.create(&[1, 2, 3], Some(1));
     cluster.crash(1);
     cluster.member(1).stalled = false;
     cluster.restart(1);
-    let birth = cluster.birth(&[1, 2, 3], Some(1));
-    cluster.with(1, |host, now| host.create_group(birth, now)).unwrap();
+    let spec = cluster.group_spec(&[1, 2, 3], Some(1));
+    cluster.with(1, |host, now| host.create_group(spec, now)).unwrap();
     cluster.run_until(50, |cluster| cluster.leading() == Some(1));
 }
 
 #[test]
 fn messages_for_a_group_are_parked_until_it_is_created() {
     let mut cluster = Cluster::new(3, 6);
-    let birth = cluster.birth(&[1, 2, 3], Some(1));
+    let spec = cluster.group_spec(&[1, 2, 3], Some(1));
     for id in [1, 2] {
-        let birth = birth.clone();
-        cluster.with(id, |host, now| host.create_group(birth, now)).unwrap();
+        let spec = spec.clone();
+        cluster.with(id, |host, now| host.create_group(spec, now)).unwrap();
     }
     cluster.run_ms(20);
-    cluster.with(3, |host, now| host.create_group(birth, now)).unwrap();
+    cluster.with(3, |host, now| host.create_group(spec, now)).unwrap();
     cluster.run_ms(10);
     assert_eq!(cluster.status(3).leader, Some(MemberId(1)));
     assert_eq!(cluster.status(3).last, cluster.status(1).last);
@@ -239,11 +239,11 @@ fn a_draining_member_hands_over_all_its_leaderships() {
     for group in 10..30 {
         let key = group_key(holdfast_machines::ids::RaftGroupId(group), Incarnation::default());
         let voters = [1, 2, 3].map(MemberId).to_vec();
-        let birth =
+        let spec =
             RaftGroupSpec { key, voters, learners: Vec::new(), leader: Some(MemberId(1)), machine: Ledger::default() };
         for id in 1..=3 {
-            let birth = birth.clone();
-            cluster.with(id, |host, now| host.create_group(birth, now)).unwrap();
+            let spec = spec.clone();
+            cluster.with(id, |host, now| host.create_group(spec, now)).unwrap();
         }
     }
     cluster.run_ms(100);
@@ -306,9 +306,9 @@ fn only_a_later_incarnation_of_a_group_is_reported() {
     let mut cluster = Cluster::settled(18);
     let mut later = key();
     later.incarnation.counter = 2;
-    let birth = RaftGroupSpec { key: later, ..cluster.birth(&[1, 2, 3], Some(2)) };
+    let spec = RaftGroupSpec { key: later, ..cluster.group_spec(&[1, 2, 3], Some(2)) };
     cluster.with(2, |host, _| host.destroy_group(key()));
-    cluster.with(2, |host, now| host.create_group(birth, now)).unwrap();
+    cluster.with(2, |host, now| host.create_group(spec, now)).unwrap();
     cluster.run_ms(200);
     assert!(cluster.member(1).other_incarnations.contains(&2));
     assert!(cluster.member(2).other_incarnations.is_empty());

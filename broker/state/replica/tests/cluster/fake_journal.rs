@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use holdfast_journal::conformance::run_task;
+use holdfast_journal::filesystem_conformance::run_task;
 use holdfast_journal::{
     Batch, Checkpoint, CheckpointStored, Corruption, EntryReader, HardState, Journal, JournalConfig, Location,
     MaintenanceReport, Op, RaftGroupKey, ReadError, RealFileSystem, RecoveredEntry, RecoveredGroup, Written,

@@ -19,10 +19,10 @@ fn the_leader_of_an_earlier_incarnation_is_ignored() {
     cluster.truth = Truth::default();
     let mut later = key();
     later.incarnation.counter += 1;
-    let birth = RaftGroupSpec { key: later, voters: vec![MemberId(2), MemberId(3)], ..cluster.birth(&[], None) };
+    let spec = RaftGroupSpec { key: later, voters: vec![MemberId(2), MemberId(3)], ..cluster.group_spec(&[], None) };
     for id in [2, 3] {
         cluster.with(id, |host, _| host.destroy_group(key()));
-        cluster.with(id, |host, now| host.create_group(birth.clone(), now)).unwrap();
+        cluster.with(id, |host, now| host.create_group(spec.clone(), now)).unwrap();
     }
     // Member 1 sends these entries to members 2 and 3, which must ignore them.
     cluster.put(1, 5..10);

@@ -171,7 +171,7 @@ impl Cluster {
         self.restart(id);
     }
 
-    pub fn birth(&self, voters: &[u64], leader: Option<u64>) -> RaftGroupSpec<Ledger> {
+    pub fn group_spec(&self, voters: &[u64], leader: Option<u64>) -> RaftGroupSpec<Ledger> {
         RaftGroupSpec {
             key: key(),
             voters: voters.iter().copied().map(MemberId).collect(),
@@ -182,10 +182,10 @@ impl Cluster {
     }
 
     pub fn create(&mut self, voters: &[u64], leader: Option<u64>) {
-        let birth = self.birth(voters, leader);
+        let spec = self.group_spec(voters, leader);
         let now = self.now;
         for id in voters {
-            self.host(*id).create_group(birth.clone(), now).unwrap();
+            self.host(*id).create_group(spec.clone(), now).unwrap();
             self.pump(*id);
         }
     }

@@ -56,13 +56,13 @@ fn a_leader_limits_the_bytes_it_reads_for_followers_per_tick() {
         cluster.run_ms(5);
     }
     cluster.heal();
-    let mut most = 0;
+    let mut max = 0;
     for _ in 0..100 {
         let before = cluster.sent_bytes;
         cluster.run_ms(50);
-        most = most.max(cluster.sent_bytes - before);
+        max = max.max(cluster.sent_bytes - before);
     }
-    assert!((100_000..200_000).contains(&most), "{most} bytes between two ticks");
+    assert!((100_000..200_000).contains(&max), "{max} bytes between two ticks");
     cluster.assert_converged();
 }
 

@@ -81,7 +81,7 @@ fn an_empty_learner_reports_no_membership() {
     change(&mut cluster, 1, AddLearner(joined(2))).unwrap();
     cluster.run_ms(1_000);
     let known = cluster.host(2).memberships(GROUP);
-    assert_eq!(known.last().map(|membership| membership.halves.clone()), Some(vec![vec![bootstrap_member(1)]]));
+    assert_eq!(known.last().map(|membership| membership.voter_sets.clone()), Some(vec![vec![bootstrap_member(1)]]));
 }
 
 #[test]
@@ -202,8 +202,8 @@ fn a_destroyed_group_can_be_created_again_empty() {
     assert!(cluster.host(1).status(GROUP).is_none());
     let mut next = key();
     next.incarnation.counter += 1;
-    let birth = holdfast_replica::RaftGroupSpec { key: next, ..cluster.birth(&[1], Some(1)) };
-    cluster.with(1, |host, now| host.create_group(birth, now)).unwrap();
+    let spec = holdfast_replica::RaftGroupSpec { key: next, ..cluster.group_spec(&[1], Some(1)) };
+    cluster.with(1, |host, now| host.create_group(spec, now)).unwrap();
     cluster.run_ms(500);
     assert_eq!(cluster.host(1).status(GROUP).unwrap().last, 2);
     let recovered = cluster.members[&1].disk.recovered();

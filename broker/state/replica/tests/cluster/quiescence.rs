@@ -148,10 +148,10 @@ fn a_thousand_idle_groups_send_nothing() {
         let key = group_key(RaftGroupId(group), Incarnation::default());
         let leader = Some(MemberId(group % 3 + 1));
         let voters = [1, 2, 3].map(MemberId).to_vec();
-        let birth = RaftGroupSpec { key, voters, learners: Vec::new(), leader, machine: Ledger::default() };
+        let spec = RaftGroupSpec { key, voters, learners: Vec::new(), leader, machine: Ledger::default() };
         for id in 1..=3 {
-            let birth = birth.clone();
-            cluster.with(id, |host, now| host.create_group(birth, now)).unwrap();
+            let spec = spec.clone();
+            cluster.with(id, |host, now| host.create_group(spec, now)).unwrap();
         }
     }
     cluster.run_ms(4_000);

@@ -45,9 +45,9 @@ fn the_same_warning_of_many_groups_is_counted() {
         for groups in [10..50, 50..51] {
             for group in groups.clone() {
                 let key = group_key(RaftGroupId(group), Incarnation { counter: 1, nonce: 77 });
-                let birth = RaftGroupSpec { key, ..cluster.birth(&[1, 2, 3], Some(1)) };
+                let spec = RaftGroupSpec { key, ..cluster.group_spec(&[1, 2, 3], Some(1)) };
                 for member in 1..=3 {
-                    cluster.with(member, |host, now| host.create_group(birth.clone(), now)).unwrap();
+                    cluster.with(member, |host, now| host.create_group(spec.clone(), now)).unwrap();
                 }
             }
             cluster

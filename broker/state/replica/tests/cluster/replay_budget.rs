@@ -19,8 +19,8 @@ fn filled(groups: u64) -> Cluster {
     let mut cluster = Cluster::with_config(1, 1, config());
     for group in (1..=groups).map(RaftGroupId) {
         let key = group_key(group, Incarnation { counter: 1, nonce: 7 });
-        let birth = RaftGroupSpec { key, ..cluster.birth(&[1], Some(1)) };
-        cluster.with(1, |host, now| host.create_group(birth, now)).unwrap();
+        let spec = RaftGroupSpec { key, ..cluster.group_spec(&[1], Some(1)) };
+        cluster.with(1, |host, now| host.create_group(spec, now)).unwrap();
     }
     cluster.run_ms(500);
     for number in 0..ENTRIES_OF_A_GROUP {

@@ -13,8 +13,8 @@ fn with_metadata(seed: u64, config: HostConfig) -> Cluster {
     let mut cluster = Cluster::with_config(3, seed, config);
     let key = group_key(RaftGroupId::META, Incarnation { counter: 1, nonce: 5 });
     for id in 1..=3 {
-        let birth = RaftGroupSpec { key, ..cluster.birth(&[1, 2, 3], Some(1)) };
-        cluster.with(id, |host, now| host.create_group(birth, now)).unwrap();
+        let spec = RaftGroupSpec { key, ..cluster.group_spec(&[1, 2, 3], Some(1)) };
+        cluster.with(id, |host, now| host.create_group(spec, now)).unwrap();
     }
     cluster.run_ms(100);
     cluster

@@ -109,8 +109,8 @@ fn stopped(observed: &mut ObservedCluster, number: u32, reason: Option<&str>) {
 
 #[test]
 fn a_broken_template_does_not_reach_a_second_member() {
-    type Strike = fn(&mut ObservedCluster);
-    let table: [(&str, Strike); 6] = [
+    type Fault = fn(&mut ObservedCluster);
+    let table: [(&str, Fault); 6] = [
         ("restarts", |o| stopped(o, 2, None)),
         ("is being created", |o| stopped(o, 2, Some("ContainerCreating"))),
         ("crashes", |o| stopped(o, 2, Some("CrashLoopBackOff"))),
@@ -124,9 +124,9 @@ fn a_broken_template_does_not_reach_a_second_member() {
             member(o, 2).podless_since = Some(now() - jiff::SignedDuration::from_secs(600));
         }),
     ];
-    for (what, strike) in table {
+    for (what, fault) in table {
         let (mqc, mut observed) = spoiled();
-        strike(&mut observed);
+        fault(&mut observed);
         let plan = decide(&mqc, &observed);
         assert!(plan.write.is_empty() && plan.removal.is_none(), "demo-2 {what}: {plan:?}");
     }

@@ -187,7 +187,7 @@ fn refused() -> Scene {
     Scene::healthy().with(|s| s.blockers = vec![blocker(Reason::MembersNotRemovable)])
 }
 
-fn without_authority() -> Scene {
+fn without_ca() -> Scene {
     Scene::healthy().with(|s| {
         s.cluster.as_mut().expect("a cluster").frozen = true;
         s.blockers = vec![blocker(Reason::CertificatesInvalid)];
@@ -329,10 +329,10 @@ fn ready_gives_the_most_important_reason() {
             Scene::healthy().with(|s| s.held = vec![blocker(Reason::StorageGrowthRefused)]),
             (False, Reason::StorageGrowthRefused),
         ),
-        ("a lost authority", without_authority(), (True, Reason::AllMembersReady)),
+        ("a lost authority", without_ca(), (True, Reason::AllMembersReady)),
         (
             "a change that waits for a lost authority",
-            without_authority().with(|s| s.changed = true),
+            without_ca().with(|s| s.changed = true),
             (False, Reason::CertificatesInvalid),
         ),
         ("paused", Scene::of(json!({"paused": true})), (True, Reason::AllMembersReady)),
@@ -580,8 +580,8 @@ fn kstatus_reports_failed_only_for_lasting_problems() {
         ("a roll that stands still", stuck(), "Failed"),
         ("a roll that waits for small queues", small_queues(), "InProgress"),
         ("a refused change", refused(), "Failed"),
-        ("a lost authority", without_authority(), "Current"),
-        ("a change that waits for it", without_authority().with(|s| s.changed = true), "Failed"),
+        ("a lost authority", without_ca(), "Current"),
+        ("a change that waits for it", without_ca().with(|s| s.changed = true), "Failed"),
         ("paused", paused(), "Current"),
         ("paused with a change", paused().with(|s| s.changed = true), "InProgress"),
         ("a full disk", alarmed(true, false, false), "InProgress"),

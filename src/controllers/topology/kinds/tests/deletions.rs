@@ -3,8 +3,8 @@
 use super::*;
 
 /// Gives the broker object `found` only if it asks.
-fn deletion(thing: Box<dyn BrokerObject>, found: Value) -> String {
-    match thing.deletion("u", &thing.before_deletion().map_or(Value::Null, |_| found)) {
+fn deletion(broker_object: Box<dyn BrokerObject>, found: Value) -> String {
+    match broker_object.deletion("u", &broker_object.before_deletion().map_or(Value::Null, |_| found)) {
         Deletion::By(requests) => requests.iter().map(|it| it.path.as_str()).collect::<Vec<_>>().join(" "),
         Deletion::Stays(_) => "stays".to_owned(),
         Deletion::Unknown(_) => "unknown".to_owned(),
@@ -38,7 +38,7 @@ fn messages_are_deleted_only_if_the_object_says_so() {
 }
 
 #[test]
-fn each_kind_deletes_its_own_thing_and_no_other() {
+fn each_kind_deletes_its_own_broker_object_and_no_other() {
     let empty = |name: &str, kind: &str| json!({ "name": name, "type": kind, "durable": true, "messages": 0 });
     let unused = || spec::<QueueSpec>(json!({ "deleteIfEmpty": false, "deleteIfUnused": true }));
     let binding = json!({ "source": "x", "destination": "q", "destinationType": "queue", "arguments": { "a": 1 } });
@@ -74,7 +74,7 @@ fn each_kind_deletes_its_own_thing_and_no_other() {
         (spec::<ShovelSpec>(json!({})), Value::Null, "/api/parameters/shovel/%2F/a%2Fb"),
         (spec::<FederationSpec>(json!({})), Value::Null, "/api/parameters/federation-upstream/%2F/a%2Fb"),
     ];
-    for (thing, found, expected) in table {
-        assert_eq!(deletion(thing, found), expected);
+    for (broker_object, found, expected) in table {
+        assert_eq!(deletion(broker_object, found), expected);
     }
 }

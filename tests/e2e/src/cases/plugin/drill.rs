@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use super::{CLUSTER, GUARDED, STEP, refused};
 use crate::brokers::Brokers;
 use crate::kubernetes::{Kubernetes, eventually, run};
-use crate::load::{connect, declare_durable_queue, within};
+use crate::producers_and_consumers::{connect, declare_durable_queue, within};
 use crate::{plugin, report};
 
 const QUEUE: &str = "needs-every-pod";

@@ -7,10 +7,10 @@ use holdfast_journal::{FileSystem, InspectionDepth, Op, Recovered, inspect_with_
 use holdfast_machines::ids::{RaftGroupId, ReplicaId};
 use holdfast_machines::meta::{MetaMachine, Rebootstrapped, Restoration, SOURCE_GENERATION};
 use holdfast_machines::{AnyMachine, Machine};
-use holdfast_manifests::identity::Identity;
+use holdfast_manifests::member_identity::Identity;
 use holdfast_replica::{EntryId, RaftGroupCopy, group_key, new_incarnation_ops};
 
-use super::follower::Applied;
+use super::replay_raft_group::Applied;
 use super::{ArchiveRestore, Contents, PROGRESS_KEY, SourceError, queue_names};
 use crate::restore::{NewCluster, Restored};
 

@@ -21,15 +21,18 @@ impl<F: FileSystem> Groups<F> {
                 self.journal.task_done(task.run())?;
                 idle = 0;
             }
-            let news = self.journal.maintenance_report()?.unwrap_or_default();
-            if let Some(damage) = news.damaged.first() {
+            let report = self.journal.maintenance_report()?.unwrap_or_default();
+            if let Some(damage) = report.damaged.first() {
                 return Err(SourceError::Outdated(format!("the disk is damaged: {}", damage.why)));
             }
-            self.is_low_on_space = news.space.map_or(self.is_low_on_space, |space| space.low);
+            self.is_low_on_space = report.space.map_or(self.is_low_on_space, |space| space.low);
             // No place of a body that can move is kept in memory.
-            let mut ops: Vec<Op> = news.moves.iter().map(|moves| Op::MovesTaken { id: moves.id }).collect();
-            for (key, is_lost) in
-                news.pinning.iter().map(|key| (key, false)).chain(news.lost_checkpoints.iter().map(|key| (key, true)))
+            let mut ops: Vec<Op> = report.moves.iter().map(|moves| Op::MovesTaken { id: moves.id }).collect();
+            for (key, is_lost) in report
+                .pinning
+                .iter()
+                .map(|key| (key, false))
+                .chain(report.lost_checkpoints.iter().map(|key| (key, true)))
             {
                 match self.followers.get_mut(key) {
                     Some(follower) if is_lost || follower.has_committed_entries() => {

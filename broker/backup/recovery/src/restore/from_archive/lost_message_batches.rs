@@ -165,16 +165,16 @@ impl<R: EntryReader> LostQueue<R> {
     /// # Errors
     /// A message cannot be read.
     pub fn batch(&self, progress: &LostProgress, max_bytes: usize) -> Result<LostBatch, SourceError> {
-        let mut room = QueueCapacity { messages: progress.room_messages, bytes: progress.room_bytes };
+        let mut capacity = QueueCapacity { messages: progress.room_messages, bytes: progress.room_bytes };
         let (mut messages, mut bytes, mut cache) = (Vec::new(), 0, Cache::default());
         let mut after = progress.position;
         for LostMessage { record, content, .. } in self.unsent(progress).iter().map(|it| &self.messages[it.index]) {
             let message = cache.message(*content, &self.entries)?;
             let body = message.body.len() as u64;
-            if bytes >= max_bytes || !room.fits(body) {
+            if bytes >= max_bytes || !capacity.fits(body) {
                 break;
             }
-            room = QueueCapacity { messages: room.messages - 1, bytes: room.bytes - body };
+            capacity = QueueCapacity { messages: capacity.messages - 1, bytes: capacity.bytes - body };
             bytes += stored_size(&message) as usize + RECORD_BYTES;
             messages.push((LostRecord { after, ..*record }, message));
             after = record.position;

@@ -4,7 +4,7 @@
 //! | module | holds |
 //! |---|---|
 //! | here | [`ArchiveRestore`]: from point to point |
-//! | `follower` | one group: its machine, and what is written but not applied |
+//! | `replay_raft_group` | one group: its machine, and what is written but not applied |
 //! | `progress` | how far the reader has come, as the journal keeps it |
 //! | `journal_maintenance` | the journal's background work, which frees the space of consumed messages |
 //! | `bootstrap` | the last step, and its check |
@@ -19,11 +19,11 @@
 //! - Before that step no member can use the journal: no checkpoint has a membership.
 
 mod bootstrap;
-mod follower;
 mod journal_maintenance;
 mod lost_message_batches;
 mod lost_messages;
 mod progress;
+mod replay_raft_group;
 mod selective_read;
 mod standby;
 
@@ -37,10 +37,10 @@ use holdfast_machines::meta::{MetaMachine, restored_incarnation};
 use holdfast_replica::group_key;
 
 pub use bootstrap::{check_bootstrap_member, is_finished};
-use follower::Follower;
 pub use lost_message_batches::{LostKind, LostQueue, Selection};
 pub use lost_messages::Failover;
 use progress::{PROGRESS_KEY, ProgressRecord};
+use replay_raft_group::Follower;
 pub use selective_read::{ArchivedGroup, metadata_at, queue_names, read_groups};
 pub use standby::{ClaimOutcome, Standby};
 
@@ -111,7 +111,8 @@ impl<F: FileSystem> ArchiveRestore<F> {
         if let Some(why) = damage.or(recovered.forgetful.then(|| "records are lost".into())) {
             return Err(SourceError::Outdated(format!("the disk is damaged: {why}")));
         }
-        let note = ProgressRecord::find(&recovered)?.unwrap_or(ProgressRecord { nonce, ..ProgressRecord::default() });
+        let progress_record =
+            ProgressRecord::find(&recovered)?.unwrap_or(ProgressRecord { nonce, ..ProgressRecord::default() });
         let (mut followers, mut useless) = (BTreeMap::new(), Vec::new());
         for group in recovered.groups.into_iter().filter(|group| group.key != PROGRESS_KEY) {
             let key = group.key;
@@ -122,10 +123,11 @@ impl<F: FileSystem> ArchiveRestore<F> {
         }
         journal.write(&Batch { ops: useless, ..Batch::default() })?;
         let places = followers.iter().map(|(key, follower)| (RaftGroupId(key.group), follower.place())).collect();
-        let reader = note.bookmark.clone().map_or_else(Reader::all, |bookmark| Reader::resume(bookmark, places));
+        let reader =
+            progress_record.bookmark.clone().map_or_else(Reader::all, |bookmark| Reader::resume(bookmark, places));
         let groups = Groups {
             journal,
-            note,
+            note: progress_record,
             followers,
             batch: Vec::new(),
             terms: Vec::new(),
@@ -312,7 +314,7 @@ impl<F: FileSystem> Groups<F> {
 
     /// Applies all that was taken, and drops the groups that `plan` does not have. A crash keeps all of that, with the
     /// `note`, or nothing.
-    fn commit(&mut self, plan: &Plan, note: Option<ProgressRecord>) -> Result<(), SourceError> {
+    fn commit(&mut self, plan: &Plan, progress_record: Option<ProgressRecord>) -> Result<(), SourceError> {
         self.carefully(|groups| {
             groups.write_batch()?;
             let is_gone = |key: &RaftGroupKey, follower: &mut Follower| {
@@ -324,10 +326,10 @@ impl<F: FileSystem> Groups<F> {
             for (key, follower) in &mut groups.followers {
                 follower.commit(*key, &reader, &mut ops)?;
             }
-            ops.extend(note.as_ref().map(ProgressRecord::op));
+            ops.extend(progress_record.as_ref().map(ProgressRecord::op));
             groups.write(ops)?;
-            if let Some(note) = note {
-                groups.note = note;
+            if let Some(progress_record) = progress_record {
+                groups.note = progress_record;
             }
             groups.run_maintenance()
         })

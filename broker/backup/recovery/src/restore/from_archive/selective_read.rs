@@ -10,7 +10,7 @@ use holdfast_machines::meta::{InternalQueue, MetaMachine, Placement};
 use holdfast_machines::queue::{QueueMachine, TransactionId};
 use holdfast_machines::{AnyMachine, ApplyMeta, Machine};
 
-use super::follower::Applied;
+use super::replay_raft_group::Applied;
 use super::{ArchiveRestore, SourceError, refuse_newer};
 
 /// A group of queues as it was at a point, with its consumers.

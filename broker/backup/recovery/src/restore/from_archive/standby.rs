@@ -49,9 +49,9 @@ impl<F: FileSystem> Standby<F> {
         archive: &Archive,
         going: impl FnMut(u64) -> Result<(), SourceError>,
     ) -> Result<bool, SourceError> {
-        let has_news = self.follow_cheaply(archive, going)?;
+        let has_advanced = self.follow_cheaply(archive, going)?;
         let outcome = match &self.head {
-            Some(head) if !has_news => archive.is_newest(head).map(|is_newest| !is_newest).map_err(Into::into),
+            Some(head) if !has_advanced => archive.is_newest(head).map(|is_newest| !is_newest).map_err(Into::into),
             _ => Ok(true),
         };
         self.explain(archive, outcome)
@@ -90,12 +90,12 @@ impl<F: FileSystem> Standby<F> {
     ) -> Result<bool, SourceError> {
         let point = self.restore.point();
         let is_reached = self.ownership().is_some();
-        let (head, has_news) = match (&mut self.head, point) {
+        let (head, has_advanced) = match (&mut self.head, point) {
             (head, None) => (head.insert(archive.head()?), true),
             (head @ None, Some(point)) => (head.insert(archive.head_at(point.page)?), true),
             (Some(head), Some(_)) => {
-                let has_news = !is_reached || archive.follow_some(head, STEP_BYTES)?;
-                (head, has_news)
+                let has_advanced = !is_reached || archive.follow_some(head, STEP_BYTES)?;
+                (head, has_advanced)
             }
         };
         if let Some(Err(error)) = self.restore.source_cluster_id().map(|id| head.check_author(id, |_| true)) {
@@ -106,7 +106,7 @@ impl<F: FileSystem> Standby<F> {
         if point.is_none_or(|point| point.point < last) {
             self.restore.advance_with(archive, &archive.plan(head, &Target::Point(last), true)?, going)?;
         }
-        Ok(has_news)
+        Ok(has_advanced)
     }
 
     /// Tries to make the journal's point the archive's last one. `successor` is the new cluster's id. Call
@@ -123,11 +123,11 @@ impl<F: FileSystem> Standby<F> {
         allow_partial: bool,
         salt: Salt,
     ) -> Result<ClaimOutcome, SourceError> {
-        let (Some(standing), Some(point)) = (self.ownership().cloned(), self.restore.point()) else {
+        let (Some(ownership), Some(point)) = (self.ownership().cloned(), self.restore.point()) else {
             return Ok(ClaimOutcome::NotYet);
         };
         let claim = FencingRecord { successor: successor.into(), name: name.into(), promotion, point };
-        Ok(match (standing, &mut self.head) {
+        Ok(match (ownership, &mut self.head) {
             (ArchiveOwnership::Claimed { claim: found, .. }, _)
                 if (&found.successor, found.point) == (&claim.successor, point) =>
             {

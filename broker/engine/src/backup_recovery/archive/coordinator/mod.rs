@@ -5,8 +5,8 @@
 //! | file | holds |
 //! |---|---|
 //! | `main_loop` | one term of a coordinator: its rounds of orders and pages |
-//! | `pending_cuts`, `shipping_orders` | the cuts that wait for a page; who ships what |
-//! | `page_store`, `writer_token` | the requests to the store; the token that pages carry |
+//! | `pending_recovery_points`, `upload_assignments` | the cuts that wait for a page; who ships what |
+//! | `index_page_store`, `writer_token` | the requests to the store; the token that pages carry |
 //! | `takeover` | what a hand-over, a claim or another writer means for the next step |
 //! | `pending_backups`, `admin_requests` | backups that are made or released; the admin requests |
 //! | `status`, `health_problem` | the status and its log events |
@@ -14,15 +14,15 @@
 
 pub(crate) mod admin_requests;
 mod health_problem;
+mod index_page_store;
 mod main_loop;
-mod page_store;
 mod pending_backups;
-mod pending_cuts;
-mod shipping_orders;
+mod pending_recovery_points;
 mod status;
 mod status_broadcasts;
 mod status_listener;
 mod takeover;
+mod upload_assignments;
 mod writer_token;
 
 use holdfast_machines::ids::{MemberId, RaftGroupId};
@@ -37,7 +37,7 @@ use crate::cluster::{Cluster, serving_state};
 use crate::command_waiters::Waiter;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
-use crate::io::archive_pages::PageJobResult;
+use crate::io::archive_index_jobs::PageJobResult;
 use crate::peer_protocol::archive_status::{BroadcastAck, StatusBroadcast};
 use crate::stats::{ArchivePoint, ArchiveStatus};
 use main_loop::{CoordinatorLoop, Tenure};
@@ -84,34 +84,34 @@ pub(crate) struct Coordinator {
 }
 
 impl Coordinator {
-    pub(super) fn tick(&mut self, parts: &mut ArchiveContext<'_>) {
-        self.listener.tick(parts.cluster, parts.cx);
-        self.begin_or_end_loop(parts);
+    pub(super) fn tick(&mut self, context: &mut ArchiveContext<'_>) {
+        self.listener.tick(context.cluster, context.cx);
+        self.begin_or_end_loop(context);
         match self.main_loop.as_mut() {
-            Some(feed) => feed.tick(parts),
-            None => drop(parts.shipping.take_reports()),
+            Some(feed) => feed.tick(context),
+            None => drop(context.shipping.take_reports()),
         }
-        self.limit_hand_over(parts.cluster, parts.cx);
+        self.limit_hand_over(context.cluster, context.cx);
     }
 
-    fn begin_or_end_loop(&mut self, parts: &mut ArchiveContext<'_>) {
-        let Some(settings) = &parts.cx.config.archive else { return };
+    fn begin_or_end_loop(&mut self, context: &mut ArchiveContext<'_>) {
+        let Some(settings) = &context.cx.config.archive else { return };
         // Only the archive that a standby follows can take a hand-over back, or get the tail.
-        let may_write = parts.cluster.metadata().is_some_and(|meta| {
+        let may_write = context.cluster.metadata().is_some_and(|meta| {
             meta.version() >= MachineVersion::ARCHIVE
                 && meta.archive().closed_by().is_none_or(|url| url == settings.url)
         });
-        let term = parts.cluster.leaders.own_term(RaftGroupId::META).filter(|_| may_write);
-        let tenure = term.map(|term| Tenure { term, boot: parts.cluster.local.boot() });
+        let term = context.cluster.leaders.own_term(RaftGroupId::META).filter(|_| may_write);
+        let tenure = term.map(|term| Tenure { term, boot: context.cluster.local.boot() });
         if self.main_loop.as_ref().map(|feed| feed.tenure) == tenure {
             return;
         }
         let next = tenure.map(|it| {
-            Box::new(CoordinatorLoop::new(it, settings.clone(), self.listener.state_for_coordinator(), parts.cx.now))
+            Box::new(CoordinatorLoop::new(it, settings.clone(), self.listener.state_for_coordinator(), context.cx.now))
         });
-        parts.points.want(false);
+        context.points.want(false);
         if let Some(mut ended) = std::mem::replace(&mut self.main_loop, next) {
-            ended.backups.give_up(parts.cluster, parts.cx);
+            ended.backups.give_up(context.cluster, context.cx);
         }
     }
 
@@ -149,30 +149,30 @@ impl Coordinator {
         cluster.ask_metadata(MetaCommand::Archive { command }, Waiter::Nobody);
     }
 
-    pub(super) fn take_cuts(&mut self, parts: &mut ArchiveContext<'_>) {
+    pub(super) fn take_cuts(&mut self, context: &mut ArchiveContext<'_>) {
         if let Some(feed) = self.main_loop.as_mut() {
-            feed.take_cuts(parts);
+            feed.take_cuts(context);
         }
     }
 
-    pub(super) fn handle_result(&mut self, news: PageJobResult, parts: &mut ArchiveContext<'_>) {
+    pub(super) fn handle_result(&mut self, result: PageJobResult, context: &mut ArchiveContext<'_>) {
         if let Some(feed) = self.main_loop.as_mut() {
-            feed.handle_result(news, parts);
+            feed.handle_result(result, context);
         }
     }
 
     pub(super) fn handle_broadcast(
         &mut self,
         from: MemberId,
-        bulletin: StatusBroadcast,
-        parts: &mut ArchiveContext<'_>,
+        broadcast: StatusBroadcast,
+        context: &mut ArchiveContext<'_>,
     ) {
-        self.listener.handle_broadcast(from, bulletin, parts);
+        self.listener.handle_broadcast(from, broadcast, context);
     }
 
-    pub(crate) fn handle_ack(&mut self, from: MemberId, receipt: BroadcastAck) {
-        if let Some(feed) = self.main_loop.as_mut().filter(|feed| feed.tenure.term == receipt.term) {
-            feed.broadcaster.handle_ack(from, receipt);
+    pub(crate) fn handle_ack(&mut self, from: MemberId, ack: BroadcastAck) {
+        if let Some(feed) = self.main_loop.as_mut().filter(|feed| feed.tenure.term == ack.term) {
+            feed.broadcaster.handle_ack(from, ack);
         }
     }
 

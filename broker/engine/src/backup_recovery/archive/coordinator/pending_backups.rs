@@ -63,16 +63,20 @@ impl PendingBackups {
     }
 
     pub(super) fn wants_base(&self, head: &Head) -> bool {
-        !head.is_making_base() && self.pending.values().any(|wish| !wish.has_base(head))
+        !head.is_making_base() && self.pending.values().any(|pending_backup| !pending_backup.has_base(head))
     }
 
     /// Whether a page is needed only to keep or release a backup.
     pub(super) fn wants_page(&self, head: &Head, listed: &ListedPoints) -> bool {
-        !self.releases.is_empty() || self.pending.values().any(|wish| wish.point(head, listed).is_some())
+        !self.releases.is_empty()
+            || self.pending.values().any(|pending_backup| pending_backup.point(head, listed).is_some())
     }
 
     pub(super) fn draft(&self, head: &Head, listed: &ListedPoints) -> PageDraft<'static> {
-        let keep = self.pending.iter().filter_map(|(name, wish)| Some((name.clone(), wish.point(head, listed)?)));
+        let keep = self
+            .pending
+            .iter()
+            .filter_map(|(name, pending_backup)| Some((name.clone(), pending_backup.point(head, listed)?)));
         PageDraft { keep: keep.collect(), release: self.releases.keys().cloned().collect(), ..PageDraft::default() }
     }
 
@@ -109,11 +113,11 @@ impl PendingBackups {
             return Err(refused(AdminErrorKind::Conflict, error, "release some"));
         }
         let new = PendingBackup { allow_partial, from_page: head.next_page(), from_cut: next_cut };
-        let wish = self.pending.entry(name.clone()).or_insert(new);
-        wish.allow_partial = allow_partial;
+        let pending_backup = self.pending.entry(name.clone()).or_insert(new);
+        pending_backup.allow_partial = allow_partial;
         let owed = named_queues(head.missing_base_states().map(|lack| lack.group), cluster);
         let queues_behind = named_queues(head.behind.iter().copied(), cluster);
-        let waits_for = match wish.has_base(head) {
+        let waits_for = match pending_backup.has_base(head) {
             false if owed.count > 0 => format!("the states of {owed}"),
             _ if queues_behind.count > 0 && !allow_partial => {
                 format!("an exact point; behind are {queues_behind}")

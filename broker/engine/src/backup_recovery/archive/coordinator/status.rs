@@ -63,7 +63,7 @@ impl PublishedStatus {
         Self { backups: std::mem::take(&mut status.backups), status, gap: None, logged: ArchiveState::Starting }
     }
 
-    pub(super) fn parts(&self) -> (&ArchiveStatus, &[ArchiveBackup]) {
+    pub(super) fn context(&self) -> (&ArchiveStatus, &[ArchiveBackup]) {
         (&self.status, &self.backups)
     }
 
@@ -141,8 +141,8 @@ impl CoordinatorLoop {
         (age > limit).then(|| ArchiveProblem::new(state, text()))
     }
 
-    pub(super) fn update_status(&mut self, parts: &mut ArchiveContext<'_>) {
-        let (state, message) = match self.problem(parts.cluster, parts.cx) {
+    pub(super) fn update_status(&mut self, context: &mut ArchiveContext<'_>) {
+        let (state, message) = match self.problem(context.cluster, context.cx) {
             Some(ArchiveProblem { state, text }) => (state, Some(text)),
             None => (ArchiveState::Healthy, None),
         };
@@ -159,11 +159,11 @@ impl CoordinatorLoop {
             status.last_point = catalogue.last.map(point_of);
             status.last_exact_point = catalogue.last_exact.map(point_of);
             let behind = head.behind.iter().copied().filter(|_| self.running.is_some());
-            status.queues_behind = named_queues(behind, parts.cluster);
+            status.queues_behind = named_queues(behind, context.cluster);
             self.shown.backups = catalogue.backups.iter().map(|backup| self.backups.report(backup)).collect();
-            self.shown.log_gaps(gaps, parts.cx);
+            self.shown.log_gaps(gaps, context.cx);
         }
         self.shown.status = status;
-        self.shown.log_state(parts.cx);
+        self.shown.log_state(context.cx);
     }
 }

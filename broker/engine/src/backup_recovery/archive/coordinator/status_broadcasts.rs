@@ -6,7 +6,7 @@ use holdfast_archive::{Head, Page};
 use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId};
 use holdfast_machines::time::{Duration, Instant};
 
-use super::pending_cuts::PendingCuts;
+use super::pending_recovery_points::PendingCuts;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
@@ -73,15 +73,15 @@ impl StatusBroadcaster {
         Self { number, ..Self::default() }
     }
 
-    pub(super) fn handle_ack(&mut self, from: MemberId, receipt: BroadcastAck) {
-        let is_late = |last: &BroadcastAck| last.boot == receipt.boot && last.number > receipt.number;
+    pub(super) fn handle_ack(&mut self, from: MemberId, ack: BroadcastAck) {
+        let is_late = |last: &BroadcastAck| last.boot == ack.boot && last.number > ack.number;
         if self.acks.get(&from).is_some_and(is_late) {
             return;
         }
-        if !receipt.is_in_step && self.served.get(&from).is_some_and(|(_, whole)| *whole < receipt.number) {
+        if !ack.is_in_step && self.served.get(&from).is_some_and(|(_, whole)| *whole < ack.number) {
             self.served.remove(&from);
         }
-        self.acks.insert(from, receipt);
+        self.acks.insert(from, ack);
     }
 
     /// The members that answer, and whose present boots are known to write to `url`.
@@ -94,7 +94,7 @@ impl StatusBroadcaster {
 
     /// Whether the last that was heard of this member is that it writes to `url`.
     pub(super) fn has_written_to(&self, url: &str, member: MemberId) -> bool {
-        self.acks.get(&member).is_some_and(|receipt| receipt.url.as_deref() == Some(url))
+        self.acks.get(&member).is_some_and(|ack| ack.url.as_deref() == Some(url))
     }
 
     /// Names a member that answers, and does not write to `url`.
@@ -113,7 +113,7 @@ impl StatusBroadcaster {
     /// The members whose clients may still change something. One that is gone counts until its boot is declared ended.
     pub(super) fn undrained(&self, closing: u64, cluster: &Cluster) -> Vec<String> {
         let is_drained = |member: MemberId, boot: BootId| {
-            self.acks.get(&member).is_some_and(|receipt| (receipt.boot, receipt.drained) == (boot, closing))
+            self.acks.get(&member).is_some_and(|ack| (ack.boot, ack.drained) == (boot, closing))
         };
         let members = cluster.metadata().into_iter().flat_map(|meta| meta.members());
         let busy = members.filter(|(member, info)| info.boot.is_some_and(|boot| !is_drained(*member, boot)));
@@ -147,8 +147,8 @@ impl StatusBroadcaster {
             || heard(cluster).any(is_new)
     }
 
-    pub(super) fn send(&mut self, term: u64, facts: BroadcastContents<'_>, cluster: &mut Cluster, cx: &mut Cx) {
-        let BroadcastContents { kept, head, cuts, status, backups } = facts;
+    pub(super) fn send(&mut self, term: u64, contents: BroadcastContents<'_>, cluster: &mut Cluster, cx: &mut Cx) {
+        let BroadcastContents { kept, head, cuts, status, backups } = contents;
         let all_floors = || match (kept, head) {
             (LogRetention::Nothing, _) => Some(FloorUpdate::Released),
             (LogRetention::After(_), Some(head)) => {
@@ -179,14 +179,14 @@ impl StatusBroadcaster {
         self.served.retain(|member, (boot, _)| members.contains(&(*member, *boot)));
         for (member, boot) in members {
             let (_, first) = *self.served.entry(member).or_insert((boot, number));
-            let bulletin = if first < number {
+            let broadcast = if first < number {
                 let cuts = new_cuts.clone().unwrap_or_default();
                 StatusBroadcast { backups: changed_backups.clone(), floors: floors.clone(), cuts, ..same.clone() }
             } else {
                 let backups = Some(backups.to_vec());
                 StatusBroadcast { is_whole: true, backups, floors: all_floors(), cuts: cuts.all(), ..same.clone() }
             };
-            cluster.network.send_or_take(member, PeerMessage::ArchiveBroadcast(Box::new(bulletin)), cx);
+            cluster.network.send_or_take(member, PeerMessage::ArchiveBroadcast(Box::new(broadcast)), cx);
         }
         (self.kept, self.cuts, self.shipped.1) = (kept, (done, cuts.last()), head.map_or(0, |head| head.page));
         if let Some(backups) = changed_backups {

@@ -6,7 +6,7 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
 
 use super::ArchiveContext;
-use super::pending_cuts::PendingCuts;
+use super::pending_recovery_points::PendingCuts;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::serving_state::archive_record;
@@ -35,14 +35,14 @@ pub(super) struct StatusListener {
 pub(super) struct InheritedState {
     pub(super) cuts: PendingCuts,
     pub(super) status: ArchiveStatus,
-    pub(super) bulletin: u64,
+    pub(super) broadcast: u64,
 }
 
 impl StatusListener {
     /// What a new coordinator goes on from.
     pub(super) fn state_for_coordinator(&mut self) -> InheritedState {
         self.is_in_step = false;
-        InheritedState { cuts: std::mem::take(&mut self.cuts), status: self.status.clone(), bulletin: self.last.1 }
+        InheritedState { cuts: std::mem::take(&mut self.cuts), status: self.status.clone(), broadcast: self.last.1 }
     }
 
     pub(super) fn told(&self) -> &ArchiveStatus {
@@ -52,17 +52,17 @@ impl StatusListener {
     pub(super) fn handle_broadcast(
         &mut self,
         from: MemberId,
-        bulletin: StatusBroadcast,
-        parts: &mut ArchiveContext<'_>,
+        broadcast: StatusBroadcast,
+        context: &mut ArchiveContext<'_>,
     ) {
-        let StatusBroadcast { term, number, is_whole, has_asked, status, backups, floors, cuts, done } = bulletin;
+        let StatusBroadcast { term, number, is_whole, has_asked, status, backups, floors, cuts, done } = broadcast;
         if (term, number) <= self.last {
             return;
         }
-        let now = parts.cx.now;
+        let now = context.cx.now;
         self.is_in_step = is_whole || (self.is_in_step && (term, number - 1) == self.last);
         (self.last, self.heard) = ((term, number), Some(now));
-        let url = parts.cx.config.archive.as_ref().map(|settings| settings.url.clone());
+        let url = context.cx.config.archive.as_ref().map(|settings| settings.url.clone());
         if url.as_ref() != Some(&status.url) {
             (self.status.state, self.status.message) = (status.state, status.message);
         } else if self.is_in_step {
@@ -75,15 +75,15 @@ impl StatusListener {
             }
             self.cuts.finish(done);
             if let Some(floors) = floors {
-                parts.shipping.archived(floors, parts.cluster, parts.cx);
+                context.shipping.archived(floors, context.cluster, context.cx);
             }
         }
         if has_asked {
-            parts.cluster.service.store_was_asked();
+            context.cluster.service.store_was_asked();
         }
-        let (boot, drained) = (parts.cluster.local.boot(), parts.cluster.service.drained);
+        let (boot, drained) = (context.cluster.local.boot(), context.cluster.service.drained);
         let receipt = BroadcastAck { term, number, boot, is_in_step: self.is_in_step, url, drained };
-        parts.cluster.network.send_or_take(from, PeerMessage::ArchiveBroadcastAck(receipt), parts.cx);
+        context.cluster.network.send_or_take(from, PeerMessage::ArchiveBroadcastAck(receipt), context.cx);
     }
 
     /// Logs each step of a hand-over, and a successor's claim.

@@ -37,8 +37,8 @@ impl Writer {
             return None;
         }
         let is_known = |range: &Range| range.group == RaftGroupId::META && range.to <= self.index;
-        let has_no_news = shipments.iter().flat_map(|shipment| &shipment.ranges).all(is_known);
-        if let Some((token, count)) = self.token.zip(self.covered.take().or(has_no_news.then_some(shipments.len()))) {
+        let is_unchanged = shipments.iter().flat_map(|shipment| &shipment.ranges).all(is_known);
+        if let Some((token, count)) = self.token.zip(self.covered.take().or(is_unchanged.then_some(shipments.len()))) {
             return Some((token, count.min(shipments.len())));
         }
         let token = cx.rng.next_u64();

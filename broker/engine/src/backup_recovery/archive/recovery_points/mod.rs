@@ -64,7 +64,7 @@ pub(crate) struct Points {
     resigns_from: Instant,
     /// The number of attempts that this process has made.
     attempts: u64,
-    pace: PointSchedule,
+    schedule: PointSchedule,
     /// Present while points are wanted and this member leads the metadata.
     coordination: Option<Coordination>,
 }
@@ -115,7 +115,7 @@ impl Points {
 
     /// Makes the next attempt as soon as is allowed. A cut that is under way may still come first.
     pub(crate) fn hurry(&mut self) {
-        self.pace.hurry();
+        self.schedule.hurry();
     }
 
     /// The cuts since the last call, oldest first.
@@ -139,10 +139,10 @@ impl Points {
             }
             PointMessage::Open { attempt } => {
                 let was_closed = cluster.effect_barrier.cut_pause_short(attempt, cx.now);
-                if let Some(notes) = self.recorder.take(attempt) {
+                if let Some(positions) = self.recorder.take(attempt) {
                     cluster.network.send(
                         from,
-                        PeerMessage::Point(PointMessage::Positions { attempt, was_closed, notes }),
+                        PeerMessage::Point(PointMessage::Positions { attempt, was_closed, notes: positions }),
                         cx,
                     );
                 }
@@ -156,22 +156,29 @@ impl Points {
                     own.awaited.remove(&from);
                 }
             }
-            PointMessage::Positions { attempt, was_closed, notes } => {
-                self.positions_reported(from, attempt, was_closed, notes, cx)
+            PointMessage::Positions { attempt, was_closed, notes: positions } => {
+                self.positions_reported(from, attempt, was_closed, positions, cx)
             }
         }
     }
 
-    fn positions_reported(&mut self, from: MemberId, number: u64, was_closed: bool, notes: ReplicaPositions, cx: &Cx) {
+    fn positions_reported(
+        &mut self,
+        from: MemberId,
+        number: u64,
+        was_closed: bool,
+        positions: ReplicaPositions,
+        cx: &Cx,
+    ) {
         let Some(own) = self.coordination.as_mut() else { return };
         let Some(attempt) = own.attempt.as_mut().filter(|attempt| attempt.number == number) else { return };
         if !matches!(attempt.phase, Phase::Opened { .. }) || !attempt.awaited.remove(&from) {
             return;
         }
-        own.table.add(from, number, notes);
+        own.table.add(from, number, positions);
         planted_bug!(LateAnswerCounted => let was_closed = true);
         if !was_closed {
-            self.pace.failed(attempt.began, cx.now);
+            self.schedule.failed(attempt.began, cx.now);
             own.attempt = None;
         }
     }
@@ -193,7 +200,7 @@ impl Points {
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let own = self.coordination.as_ref()?;
-        Some(own.attempt.as_ref().map_or(self.pace.next(), |attempt| attempt.until))
+        Some(own.attempt.as_ref().map_or(self.schedule.next(), |attempt| attempt.until))
     }
 
     /// Those of the members `heard` that the next attempt does not ask. There is no point without a quorum of the
@@ -241,16 +248,16 @@ impl Points {
     }
 
     fn begin(&mut self, own: &mut Coordination, cluster: &mut Cluster, cx: &mut Cx) -> Option<Attempt> {
-        if cx.now < self.pace.next() {
+        if cx.now < self.schedule.next() {
             return None;
         }
         let is_known = cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::ARCHIVE);
         if !is_known || !cluster.time.clocks().were_compared() {
-            self.pace.postpone(cx.now);
+            self.schedule.postpone(cx.now);
             return None;
         }
         self.attempts += 1;
-        let (number, limit) = (first_round(cluster.local.boot()) + self.attempts, self.pace.begin(cx.now));
+        let (number, limit) = (first_round(cluster.local.boot()) + self.attempts, self.schedule.begin(cx.now));
         let heard: BTreeSet<MemberId> =
             cluster.member_view().other_members().filter(|member| cluster.member_view().hears(*member)).collect();
         let left_out: BTreeSet<MemberId> = self.left_out(&heard, own, cluster, cx.now);
@@ -293,7 +300,7 @@ impl Points {
         }
         match attempt.phase {
             Phase::Opened { time_ms } if attempt.awaited.is_empty() => {
-                self.pace.succeeded();
+                self.schedule.succeeded();
                 own.cuts.extend(own.table.cut(time_ms, &attempt.asked));
                 None
             }
@@ -306,7 +313,7 @@ impl Points {
             }
             _ if cx.now < attempt.until => Some(attempt),
             _ => {
-                self.pace.failed(attempt.began, cx.now);
+                self.schedule.failed(attempt.began, cx.now);
                 None
             }
         }
@@ -321,7 +328,7 @@ impl Points {
         for member in &attempt.awaited {
             cluster.network.send(*member, PeerMessage::Point(PointMessage::Open { attempt: number }), cx);
         }
-        self.pace.paused(attempt.began, cx.now);
+        self.schedule.paused(attempt.began, cx.now);
         cx.metrics.archive_pause_us = cx.now.since(attempt.began).as_micros() as u64;
         (attempt.phase, attempt.until) =
             (Phase::Opened { time_ms: cluster.time.best_time_ms(cx) }, cx.now + POSITIONS_WITHIN);

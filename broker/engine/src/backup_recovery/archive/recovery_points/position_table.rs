@@ -53,12 +53,12 @@ impl PositionTable {
         !self.cut.behind.is_empty() || self.positions.values().flatten().any(leads)
     }
 
-    pub(super) fn add(&mut self, member: MemberId, attempt: u64, notes: ReplicaPositions) {
-        if notes.is_whole {
+    pub(super) fn add(&mut self, member: MemberId, attempt: u64, positions: ReplicaPositions) {
+        if positions.is_whole {
             self.forget(member);
         }
         self.known.insert(member, attempt);
-        for (group, note) in notes.replicas {
+        for (group, note) in positions.replicas {
             let all = self.positions.entry(group).or_default();
             all.retain(|(other, _)| *other != member);
             all.push((member, note));

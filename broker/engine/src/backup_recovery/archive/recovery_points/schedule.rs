@@ -78,29 +78,29 @@ mod tests {
     use super::*;
 
     /// Makes an attempt that needs `needs_ms`. Returns its limit and the time until the next one, in milliseconds.
-    fn attempt(pace: &mut PointSchedule, needs_ms: u64) -> (u128, u128) {
-        let (began, needs) = (pace.next(), Duration::from_millis(needs_ms));
-        let limit = pace.begin(began);
+    fn attempt(schedule: &mut PointSchedule, needs_ms: u64) -> (u128, u128) {
+        let (began, needs) = (schedule.next(), Duration::from_millis(needs_ms));
+        let limit = schedule.begin(began);
         if needs < limit {
-            pace.paused(began, began + needs);
-            pace.succeeded();
+            schedule.paused(began, began + needs);
+            schedule.succeeded();
         } else {
-            pace.failed(began, began + limit);
+            schedule.failed(began, began + limit);
         }
-        (limit.as_millis(), pace.next().since(began).as_millis())
+        (limit.as_millis(), schedule.next().since(began).as_millis())
     }
 
     #[test]
     fn the_limit_follows_the_answers_and_pauses_take_a_twentieth_of_the_time_at_most() {
-        let mut pace = PointSchedule::default();
-        assert_eq!(attempt(&mut pace, 1), (25, 1_000));
-        let failures = [(); 6].map(|()| attempt(&mut pace, 500));
+        let mut schedule = PointSchedule::default();
+        assert_eq!(attempt(&mut schedule, 1), (25, 1_000));
+        let failures = [(); 6].map(|()| attempt(&mut schedule, 500));
         assert_eq!(failures, [(25, 500), (50, 1_000), (100, 2_000), (200, 4_000), (400, 8_000), (400, 8_000)]);
         for _ in 0..20 {
-            assert_eq!(attempt(&mut pace, 210), (400, 4_200));
+            assert_eq!(attempt(&mut schedule, 210), (400, 4_200));
         }
         for limit in [400, 200, 100, 50, 25, 25] {
-            assert_eq!([(); 10].map(|()| attempt(&mut pace, 1)), [(limit, 1_000); 10]);
+            assert_eq!([(); 10].map(|()| attempt(&mut schedule, 1)), [(limit, 1_000); 10]);
         }
     }
 }

@@ -34,9 +34,9 @@ pub(super) struct Limiter {
 }
 
 impl Backlog {
-    fn of(bytes: u64, entries: u64, most: MaxBacklog, space: Option<Space>) -> Self {
+    fn of(bytes: u64, entries: u64, max: MaxBacklog, space: Option<Space>) -> Self {
         let space = space.filter(|space| space.total_bytes > 0);
-        let configured = match most {
+        let configured = match max {
             MaxBacklog::Bytes(bytes) => bytes,
             MaxBacklog::Percent(percent) => {
                 space.map_or(UNKNOWN_DISK_BYTES, |space| space.total_bytes) / 100 * u64::from(percent)
@@ -53,14 +53,14 @@ impl Backlog {
 }
 
 impl Limiter {
-    pub(super) fn tick(&mut self, most: MaxBacklog, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn tick(&mut self, max: MaxBacklog, cluster: &mut Cluster, cx: &mut Cx) {
         let is_due = cx.now >= self.next_count || cluster.alarms.space() != self.space;
         let Some(hosts) = cluster.replicas.hosts_mut().filter(|_| is_due) else { return };
         (self.next_count, self.space) = (cx.now + COUNT_EVERY, cluster.alarms.space());
         let mut kept = RetainedForArchive::default();
         hosts.all().for_each(|host| host.count_retained(&mut kept, cx.now));
         let entries = kept.entries + kept.pinned_payloads;
-        let Backlog { bytes, max_bytes } = Backlog::of(kept.log_bytes() + kept.pinned_bytes, entries, most, self.space);
+        let Backlog { bytes, max_bytes } = Backlog::of(kept.log_bytes() + kept.pinned_bytes, entries, max, self.space);
         self.backlog = Backlog { bytes: bytes.min(max_bytes), max_bytes };
         if bytes <= max_bytes && entries <= MAX_ENTRIES {
             return;
@@ -111,8 +111,8 @@ mod tests {
             (1, 1, fifth, disk(9_000, true), 0),
             (600, MAX_ENTRIES / 2, fifth, disk(9_000, false), 1_200),
         ];
-        for (bytes, entries, most, space, max_bytes) in cases {
-            assert_eq!(Backlog::of(bytes, entries, most, space), Backlog { bytes, max_bytes }, "{most:?} {space:?}");
+        for (bytes, entries, max, space, max_bytes) in cases {
+            assert_eq!(Backlog::of(bytes, entries, max, space), Backlog { bytes, max_bytes }, "{max:?} {space:?}");
         }
     }
 }

@@ -5,7 +5,7 @@ use holdfast_journal::RaftGroupKey;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_replica::{ExportBudget, MachineAt, PinId, group_key};
 
-use crate::cluster::replicas::sharded_hosts::Hosts;
+use crate::cluster::replicas::worker_sharding::Hosts;
 use crate::io::archive_upload::{Packed, Piece, Snapshot};
 use crate::peer_protocol::archive_shipping::ShipItem;
 
@@ -23,13 +23,16 @@ pub(super) struct Range {
 
 enum Source {
     Entries { to: u64 },
-    Birth,
+    InitialState,
     State { kind: Kind, pin: PinId, shared_page: Option<u64> },
 }
 
 impl Range {
     /// Returns the ranges for one lack, or `None` if this member cannot ship it.
-    pub(super) fn all_for(ShipItem { lack, for_base, shared_page }: ShipItem, hosts: &mut Hosts) -> Option<Vec<Range>> {
+    pub(super) fn all_for(
+        ShipItem { missing: lack, for_base, shared_page }: ShipItem,
+        hosts: &mut Hosts,
+    ) -> Option<Vec<Range>> {
         let MissingRange { group, incarnation, after, to } = lack;
         let key = group_key(group, incarnation);
         let host = hosts.host_mut(group);
@@ -42,8 +45,10 @@ impl Range {
             if after > 0 && (after >= extent.log_after || after >= to) {
                 return Some(entries(after).into_iter().collect());
             }
-            if let Some(birth) = host.initial_machine(key).filter(|_| after == 0 && extent.archived == 0) {
-                return Some([range(Source::Birth, 0)].into_iter().chain(entries(birth.index)).collect());
+            if let Some(initial_state) = host.initial_machine(key).filter(|_| after == 0 && extent.archived == 0) {
+                return Some(
+                    [range(Source::InitialState, 0)].into_iter().chain(entries(initial_state.index)).collect(),
+                );
             }
         }
         let (kind, after) = if for_base { (Kind::BaseState, 0) } else { (Kind::State, after) };
@@ -60,18 +65,18 @@ impl Range {
     }
 
     /// Returns the next records, and whether they end the range. `None` if the replica does not have them any more.
-    pub(super) fn next_piece(&self, hosts: &mut Hosts, allowance: &mut ExportBudget) -> Option<(Piece, bool)> {
+    pub(super) fn next_piece(&self, hosts: &mut Hosts, budget: &mut ExportBudget) -> Option<(Piece, bool)> {
         let (key, host) = (self.key, hosts.host_mut(self.group()));
         let (kind, records, machine) = match self.source {
-            Source::Entries { to } => (Kind::Entries, host.entries(key, self.at, to, allowance)?, None),
-            Source::Birth => {
+            Source::Entries { to } => (Kind::Entries, host.entries(key, self.at, to, budget)?, None),
+            Source::InitialState => {
                 let MachineAt { index, term, machine } = host.initial_machine(key)?;
-                allowance.take(1, machine.len());
+                budget.take(1, machine.len());
                 (Kind::State, Vec::new(), Some(MachineAt { index, term, machine: Snapshot::Encoded(machine) }))
             }
             Source::State { kind, pin, .. } => {
-                let piece = host.pinned(key, pin, self.at, allowance)?;
-                allowance.take(RECORDS_OF_A_MACHINE, 0);
+                let piece = host.pinned(key, pin, self.at, budget)?;
+                budget.take(RECORDS_OF_A_MACHINE, 0);
                 let boxed = |MachineAt { index, term, machine }| MachineAt {
                     index,
                     term,

@@ -60,7 +60,7 @@ fn send(to: MemberId, message: ShipMessage, cluster: &mut Cluster, cx: &mut Cx) 
 fn has_state_for(shipment: &Shipment, order: &ShipOrder) -> bool {
     let states = shipment.ranges.iter().filter(|range| range.kind != Kind::Entries);
     let states: BTreeMap<_, _> = states.map(|range| (range.group, range)).collect();
-    order.wanted.iter().map(|wanted| wanted.lack).any(|lack| {
+    order.wanted.iter().map(|wanted| wanted.missing).any(|lack| {
         states.get(&lack.group).is_some_and(|state| state.incarnation == lack.incarnation && state.after == lack.after)
     })
 }
@@ -83,10 +83,10 @@ impl LogShipper {
     }
 
     /// Takes the news of a stored page.
-    pub(crate) fn archived(&mut self, news: FloorUpdate, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(crate) fn archived(&mut self, update: FloorUpdate, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(hosts) = cluster.replicas.hosts_mut().filter(|_| cx.config.archive.is_some()) else { return };
-        let are_all = matches!(news, FloorUpdate::All { .. });
-        match news {
+        let are_all = matches!(update, FloorUpdate::All { .. });
+        match update {
             FloorUpdate::All { places, metadata } | FloorUpdate::Changed { places, metadata } => {
                 let floors = places.into_iter().map(|(group, of, index)| (group_key(group, of), index)).collect();
                 hosts.all_mut().for_each(|host| host.set_archived(&floors, are_all, metadata, cx.now));
@@ -142,11 +142,11 @@ impl LogShipper {
         }
     }
 
-    pub(super) fn handle_result(&mut self, news: ShipJobResult, cluster: &mut Cluster, cx: &mut Cx) {
-        cx.metrics.archive_written_bytes += news.stored_bytes;
-        let name = news.lane;
+    pub(super) fn handle_result(&mut self, update: ShipJobResult, cluster: &mut Cluster, cx: &mut Cx) {
+        cx.metrics.archive_written_bytes += update.stored_bytes;
+        let name = update.lane;
         let Some(lane) = self.lanes.get_mut(&name) else { return };
-        let Some(report) = lane.work.handle_result(news, cluster, cx) else {
+        let Some(report) = lane.work.handle_result(update, cluster, cx) else {
             return cluster.replicas.hosts_mut().into_iter().for_each(|hosts| lane.work.advance(hosts, cx));
         };
         let Some(Lane { work, waiting }) = self.lanes.remove(&name) else { return };
@@ -163,8 +163,8 @@ impl LogShipper {
     }
 
     pub(super) fn tick(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        let Some(most) = cx.config.archive.as_ref().map(|settings| settings.max_backlog) else { return };
-        self.limiter.tick(most, cluster, cx);
+        let Some(max) = cx.config.archive.as_ref().map(|settings| settings.max_backlog) else { return };
+        self.limiter.tick(max, cluster, cx);
         if let Some(hosts) = cluster.replicas.hosts_mut() {
             self.lanes.values_mut().for_each(|lane| lane.work.advance(hosts, cx));
         }

@@ -11,7 +11,7 @@ use holdfast_replica::ExportBudget;
 
 use super::log_ranges::Range;
 use crate::cluster::Cluster;
-use crate::cluster::replicas::sharded_hosts::Hosts;
+use crate::cluster::replicas::worker_sharding::Hosts;
 use crate::cx::Cx;
 use crate::peer_protocol::archive_shipping::{ShipError, ShipItem, ShipOrder, ShipReport};
 
@@ -106,7 +106,7 @@ impl UploadTask {
                 let Some(wanted) = self.wanted.pop_front() else { break };
                 match Range::all_for(wanted, hosts) {
                     Some(ranges) => self.ranges.extend(ranges),
-                    None => self.failed.push(wanted.lack.group),
+                    None => self.failed.push(wanted.missing.group),
                 }
                 continue;
             };
@@ -138,11 +138,11 @@ impl UploadTask {
     /// Takes the result of a job. Returns the report if the order has ended.
     pub(super) fn handle_result(
         &mut self,
-        news: ShipJobResult,
+        result: ShipJobResult,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Option<ShipReport> {
-        let ShipJobResult { mut packing, packed, unread, stored_bytes, error, .. } = news;
+        let ShipJobResult { mut packing, packed, unread, stored_bytes, error, .. } = result;
         let (member, hosts) = (cluster.me(), cluster.replicas.hosts_mut()?);
         self.has_stored |= stored_bytes > 0;
         for packed in packed {

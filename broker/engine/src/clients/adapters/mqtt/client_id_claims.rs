@@ -5,10 +5,10 @@ use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_machines::ids::{QueueId, SessionId};
 use holdfast_machines::meta::mqtt_sessions::{ClientId, MqttSession, MqttSessionOptions, SessionCommand, Will};
 use holdfast_machines::meta::{Binding, ClientIdInKeys, Cost, Destination, MetaCommand, MetaMachine};
-use holdfast_machines::queue::mqtt::{MqttRequest, OfflineLimit};
+use holdfast_machines::queue::mqtt_state::{MqttRequest, OfflineLimit};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
-use holdfast_session::mqtt::{Connect, EXCHANGE, MqttReply, TAKEN_OVER, without_share};
+use holdfast_session::mqtt_engine_calls::{Connect, EXCHANGE, MqttReply, TAKEN_OVER, without_share};
 use holdfast_session::{Call, Refusal};
 
 use super::conversions::stored_message;
@@ -48,10 +48,10 @@ pub(super) struct ClientIdClaim {
 }
 
 impl ClientIdClaim {
-    fn new(id: ClientId, wish: &Connect, stage: Stage, meta: &MetaMachine, since: Instant) -> Self {
+    fn new(id: ClientId, connect: &Connect, stage: Stage, meta: &MetaMachine, since: Instant) -> Self {
         let predecessor = meta.mqtt_session(&id).map(|session| session.holder);
-        let offline_limit = OfflineLimit { messages: wish.offline.max_messages, bytes: wish.offline.max_bytes };
-        let max_backlog_bytes = wish.max_backlog_bytes;
+        let offline_limit = OfflineLimit { messages: connect.offline.max_messages, bytes: connect.offline.max_bytes };
+        let max_backlog_bytes = connect.max_backlog_bytes;
         Self { id, max_backlog_bytes, idle_deletions: 0, offline_limit, since, predecessor, stage, is_abandoned: false }
     }
 }
@@ -99,22 +99,22 @@ pub(super) struct AdmittedClaim {
 }
 
 /// Checks the permissions for a claim.
-pub(super) fn admit(wish: &Connect, gate: ClientGate<'_>) -> Result<AdmittedClaim, Refusal> {
-    let id = ClientId { vhost: gate.vhost().to_owned(), name: wish.client_id.as_str().to_owned() };
-    check(wish, &id, gate)?;
+pub(super) fn admit(connect: &Connect, gate: ClientGate<'_>) -> Result<AdmittedClaim, Refusal> {
+    let id = ClientId { vhost: gate.vhost().to_owned(), name: connect.client_id.as_str().to_owned() };
+    check(connect, &id, gate)?;
     Ok(AdmittedClaim { is_usable: has_any_topic_permission(&id, gate), id })
 }
 
-fn check(wish: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Result<(), Refusal> {
+fn check(connect: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Result<(), Refusal> {
     let meta = gate.meta;
     if meta.version() < MachineVersion::MQTT {
         return Err(Refusal::new(ReplyCode::ConnectionForced, "MQTT is available once all members run this release"));
     }
-    if let Some(will) = &wish.will {
+    if let Some(will) = &connect.will {
         gate.admit(Operation::Publish, Resource::Topic(will.message.routing_key.as_bytes()))?;
     }
     meta.mqtt_queue(id).map_or(Ok(()), |queue| check_queue(queue, gate))?;
-    let resumes = !wish.clean_start && meta.is_mqtt_session_kept(id);
+    let resumes = !connect.clean_start && meta.is_mqtt_session_kept(id);
     subscriptions(id, meta)
         .filter(|_| resumes)
         .try_for_each(|it| gate.admit(Operation::RouteFrom, Resource::Topic(without_share(&it.routing_key))).map(drop))
@@ -123,14 +123,14 @@ fn check(wish: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Result<(), Refu
 /// Checks the capacity here too, so that a refused will is not written to the log.
 fn command_to_claim(
     &ClientIdClaim { ref id, predecessor, .. }: &ClientIdClaim,
-    wish: &Connect,
+    connect: &Connect,
     is_forced: bool,
     ClientGate { client, meta, .. }: ClientGate<'_>,
     cx: &Cx,
 ) -> Result<SessionCommand, Refusal> {
-    let (identity, &Connect { clean_start, expiry_s, .. }) = (&client.endpoint.identity, wish);
+    let (identity, &Connect { clean_start, expiry_s, .. }) = (&client.endpoint.identity, connect);
     let user = identity.stored_name().filter(|_| meta.version() >= MachineVersion::WILL_USERS);
-    let will = wish.will.as_ref().map(|it| {
+    let will = connect.will.as_ref().map(|it| {
         let message = stored_message(&it.message);
         Box::new(Will { message, retain: it.retain, delay_s: it.delay_s, user: user.map(str::to_owned) })
     });
@@ -138,8 +138,8 @@ fn command_to_claim(
         return Ok(SessionCommand::Claim { clean_start, expiry_s, will, is_forced });
     }
     let terms =
-        MqttSessionOptions { user: identity.name.clone(), skips_qos_0: wish.offline.skips_qos_0 && expiry_s > 0 };
-    let new = MqttSession { holder: client.id, is_released: false, is_resumed: false, expiry_s, will, terms };
+        MqttSessionOptions { user: identity.name.clone(), skips_qos_0: connect.offline.skips_qos_0 && expiry_s > 0 };
+    let new = MqttSession { holder: client.id, is_released: false, is_resumed: false, expiry_s, will, options: terms };
     let bytes = meta.check_session_budget(id, &new).map_err(refusal_of)?;
     // The client of a queue must get in, since it can empty the queue and unsubscribe.
     if let Err(refusal) = meta.check_cost(new.owner(id), Cost { bytes, groups: 0 }, cx.config.budgets.topology())
@@ -147,29 +147,36 @@ fn command_to_claim(
     {
         return Err(refusal_of(refusal));
     }
-    Ok(SessionCommand::ClaimWith { terms: new.terms, clean_start, expiry_s, will: new.will, is_forced, predecessor })
+    Ok(SessionCommand::ClaimWith {
+        options: new.options,
+        clean_start,
+        expiry_s,
+        will: new.will,
+        is_forced,
+        predecessor,
+    })
 }
 
 impl MqttSessions {
     pub(super) fn claim(
         &mut self,
-        wish: &Connect,
+        connect: &Connect,
         gate: ClientGate<'_>,
         cluster: &Cluster,
         cx: &Cx,
     ) -> Result<NextStep, Refusal> {
         let ClientGate { client, meta, .. } = gate;
-        let AdmittedClaim { id, is_usable } = admit(wish, gate)?;
+        let AdmittedClaim { id, is_usable } = admit(connect, gate)?;
         if !is_usable {
-            return self.withhold(id, wish, client, meta, cx);
+            return self.withhold(id, connect, client, meta, cx);
         }
-        if wish.will.as_ref().is_some_and(|will| will.retain) && meta.retained_queue(&id.vhost).is_none() {
+        if connect.will.as_ref().is_some_and(|will| will.retain) && meta.retained_queue(&id.vhost).is_none() {
             return Ok(declare_retained(client, cluster));
         }
         let claim = self
             .claims
             .entry(client.id)
-            .or_insert_with(|| ClientIdClaim::new(id.clone(), wish, Stage::Asked, meta, cx.now));
+            .or_insert_with(|| ClientIdClaim::new(id.clone(), connect, Stage::Asked, meta, cx.now));
         let is_forced = cx.now.since(claim.since) >= WILL_WITHIN;
         Ok(match meta.mqtt_session(&id) {
             Some(own) if own.holder == client.id => {
@@ -188,11 +195,11 @@ impl MqttSessions {
                 NextStep::Wait
             }
             // The stored session may be that of a later connection.
-            Some(old) if wish.clean_start && old.expiry_s > 0 && client.session.has_hung_up() => {
+            Some(old) if connect.clean_start && old.expiry_s > 0 && client.session.has_hung_up() => {
                 return Err(abandoned());
             }
             _ => {
-                let command = command_to_claim(claim, wish, is_forced, gate, cx)?;
+                let command = command_to_claim(claim, connect, is_forced, gate, cx)?;
                 NextStep::Metadata(Box::new(MetaCommand::Mqtt { id, holder: client.id, command }))
             }
         })
@@ -263,7 +270,7 @@ impl MqttSessions {
     fn withhold(
         &mut self,
         id: ClientId,
-        wish: &Connect,
+        connect: &Connect,
         client: &Client,
         meta: &MetaMachine,
         cx: &Cx,
@@ -275,7 +282,7 @@ impl MqttSessions {
             return Err(Refusal::new(ReplyCode::AccessRefused, text));
         }
         let private = ClientId { name: format!("auto-{:x}-{}", client.id.boot.0, client.id.conn), ..id.clone() };
-        self.claims.insert(client.id, ClientIdClaim::new(id, wish, Stage::Released, meta, cx.now));
+        self.claims.insert(client.id, ClientIdClaim::new(id, connect, Stage::Released, meta, cx.now));
         self.withheld.insert(client.id);
         Ok(NextStep::Reply(MqttReply::Withheld { queue: ShortStr::truncated(&private.queue_name()) }))
     }

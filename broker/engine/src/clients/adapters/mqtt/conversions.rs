@@ -5,9 +5,9 @@ use holdfast_machines::codec::{Codec, Message};
 use holdfast_machines::ids::{MessageRef, QueueId};
 use holdfast_machines::meta::MetaMachine;
 use holdfast_machines::queue::QueueReply;
-use holdfast_machines::queue::mqtt::{self as stored, PacketId as Stored};
+use holdfast_machines::queue::mqtt_state::{self as stored, PacketId as Stored};
 use holdfast_machines::{Machine, MachineVersion};
-use holdfast_session::mqtt::{ExchangeId, Mark, MqttReply, Opening, PacketId};
+use holdfast_session::mqtt_engine_calls::{ExchangeId, Mark, MqttReply, Opening, PacketId};
 use holdfast_session::{QueuePosition, Reply, adapter};
 
 use crate::command_waiters::MqttContinuation;
@@ -75,7 +75,7 @@ fn session_step(step: Stored) -> PacketId {
     }
 }
 
-/// `content` is a page of retained messages, as `leaders/mqtt_retained.rs` packs it.
+/// `content` is a page of retained messages, as `leaders/read_mqtt_retained.rs` packs it.
 pub(super) fn reply_of(then: MqttContinuation, reply: QueueReply, content: Option<Message>) -> Reply {
     Reply::Mqtt(match (then, reply, content) {
         (MqttContinuation::Store, QueueReply::Taken, _) => MqttReply::Stored,

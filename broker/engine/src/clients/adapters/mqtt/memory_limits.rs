@@ -11,13 +11,13 @@ use holdfast_amqp_codec::ReplyCode;
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::meta::{MetaMachine, Placement};
-use holdfast_machines::queue::mqtt::{
+use holdfast_machines::queue::mqtt_state::{
     EXCHANGE_BYTES, LastQos2Mark, MANY_MARKS_BYTES, MqttBytes, MqttRequest, RETAINED_BYTES,
 };
 use holdfast_machines::queue::{QueueCommand, QueueMachine};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::Refusal;
-use holdfast_session::mqtt::{FEW_EXCHANGES, PacketId};
+use holdfast_session::mqtt_engine_calls::{FEW_EXCHANGES, PacketId};
 
 use crate::clients::Commands;
 use crate::cluster::Cluster;
@@ -124,16 +124,16 @@ impl ReplicaMemory {
         let Some(replica) = own_replica(queue, cluster).filter(|it| !it.is_retained(queue, key)) else { return true };
         self.count(queue, Some(replica), cluster);
         *planned += RETAINED_BYTES + key.len() as u64;
-        let (owner, most) = (owner_of(queue, cluster.metadata()).unwrap_or_default(), cx.config.budgets.retained_bytes);
-        let has_room = self.retained.admits(owner, *planned, most);
-        if !has_room && self.warning.is_none() {
+        let (owner, max) = (owner_of(queue, cluster.metadata()).unwrap_or_default(), cx.config.budgets.retained_bytes);
+        let has_capacity = self.retained.admits(owner, *planned, max);
+        if !has_capacity && self.warning.is_none() {
             self.warning = Some(format!(
                 "{owner} cannot retain messages for new topics, since the {} MiB for them are used up: delete retained \
                  messages, or give the members more memory",
-                most >> 20
+                max >> 20
             ));
         }
-        has_room
+        has_capacity
     }
 
     /// A session may always have a few exchanges, and finish those that it has.
@@ -151,14 +151,14 @@ impl ReplicaMemory {
         if open + more <= FEW_EXCHANGES as u64 * EXCHANGE_BYTES {
             return Ok(());
         }
-        let (owner, most) = (owner_of(queue, cluster.metadata()).unwrap_or_default(), cx.config.budgets.qos_2_bytes);
-        if self.exchanges.admits(owner, more, most) {
+        let (owner, max) = (owner_of(queue, cluster.metadata()).unwrap_or_default(), cx.config.budgets.qos_2_bytes);
+        if self.exchanges.admits(owner, more, max) {
             return Ok(());
         }
         let text = format!(
             "the {} MiB for open QoS 2 exchanges are used up, and {owner} has too many: keep at most {FEW_EXCHANGES} \
              in flight, or delete abandoned sessions",
-            most >> 20
+            max >> 20
         );
         Err(Refusal::new(ReplyCode::PreconditionFailed, text))
     }
@@ -217,9 +217,9 @@ impl ReplicaMemory {
         cluster: &Cluster,
         cx: &Cx,
     ) -> Option<MqttRequest> {
-        let (counted, most) = (self.queues.get(&queue)?, cx.config.budgets.qos_2_bytes);
+        let (counted, max) = (self.queues.get(&queue)?, cx.config.budgets.qos_2_bytes);
         let held = counted.bytes.marks;
-        if held < MANY_MARKS_BYTES && self.marks.admits(counted.owner(), 1, most / 2) {
+        if held < MANY_MARKS_BYTES && self.marks.admits(counted.owner(), 1, max / 2) {
             return None;
         }
         let all = machine.last_marks(queue).filter(|last| is_settled(last.session, cluster));
@@ -228,14 +228,14 @@ impl ReplicaMemory {
         if settled.len() < FORGOTTEN_AT_ONCE {
             self.needed_marks.charge(counted.owner(), needed);
         }
-        if self.needed_marks.admits(counted.owner(), 1, most) {
+        if self.needed_marks.admits(counted.owner(), 1, max) {
             return (!settled.is_empty()).then_some(MqttRequest::ForgetMarks { settled });
         }
         self.warning = Some(format!(
             "the queues of {} forget unfinished QoS 2 exchanges, since the {} MiB for them are used up, so a late retry \
              can be a duplicate: delete abandoned sessions, or give the members more memory",
             counted.owner(),
-            most >> 20
+            max >> 20
         ));
         Some(MqttRequest::TrimMarks { to_bytes: needed / 2 })
     }

@@ -4,7 +4,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `client_id_claims` | client ids, and the permissions to take one |
-//! | `preflight` | what the HTTP back end must decide before a call |
+//! | `authorization_preflight` | what the HTTP back end must decide before a call |
 //! | `conversions` | between the session's types and those of the machines |
 //! | `session_expiry` | the wills and the expiry of sessions, on the leader of the metadata |
 //! | `retained_writes` | batches of retained messages |
@@ -14,12 +14,12 @@
 //! | `memory_limits` | the limits for retained topics and the state of QoS 2 |
 //! | `client_counts` | the number of connected clients |
 
+mod authorization_preflight;
 mod client_counts;
 mod client_id_claims;
 mod conversions;
 pub(crate) mod memory_limits;
 pub(in crate::clients) mod offline_qos0;
-mod preflight;
 mod retained_read_budget;
 mod retained_writes;
 mod session_expiry;
@@ -33,13 +33,13 @@ use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{Incarnation, QueueId, SessionId};
 use holdfast_machines::meta::mqtt_sessions::RETAINED_QUEUE;
 use holdfast_machines::meta::{MetaCommand, MetaMachine};
-use holdfast_machines::queue::mqtt::{MqttRequest, Search};
+use holdfast_machines::queue::mqtt_state::{MqttRequest, Search};
 use holdfast_machines::queue::{QueueCommand, QueueReply};
 use holdfast_machines::time::Instant;
-use holdfast_session::mqtt::{MqttCall, MqttReply, Storage, SysValues};
+use holdfast_session::mqtt_engine_calls::{MqttCall, MqttReply, Storage, SysValues};
 use holdfast_session::{Refusal, Reply};
 
-use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::amqp::routing_headers::OVERHEAD_BYTES;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::session_state::Client;
 use crate::clients::consumers::BACKLOG_BYTES;
@@ -61,12 +61,12 @@ pub(crate) struct MqttSessions {
     withheld: BTreeSet<SessionId>,
     next_look_at_withheld: Instant,
     retaining: BTreeMap<SessionId, retained_writes::RetainResults>,
-    searches: retained_read_budget::RetainedReadBudget,
+    retained_reads: retained_read_budget::RetainedReadBudget,
     client_counts: client_counts::ClientCounts,
     pub(crate) memory: memory_limits::ReplicaMemory,
     /// Calls that are made again at the next tick.
     deferred: Vec<(ClientChannel, MqttCall)>,
-    pub(in crate::clients) absences: session_expiry::SessionExpiryScan,
+    pub(in crate::clients) expiry_scan: session_expiry::SessionExpiryScan,
 }
 
 /// What a call needs next.
@@ -123,8 +123,8 @@ impl MqttSessions {
     ) {
         let ClientChannel { conn, channel } = from;
         let Some(client) = connections.connected.get_mut(&conn).filter(|client| !client.has_ended()) else { return };
-        if let MqttCall::Claim(wish) = &call {
-            client_id_claims::name_client(Arc::make_mut(&mut client.endpoint.identity), wish.client_id.as_str());
+        if let MqttCall::Claim(connect) = &call {
+            client_id_claims::name_client(Arc::make_mut(&mut client.endpoint.identity), connect.client_id.as_str());
         }
         if let MqttCall::Release { keeps_will, expiry_s } = call {
             self.release(client, keeps_will, expiry_s, cluster);
@@ -136,8 +136,10 @@ impl MqttSessions {
             Err(refusal) => connections.reply(conn, channel, Reply::Failed(refusal), cx),
             Ok(NextStep::Reply(reply)) => connections.reply(conn, channel, Reply::Mqtt(reply), cx),
             Ok(NextStep::Wait) => self.deferred.push((from, call)),
-            Ok(NextStep::Metadata(command)) => cluster
-                .ask_metadata(*command, Waiter::Call { conn, channel, then: Continuation::MqttAgain(call.into()) }),
+            Ok(NextStep::Metadata(command)) => cluster.ask_metadata(
+                *command,
+                Waiter::Call { conn, channel, continuation: Continuation::MqttAgain(call.into()) },
+            ),
             Ok(NextStep::Queue(queue, orders)) => {
                 // The subscribers' queues may be on other disks than the retained messages.
                 if matches!(call, MqttCall::Retain(_)) && cluster.full_disks().block(Destination::Queue(queue)) {
@@ -150,7 +152,7 @@ impl MqttSessions {
                     // As for a settlement, the reply waits until the command is on enough disks.
                     let awaited = TrackedRequest {
                         tracked: Tracked::Settle { conn, channel, number: open.settles.begin(1) },
-                        waiter: Waiter::Call { conn, channel, then: Continuation::Mqtt(then) },
+                        waiter: Waiter::Call { conn, channel, continuation: Continuation::Mqtt(then) },
                     };
                     commands.track_request(group, command, OVERHEAD_BYTES + bytes, awaited, copies, cluster);
                 }
@@ -168,7 +170,7 @@ impl MqttSessions {
         cx: &Cx,
     ) {
         if matches!(then, MqttContinuation::Find) {
-            self.searches.end(conn);
+            self.retained_reads.end(conn);
         }
         let Some(client) = connections.connected.get(&conn).filter(|client| !client.has_ended()) else { return };
         let reply = match then {
@@ -199,7 +201,7 @@ impl MqttSessions {
             )
         };
         Ok(match call {
-            MqttCall::Claim(wish) => self.claim(wish, gate, cluster, cx)?,
+            MqttCall::Claim(connect) => self.claim(connect, gate, cluster, cx)?,
             MqttCall::Release { .. } => NextStep::Reply(MqttReply::Done),
             MqttCall::Resume => {
                 self.check_holder(gate)?;
@@ -234,7 +236,7 @@ impl MqttSessions {
                         pattern: pattern.as_str().to_owned(),
                         after: after.as_str().to_owned(),
                     });
-                    match self.searches.begin(ConnId(holder.conn), gate.vhost(), &search, cluster, cx) {
+                    match self.retained_reads.begin(ConnId(holder.conn), gate.vhost(), &search, cluster, cx) {
                         true => ask(queue, MqttRequest::Find { search }, 0, MqttContinuation::Find),
                         false => NextStep::Wait,
                     }
@@ -250,11 +252,11 @@ impl MqttSessions {
         cluster: &mut Cluster,
         cx: &Cx,
     ) {
-        self.searches.tick(cx.now);
+        self.retained_reads.tick(cx.now);
         for (place, call) in std::mem::take(&mut self.deferred) {
             self.call(place, call, connections, commands, cluster, cx);
         }
         self.close_newly_permitted(connections, cluster, cx);
-        self.absences.tick(&mut connections.audit, &mut self.memory, commands, cluster, cx);
+        self.expiry_scan.tick(&mut connections.audit, &mut self.memory, commands, cluster, cx);
     }
 }

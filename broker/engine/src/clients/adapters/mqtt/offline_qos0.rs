@@ -4,7 +4,7 @@
 use std::cell::LazyCell;
 
 use holdfast_machines::Publication;
-use holdfast_machines::arguments::Value;
+use holdfast_machines::field_table::Value;
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::{Binding, Destination, MetaMachine, QueueInfo};
 use holdfast_mqtt::{QOS_HEADER, is_owed_by_binding};
@@ -12,7 +12,7 @@ use holdfast_mqtt::{QOS_HEADER, is_owed_by_binding};
 use crate::amqp::arguments::table_of;
 
 fn skips_qos_0(queue: &QueueInfo, meta: &MetaMachine) -> bool {
-    meta.mqtt_session_of_queue(queue).is_some_and(|it| it.terms.skips_qos_0 && !meta.is_mqtt_client_connected(it))
+    meta.mqtt_session_of_queue(queue).is_some_and(|it| it.options.skips_qos_0 && !meta.is_mqtt_client_connected(it))
 }
 
 /// Whether a subscription with QoS 1 or 2 matches.

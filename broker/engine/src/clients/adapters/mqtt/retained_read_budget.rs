@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
-use holdfast_machines::queue::mqtt::Search;
+use holdfast_machines::queue::mqtt_state::Search;
 use holdfast_machines::time::{Duration, Instant};
 
 use super::memory_limits::own_replica;

@@ -6,7 +6,7 @@ use holdfast_access::{Operation, Resource};
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::MetaMachine;
 use holdfast_machines::queue::{QueueCommand, QueueReply};
-use holdfast_session::mqtt::{MqttReply, Retain};
+use holdfast_session::mqtt_engine_calls::{MqttReply, Retain};
 use holdfast_session::{Refusal, Reply};
 
 use super::conversions::{stored_mark, stored_message};
@@ -79,9 +79,9 @@ impl MqttSessions {
             message.body.is_empty()
                 || self.memory.admits_retained(queue, message.routing_key.as_bytes(), &mut planned, cluster, cx)
         };
-        let has_room = fits(first);
-        let mut count = 1 + batch[1..count].iter().take_while(|retain| fits(retain) == has_room).count();
-        if !has_room {
+        let has_capacity = fits(first);
+        let mut count = 1 + batch[1..count].iter().take_while(|retain| fits(retain) == has_capacity).count();
+        if !has_capacity {
             return Ok(NextStep::Reply(MqttReply::Kept(vec![false; count])));
         }
         if let Some(claim) = self.claims.get_mut(&client.id).filter(|_| client.session.is_blocked()) {

@@ -13,12 +13,12 @@ use holdfast_machines::meta::mqtt_sessions::{ClientId, MqttSession, SessionComma
 use holdfast_machines::meta::{MetaCommand, MetaMachine};
 use holdfast_machines::queue::QueueCommand;
 use holdfast_machines::time::Instant;
-use holdfast_session::mqtt::EXCHANGE;
+use holdfast_session::mqtt_engine_calls::EXCHANGE;
 
 use super::client_id_claims::name_client;
 use super::memory_limits::ReplicaMemory;
 use crate::amqp::arguments::arguments_of;
-use crate::amqp::messages::{OVERHEAD_BYTES, property_of};
+use crate::amqp::routing_headers::{OVERHEAD_BYTES, property_of};
 use crate::clients::Commands;
 use crate::clients::gate::audit::Audit;
 use crate::clients::gate::route;

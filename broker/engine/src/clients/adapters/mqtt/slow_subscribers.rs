@@ -5,7 +5,7 @@
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{MessageRef, SessionId};
-use holdfast_machines::queue::mqtt::MqttRequest;
+use holdfast_machines::queue::mqtt_state::MqttRequest;
 use holdfast_machines::queue::{QueueCommand, QueueMachine};
 use holdfast_session::Refusal;
 
@@ -36,9 +36,9 @@ impl MqttSessions {
             let adapter = connections.connected.get(&ConnId(owner.conn)).and_then(|client| client.session.adapter());
             if let Some((claim, adapter)) = self.claims.get(&owner).zip(adapter) {
                 let may_drop = |at| read(at).and_then(session_message).is_none_or(|message| adapter.may_drop(message));
-                let (most, mut last_dropped) = (claim.max_backlog_bytes, None);
+                let (max, mut last_dropped) = (claim.max_backlog_bytes, None);
                 for (at, size) in transient.mqtt_backlog(queue) {
-                    if bytes <= most.min(QOS_0_BYTES) || !may_drop(at) {
+                    if bytes <= max.min(QOS_0_BYTES) || !may_drop(at) {
                         break;
                     }
                     (bytes, last_dropped) = (bytes.saturating_sub(size), Some(at));
@@ -47,8 +47,8 @@ impl MqttSessions {
                     let command = QueueCommand::Mqtt { queue, request: MqttRequest::Shed { through } };
                     commands.notify(cluster.local.transient_group(), command, cluster);
                 }
-                if bytes > most {
-                    disconnect(owner, bytes, &format!("maxCleanSessionBytes is {most}"), connections, cx);
+                if bytes > max {
+                    disconnect(owner, bytes, &format!("maxCleanSessionBytes is {max}"), connections, cx);
                 }
             }
             // A session that has just ended counts too, so that no other one is closed for the memory that it frees.

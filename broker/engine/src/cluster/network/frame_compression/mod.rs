@@ -8,9 +8,9 @@
 //! |---|---|
 //! | `wire_format` | the encoding |
 //! | `zstd_blocks` | zstd, and the blocks that were compressed lately |
-//! | `pack_elision` | the packs of streams that both sides have |
+//! | `omit_known_messages` | the packs of streams that both sides have |
 
-mod pack_elision;
+mod omit_known_messages;
 #[cfg(test)]
 mod tests;
 pub(crate) mod wire_format;
@@ -33,7 +33,7 @@ use crate::cx::config::Compression;
 use crate::cx::metrics::TrafficSavings;
 use crate::peer_protocol::raft_group_ids::TRANSIENT;
 use crate::peer_protocol::stream_reads::ReaderMessage;
-use pack_elision::Packs;
+use omit_known_messages::Packs;
 use wire_format::{MAX_BYTES, Part, ShortFrame};
 use zstd_blocks::{BlockCompressor, MIN_BYTES};
 
@@ -120,16 +120,16 @@ impl FrameCompressor {
         let wrong_length = DecodeError::Invalid("the parts of a short frame do not have its length");
         let mut whole = Vec::with_capacity(length);
         for part in parts {
-            let room = length - whole.len();
+            let remaining = length - whole.len();
             let bytes = match part {
                 Part::Plain { bytes } => bytes,
-                Part::Zstd { length, bytes } => self.blocks.decompress(&bytes, room.min(length as usize))?,
+                Part::Zstd { length, bytes } => self.blocks.decompress(&bytes, remaining.min(length as usize))?,
                 Part::Pack { group, checksum, .. } => match self.packs.take_built(group, checksum) {
                     Some(contents) => contents,
                     None => return Ok(None),
                 },
             };
-            if bytes.len() > room {
+            if bytes.len() > remaining {
                 return Err(wrong_length);
             }
             whole.extend_from_slice(&bytes);
@@ -181,9 +181,7 @@ fn compressible_bytes(message: &PeerMessage) -> usize {
         PeerMessage::Commands { group, batch } if is_one_queue(*group) => batch.len(),
         PeerMessage::QueueEffect { effect, .. } => effect.content.as_ref().map_or(0, size),
         PeerMessage::Outstanding { deliveries, .. } => deliveries.iter().flat_map(|it| &it.content).map(size).sum(),
-        PeerMessage::Stream(ReaderMessage::Messages(stretch)) => {
-            stretch.records.iter().map(|it| size(&it.message)).sum()
-        }
+        PeerMessage::Stream(ReaderMessage::Messages(range)) => range.records.iter().map(|it| size(&it.message)).sum(),
         PeerMessage::DirectReply { message, .. } | PeerMessage::OfferReply { message, .. } => size(message),
         _ => 0,
     }

@@ -14,7 +14,7 @@ fn queue(more: &Json) -> Json {
 }
 
 /// A cluster whose user `admin` may read the queues that begin with `q`.
-fn survey(definitions: Json) -> ClusterInventory {
+fn inventory(definitions: Json) -> ClusterInventory {
     let base = json!({
         "vhosts": [{ "name": "/" }], "users": [{ "name": "admin", "password_hash": "x" }],
         "permissions": [{ "vhost": "/", "user": "admin", "read": "^q" }],
@@ -28,8 +28,8 @@ fn survey(definitions: Json) -> ClusterInventory {
     }
 }
 
-fn report(survey: &ClusterInventory, preflighted: &DryRunOutcome) -> (Report, Vec<Source>) {
-    of(survey, &Selection::of(survey), preflighted, None, false)
+fn report(inventory: &ClusterInventory, preflighted: &DryRunOutcome) -> (Report, Vec<Source>) {
+    of(inventory, &Selection::of(inventory), preflighted, None, false)
 }
 
 /// Checks that `name` is in the report once, in this section and with these words.
@@ -80,7 +80,7 @@ fn each_queue_is_named_with_what_the_move_does_to_it() {
     for (old, new, section, words, name) in cases {
         let preflighted =
             DryRunOutcome { queues: by_name(&json!([merged(queue(&old), &new)])), ..DryRunOutcome::default() };
-        let (report, sources) = report(&survey(json!({ "queues": [queue(&old)] })), &preflighted);
+        let (report, sources) = report(&inventory(json!({ "queues": [queue(&old)] })), &preflighted);
         assert_says(&report, section, words, name);
         assert_eq!(sources[0].blocker.is_some(), section == Undrained, "{old}");
     }
@@ -89,28 +89,28 @@ fn each_queue_is_named_with_what_the_move_does_to_it() {
 #[test]
 fn the_shovels_of_an_earlier_run_are_no_old_consumers() {
     let consumer = |tag| json!({ "queue": { "vhost": "/", "name": "q" }, "consumer_tag": tag });
-    let survey = ClusterInventory {
+    let inventory = ClusterInventory {
         consumers: json!([consumer("app"), consumer(shovels::CONSUMER)]),
-        ..survey(json!({ "queues": [queue(&json!({}))] }))
+        ..inventory(json!({ "queues": [queue(&json!({}))] }))
     };
-    let preflighted = DryRunOutcome { queues: survey.queues.clone(), ..DryRunOutcome::default() };
-    assert_says(&report(&survey, &preflighted).0, Differs, "still read", "q (1 consumer)");
+    let preflighted = DryRunOutcome { queues: inventory.queues.clone(), ..DryRunOutcome::default() };
+    assert_says(&report(&inventory, &preflighted).0, Differs, "still read", "q (1 consumer)");
 }
 
 #[test]
 fn definitions_are_named_with_their_fate() {
     let exchange = |name, kind| json!({ "vhost": "/", "name": name, "type": kind });
-    let mut survey = survey(json!({
+    let mut inventory = inventory(json!({
         "users": [{ "name": "app", "password_hash": "x" }, { "name": "robot" }, { "name": "root", "password_hash": "x" }],
         "parameters": [{ "vhost": "/", "component": "shovel", "name": "out", "value": {} }],
         "exchanges": [exchange("history", "x-recent-history"), exchange("later", "x-delayed-message"), exchange("old", "topic")],
     }));
-    survey.new_definitions = json!({ "users": [{ "name": "root" }], "exchanges": [exchange("old", "direct")] });
-    survey.exchanges = json!([{ "vhost": "/", "name": "later", "messages_delayed": 1200 }]);
+    inventory.new_definitions = json!({ "users": [{ "name": "root" }], "exchanges": [exchange("old", "direct")] });
+    inventory.exchanges = json!([{ "vhost": "/", "name": "later", "messages_delayed": 1200 }]);
     let refused = [("history", "unknown type"), ("old", "inequivalent")];
     let refused = refused.map(|(name, why)| (Name::in_vhost("exchanges", "/", name), why.to_owned())).into();
     let warnings = json!([{ "vhost": "/", "component": "shovel", "name": "odd", "reason": "it cannot run" }]);
-    let (report, _) = report(&survey, &DryRunOutcome { refused, warnings, ..DryRunOutcome::default() });
+    let (report, _) = report(&inventory, &DryRunOutcome { refused, warnings, ..DryRunOutcome::default() });
     let expected = [
         (Same, "", "app"),
         (Differs, "without a password", "robot"),
@@ -134,7 +134,7 @@ fn plugins_protocols_and_back_ends_are_named() {
     let connection = |user, protocol| json!({ "vhost": "/", "user": user, "protocol": protocol });
     let listeners =
         ["amqp/ssl", "https", "http/prometheus", "http/web-mqtt", "stream"].map(|it| json!({ "protocol": it }));
-    let survey = ClusterInventory {
+    let inventory = ClusterInventory {
         nodes: json!([{ "enabled_plugins": plugins }, {}, { "enabled_plugins": providers }]),
         overview: json!({ "listeners": listeners }),
         connections: json!([
@@ -144,9 +144,9 @@ fn plugins_protocols_and_back_ends_are_named() {
             connection("admin", "Web AMQP 1-0")
         ]),
         shovels: json!([{ "name": "fixed", "type": "static" }, { "name": "loose", "type": "dynamic" }]),
-        ..survey(json!({ "permissions": [] }))
+        ..inventory(json!({ "permissions": [] }))
     };
-    let (report, _) = report(&survey, &DryRunOutcome::default());
+    let (report, _) = report(&inventory, &DryRunOutcome::default());
     let found: Vec<_> = report.findings(Unsupported).map(|(why, name)| (&why[..6], name)).collect();
     let expected = [
         ("Authen", "rabbitmq_auth_backend_amqp"),
@@ -174,17 +174,17 @@ fn only_a_direct_binding_by_name_leaves_the_name_as_the_only_key() {
         [("d", "direct"), ("f", "fanout")].map(|(name, kind)| json!({ "vhost": "/", "name": name, "type": kind }));
     for (source, key, expected) in [("d", "q", false), ("amq.direct", "q", false), ("d", "k", true), ("f", "q", true)] {
         let binding = json!({ "vhost": "/", "source": source, "destination": "q", "destination_type": "queue", "routing_key": key });
-        let survey = survey(json!({ "exchanges": exchanges, "bindings": [binding] }));
-        assert_eq!(!with_own_keys(&survey).is_empty(), expected, "{source} {key}");
+        let inventory = inventory(json!({ "exchanges": exchanges, "bindings": [binding] }));
+        assert_eq!(!with_own_keys(&inventory).is_empty(), expected, "{source} {key}");
     }
 }
 
 #[test]
 fn a_foreseen_loss_can_be_accepted() {
-    let survey = survey(json!({ "queues": [queue(&json!({}))] }));
+    let inventory = inventory(json!({ "queues": [queue(&json!({}))] }));
     let new = queue(&json!({ "effective_policy_definition": { "message-ttl": 1 } }));
     let preflighted = DryRunOutcome { queues: by_name(&json!([new])), ..DryRunOutcome::default() };
-    let obstacles = [false, true].map(|accepts| sources(&survey, &preflighted, "admin", accepts)[0].blocker);
+    let obstacles = [false, true].map(|accepts| sources(&inventory, &preflighted, "admin", accepts)[0].blocker);
     assert_eq!(obstacles, [Some(Blocker::WouldLose), None]);
 }
 
@@ -196,7 +196,7 @@ fn shovels_that_hold_unroutable_messages_are_named() {
         ("c", "src-exchange", "dest-exchange"),
     ];
     let shovel = |(name, from, to): (&str, &str, &str)| json!({ "vhost": "/", "component": "shovel", "name": name, "value": { from: "x", to: "y" } });
-    let (report, _) = report(&survey(json!({ "parameters": ends.map(shovel) })), &DryRunOutcome::default());
+    let (report, _) = report(&inventory(json!({ "parameters": ends.map(shovel) })), &DryRunOutcome::default());
     let holding = report.findings(Differs).filter(|(why, _)| why.contains("on-unroutable"));
     assert_eq!(holding.map(|(_, name)| name).collect::<Vec<_>>(), ["a", "b"]);
 }

@@ -5,17 +5,17 @@
 //! | file | holds |
 //! |---|---|
 //! | here | the handle of the admin API |
-//! | `worker` | the thread: takes orders, reads, and bootstraps the cluster |
-//! | `standby_promotion` | what a standby does: follows, and claims the archive |
-//! | `fencing` | the claim that a bootstrap member still owes after a forced failover |
+//! | `reader_thread` | the thread: takes orders, reads, and bootstraps the cluster |
+//! | `standby_follow_and_promote` | what a standby does: follows, and claims the archive |
+//! | `retry_fencing` | the claim that a bootstrap member still owes after a forced failover |
 //! | `store_timeouts` | opens the source, with calls that the thread can stop waiting for |
 //! | `target_archive_check` | whether the archive that the new cluster would write can be used |
 
-mod fencing;
-mod standby_promotion;
+mod reader_thread;
+mod retry_fencing;
+mod standby_follow_and_promote;
 mod store_timeouts;
 mod target_archive_check;
-mod worker;
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -26,7 +26,7 @@ use holdfast_admin::{Profiles, SourceOrder, SourceProblem, SourceProgress, Sourc
 use holdfast_engine::admin::{AdminError, AdminErrorKind};
 use tokio::sync::oneshot;
 
-use super::settings_profile;
+use super::publish_config_for_standby;
 use crate::backup::archive_restore_state::{BootstrapOrder, Orders, Record};
 use crate::backup::restore_from_archive::start_over;
 use crate::clock::wall_ms;
@@ -35,9 +35,9 @@ use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::storage::data_dir::JOURNAL;
 use crate::storage::journal_thread::JournalPauser;
-use crate::threads::inbox::Inbox;
+use crate::threads::event_loop_inbox::Inbox;
+use reader_thread::Worker;
 pub(crate) use target_archive_check::OwnArchive;
-use worker::Worker;
 
 /// How long a request waits for the thread, which may be busy with its disk.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -135,7 +135,7 @@ impl Source {
         };
         if let Some(own) = config.archive.clone().map(super::lazy_open::Opener::for_parts) {
             let (config, metrics) = (source.config.clone(), source.metrics.clone());
-            spawn("profile", move || settings_profile::keep_published(&config, own, &metrics))?;
+            spawn("profile", move || publish_config_for_standby::keep_published(&config, own, &metrics))?;
         }
         if !is_blank {
             let journal = config.data_dir.join(JOURNAL);
@@ -143,7 +143,7 @@ impl Source {
                 shared.shown().progress = record.progress.clone();
                 if record.progress.unfenced {
                     let opener = store_timeouts::Opener::new(config.source.clone(), shared.clone());
-                    spawn("source-claim", move || fencing::retry_fencing(record, &journal, opener, &shared))?;
+                    spawn("source-claim", move || retry_fencing::retry_fencing(record, &journal, opener, &shared))?;
                 }
             }
             return Ok((source, None));
@@ -194,7 +194,7 @@ impl Source {
             let stored =
                 store_timeouts::Opener::new(config.source.clone(), Arc::default()).open(RESPONSE_TIMEOUT)?.profile()?;
             let primary = stored.map(|bytes| serde_json::from_slice(&bytes)).transpose()?;
-            Ok(Profiles { primary, standby: settings_profile::of(&config) })
+            Ok(Profiles { primary, standby: publish_config_for_standby::of(&config) })
         };
         let read = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(error.into()));
         read.map_err(|error| unavailable(format!("cannot read the primary's profile: {error}"), "repeat the request"))

@@ -42,8 +42,8 @@ impl OwnArchive {
         // Pages are counted without keys.
         let mut opener = Opener::new(ArchiveConfig { encryption: None, ..self.config.clone() });
         let asked = async {
-            let (turn, (reply, answer)) = (self.permit.clone().acquire_owned().await.ok()?, oneshot::channel());
-            let look = move || drop((reply.send(opener.open().and_then(|archive| archive.newest_page())), turn));
+            let (permit, (reply, answer)) = (self.permit.clone().acquire_owned().await.ok()?, oneshot::channel());
+            let look = move || drop((reply.send(opener.open().and_then(|archive| archive.newest_page())), permit));
             spawn("own-archive", look).ok()?;
             answer.await.ok()
         };

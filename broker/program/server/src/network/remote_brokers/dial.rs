@@ -51,16 +51,16 @@ pub(super) async fn dial(
     network: &impl Network,
     guard: &Guard,
     uri: &Uri,
-    standing: AuthorRole,
+    role: AuthorRole,
 ) -> Result<Dialled, Problem> {
-    guard.check_uri(uri, standing)?;
+    guard.check_uri(uri, role)?;
     let timeout = uri.connection_timeout_ms.map_or(TIMEOUT, Duration::from_millis);
     // The link gives up after the same time. The dial ends earlier, since its error names the step that took too long.
     let deadline = Instant::now() + timeout.min(MAX_TIMEOUT) * 9 / 10;
     let secrets = Secrets::read(guard, uri, deadline).await?;
     let handshake = uri.tls.as_ref().map(|options| tls::Handshake::new(host_of(uri), options, &secrets)).transpose()?;
     let addresses = resolve(network, uri, deadline).await?;
-    let socket = connect(network, uri, &allowed(guard, uri, standing, addresses)?, deadline).await?;
+    let socket = connect(network, uri, &allowed(guard, uri, role, addresses)?, deadline).await?;
     let socket = match handshake {
         Some(handshake) => handshake.perform(uri, socket, deadline).await?,
         None => socket,
@@ -86,10 +86,10 @@ async fn resolve(network: &impl Network, uri: &Uri, deadline: Instant) -> Result
 }
 
 /// The addresses that the guard passes or, if there is none, why it has refused the first.
-fn allowed(guard: &Guard, uri: &Uri, standing: AuthorRole, addresses: Vec<IpAddr>) -> Result<Vec<SocketAddr>, Problem> {
+fn allowed(guard: &Guard, uri: &Uri, role: AuthorRole, addresses: Vec<IpAddr>) -> Result<Vec<SocketAddr>, Problem> {
     let (mut allowed, mut refusal) = (Vec::new(), None);
     for address in addresses.into_iter().map(|address| SocketAddr::new(address.to_canonical(), uri.port())) {
-        match guard.check_address(uri, address, standing) {
+        match guard.check_address(uri, address, role) {
             Ok(()) if allowed.len() < MAX_ADDRESSES => allowed.push(address),
             Ok(()) => break,
             Err(problem) => refusal = refusal.or(Some(problem)),
@@ -172,11 +172,11 @@ mod tests {
         }
 
         /// The addresses that were dialled, and the problem.
-        async fn dial(&self, host: &str, standing: AuthorRole) -> (String, String) {
+        async fn dial(&self, host: &str, role: AuthorRole) -> (String, String) {
             let allow = ["*.mq.test:5672", "192.0.2.0/24:5672"].map(|rule| rule.parse().unwrap()).into();
             let guard = Guard { allow, member_ports: vec![5690], ..Guard::default() };
             let uri = Uri::parse(&format!("amqp://{host}?connection_timeout=400")).unwrap();
-            let problem = dial(self, &guard, &uri, standing).await.err();
+            let problem = dial(self, &guard, &uri, role).await.err();
             (self.dialled.take().join(" "), problem.map(|it| it.cause).unwrap_or_default())
         }
     }
@@ -184,7 +184,7 @@ mod tests {
     #[tokio::test]
     async fn only_addresses_that_the_guard_has_passed_are_dialled() {
         use AuthorRole::{Administrator, Policymaker};
-        for (standing, host, answer, dialled, cause) in [
+        for (role, host, answer, dialled, cause) in [
             (Administrator, "a.test", "203.0.113.1", "203.0.113.1:5672", ""),
             (Administrator, "a.test", "::ffff:203.0.113.1", "203.0.113.1:5672", ""),
             (Administrator, "[2001:db8::1]:1", "not asked", "[2001:db8::1]:1", ""),
@@ -202,7 +202,7 @@ mod tests {
             (Administrator, "a.test", "", "", "cannot resolve a.test: it has no address"),
             (Administrator, "a.test", "unknown", "", "cannot resolve a.test: unknown"),
         ] {
-            let got = Fake::answering(&[answer]).dial(host, standing).await;
+            let got = Fake::answering(&[answer]).dial(host, role).await;
             assert!(got.0 == dialled && got.1.contains(cause), "{host} -> {answer}: {got:?}");
             assert_eq!(got.1.is_empty(), cause.is_empty(), "{host} -> {answer}: {got:?}");
         }

@@ -2,13 +2,13 @@
 //! is one task, which dials, reads and writes.
 //!
 //! - `dial`: from a URI to a socket, past the guard.
-//! - `system_network`: the machine's resolver and sockets.
+//! - `dns_and_tcp`: the machine's resolver and sockets.
 //! - `secrets`: the files that a URI names.
 //! - `tls`: whom a link trusts, and what a failed handshake means.
 
 mod dial;
+mod dns_and_tcp;
 mod secrets;
-mod system_network;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -32,11 +32,11 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use self::dial::{Dialled, Socket, dial, endpoint_of};
-use self::system_network::SystemNetwork;
+use self::dns_and_tcp::SystemNetwork;
 use crate::network::clients::Clients;
 use crate::network::socket_reader::Reader;
 use crate::network::socket_writer::{self, Sender, Writer};
-use crate::threads::inbox::{Arrival, Inbox};
+use crate::threads::event_loop_inbox::{Arrival, Inbox};
 
 /// How long a connection that the engine has closed may take for its last bytes.
 const LINGER: Duration = Duration::from_secs(2);
@@ -93,12 +93,12 @@ impl Remotes {
 
     pub(crate) fn carry_out(&mut self, order: RemoteCommand) {
         match order {
-            RemoteCommand::Dial { id, uri, standing } => {
+            RemoteCommand::Dial { id, uri, role } => {
                 let ((out, writer), (paused, pause)) = (socket_writer::queue(), watch::channel(false));
                 let (dialler, ending) = (self.dialler.clone(), Ending::default());
                 self.open.insert(id, Remote { out, pending: Vec::new(), paused, ending: ending.clone() });
                 let connection = Connection { id, dialler, ending };
-                self.runtime.spawn(connection.run(uri, standing, Reader::new(pause), writer));
+                self.runtime.spawn(connection.run(uri, role, Reader::new(pause), writer));
             }
             RemoteCommand::Send { id, bytes } => {
                 if let Some(remote) = self.open.get_mut(&id) {
@@ -143,15 +143,15 @@ impl Remotes {
 }
 
 impl Dialler {
-    async fn dial(&self, uri: &Uri, standing: AuthorRole) -> Result<(Dialled, OwnedSemaphorePermit), Problem> {
-        let room = match self.spare.clone().try_acquire_owned() {
-            Ok(room) => room,
+    async fn dial(&self, uri: &Uri, role: AuthorRole) -> Result<(Dialled, OwnedSemaphorePermit), Problem> {
+        let permit = match self.spare.clone().try_acquire_owned() {
+            Ok(permit) => permit,
             Err(_) => self.clients.acquire_permit().await.ok_or_else(|| Problem {
                 cause: format!("this member has no file descriptor left for a connection to {}", endpoint_of(uri)),
                 advice: "raise its limit (ulimit -n, LimitNOFILE), or close connections of clients".into(),
             })?,
         };
-        Ok((dial(&self.network, &self.guard, uri, standing).await?, room))
+        Ok((dial(&self.network, &self.guard, uri, role).await?, permit))
     }
 }
 
@@ -162,20 +162,20 @@ struct Connection {
 }
 
 impl Connection {
-    async fn run(self, uri: Box<Uri>, standing: AuthorRole, reader: Reader, writer: Writer) {
+    async fn run(self, uri: Box<Uri>, role: AuthorRole, reader: Reader, writer: Writer) {
         let id = self.id;
         // On the heap, so that an open connection does not keep the memory of its handshake.
-        let dialling = Box::pin(self.dialler.dial(&uri, standing));
+        let dialling = Box::pin(self.dialler.dial(&uri, role));
         let problem = match self.ending.closed.run_until_cancelled(dialling).await {
             None => return,
             Some(Err(problem)) => problem,
-            Some(Ok((Dialled { socket, password }, _room))) => {
-                self.tell(RemoteEvent::Connected { id, password }, 0).await;
+            Some(Ok((Dialled { socket, password }, _permit))) => {
+                self.notify(RemoteEvent::Connected { id, password }, 0).await;
                 let Err(error) = self.carry(socket, reader, writer).await else { return };
                 broken(&uri, &error)
             }
         };
-        self.tell(RemoteEvent::Closed { id, problem }, 0).await;
+        self.notify(RemoteEvent::Closed { id, problem }, 0).await;
     }
 
     /// Carries bytes until the engine has closed the connection, or it breaks.
@@ -200,7 +200,7 @@ impl Connection {
     async fn read(&self, socket: &mut (impl AsyncRead + Unpin), mut reader: Reader) -> io::Result<()> {
         while let Some(bytes) = reader.read_some(socket).await? {
             let count = bytes.len();
-            self.tell(RemoteEvent::Bytes { id: self.id, bytes }, count).await;
+            self.notify(RemoteEvent::Bytes { id: self.id, bytes }, count).await;
         }
         Err(io::ErrorKind::UnexpectedEof.into())
     }
@@ -216,14 +216,14 @@ impl Connection {
                     return Err(error);
                 }
             }
-            self.tell(RemoteEvent::Written { id: self.id, total }, 0).await;
+            self.notify(RemoteEvent::Written { id: self.id, total }, 0).await;
         }
     }
 
     /// Waits while the core is busy, and so stops the reading. If the core is gone, the process is about to end.
-    async fn tell(&self, news: RemoteEvent, bytes: usize) {
+    async fn notify(&self, event: RemoteEvent, bytes: usize) {
         if !self.ending.closed.is_cancelled() {
-            let _ = self.dialler.inbox.clients.send(Arrival::Input(Input::Remote(news)), bytes).await;
+            let _ = self.dialler.inbox.clients.send(Arrival::Input(Input::Remote(event)), bytes).await;
         }
     }
 }

@@ -11,7 +11,7 @@ use super::*;
 use crate::monitoring::metrics::NodeMetrics;
 use crate::security::local_ca::LocalCa;
 use crate::security::tls::Certificates;
-use crate::threads::inbox::Lanes;
+use crate::threads::event_loop_inbox::Lanes;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -26,10 +26,10 @@ struct Bench {
 
 impl Bench {
     async fn new() -> Self {
-        Self::with_room(10, 0).await
+        Self::with_capacity(10, 0).await
     }
 
-    async fn with_room(spare: usize, of_clients: usize) -> Self {
+    async fn with_capacity(spare: usize, of_clients: usize) -> Self {
         let (server, secrets) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), tempfile::tempdir().unwrap());
         for secret in ["up", "other"] {
             LocalCa::load_or_create(&secrets.path().join(secret)).unwrap().issue("client", &["client"]).unwrap();
@@ -51,16 +51,12 @@ impl Bench {
     fn dial(&mut self, uri: &str) {
         self.id.0 += 1;
         let uri = Uri::parse(&uri.replace("PORT", &self.server.local_addr().unwrap().port().to_string())).unwrap();
-        self.remotes.carry_out(RemoteCommand::Dial {
-            id: self.id,
-            uri: uri.into(),
-            standing: AuthorRole::Administrator,
-        });
+        self.remotes.carry_out(RemoteCommand::Dial { id: self.id, uri: uri.into(), role: AuthorRole::Administrator });
     }
 
     async fn connected(&mut self) -> TcpStream {
         self.dial("amqp://127.0.0.1:PORT");
-        assert!(matches!(self.news().await, RemoteEvent::Connected { password: None, .. }));
+        assert!(matches!(self.next_event().await, RemoteEvent::Connected { password: None, .. }));
         self.accept().await
     }
 
@@ -73,10 +69,10 @@ impl Bench {
         self.remotes.hand_over();
     }
 
-    async fn news(&mut self) -> RemoteEvent {
+    async fn next_event(&mut self) -> RemoteEvent {
         loop {
             match timeout(TIMEOUT, self.lanes.clients.recv()).await.expect("news in time").unwrap().arrival {
-                Arrival::Input(Input::Remote(news)) if news.id() == self.id => return news,
+                Arrival::Input(Input::Remote(event)) if event.id() == self.id => return event,
                 _ => {}
             }
         }
@@ -85,7 +81,7 @@ impl Bench {
     /// The first bytes of the server, or why the connection has ended before them.
     async fn outcome(&mut self) -> String {
         loop {
-            match self.news().await {
+            match self.next_event().await {
                 RemoteEvent::Bytes { bytes, .. } => return String::from_utf8_lossy(&bytes).into(),
                 RemoteEvent::Closed { problem, .. } => return format!("{}; {}", problem.cause, problem.advice),
                 _ => {}
@@ -94,8 +90,8 @@ impl Bench {
     }
 }
 
-fn acceptor(authority: &Path, wants_certificate: bool) -> TlsAcceptor {
-    let files = LocalCa::load_or_create(authority).unwrap().issue("server", &["127.0.0.1", "mq.test"]).unwrap();
+fn acceptor(ca_dir: &Path, wants_certificate: bool) -> TlsAcceptor {
+    let files = LocalCa::load_or_create(ca_dir).unwrap().issue("server", &["127.0.0.1", "mq.test"]).unwrap();
     let certificates = Certificates::load(&files).unwrap();
     let config =
         if wants_certificate { certificates.server_for_members(None) } else { certificates.server_for_clients() };
@@ -106,11 +102,11 @@ fn acceptor(authority: &Path, wants_certificate: bool) -> TlsAcceptor {
 async fn bytes_pass_both_ways_and_a_close_sends_the_last_ones() {
     let mut bench = Bench::new().await;
     bench.dial("amqp://user@localhost:PORT?password_file=up/password");
-    let RemoteEvent::Connected { password, .. } = bench.news().await else { panic!("it connects") };
+    let RemoteEvent::Connected { password, .. } = bench.next_event().await else { panic!("it connects") };
     assert_eq!(password.unwrap().0, b"s3cret ");
     let mut server = bench.accept().await;
     bench.send("ping");
-    assert!(matches!(bench.news().await, RemoteEvent::Written { total: 4, .. }));
+    assert!(matches!(bench.next_event().await, RemoteEvent::Written { total: 4, .. }));
     server.write_all(b"pong").await.unwrap();
     assert_eq!(bench.outcome().await, "pong");
 
@@ -253,11 +249,11 @@ async fn a_paused_connection_is_not_read_until_it_resumes() {
     bench.remotes.carry_out(RemoteCommand::Pause { id: bench.id, paused: true });
     let mut server = bench.accept().await;
     server.write_all(b"later").await.unwrap();
-    assert!(matches!(bench.news().await, RemoteEvent::Connected { .. }));
+    assert!(matches!(bench.next_event().await, RemoteEvent::Connected { .. }));
     for total in 1..=3 {
         bench.send("x");
         server.read_u8().await.unwrap();
-        assert!(matches!(bench.news().await, RemoteEvent::Written { total: written, .. } if written == total));
+        assert!(matches!(bench.next_event().await, RemoteEvent::Written { total: written, .. } if written == total));
     }
     bench.remotes.carry_out(RemoteCommand::Pause { id: bench.id, paused: false });
     assert_eq!(bench.outcome().await, "later");
@@ -265,7 +261,7 @@ async fn a_paused_connection_is_not_read_until_it_resumes() {
 
 #[tokio::test]
 async fn connections_take_spare_descriptors_and_then_those_of_clients() {
-    let mut bench = Bench::with_room(1, 1).await;
+    let mut bench = Bench::with_capacity(1, 1).await;
     let _open = (bench.connected().await, bench.connected().await);
     bench.dial("amqp://127.0.0.1:PORT");
     assert!(bench.outcome().await.contains("no file descriptor left"));

@@ -21,9 +21,9 @@ use super::secrets::{SecretFile, Secrets};
 use crate::security::tls::provider;
 
 static PUBLIC_CAS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
-    let mut authorities = RootCertStore::empty();
-    authorities.add_parsable_certificates(webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned());
-    Arc::new(authorities)
+    let mut cas = RootCertStore::empty();
+    cas.add_parsable_certificates(webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned());
+    Arc::new(cas)
 });
 
 const WRITE_PEM: &str = "put it into that key of the Secret in PEM form";

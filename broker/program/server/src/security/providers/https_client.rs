@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 
 use super::{TIME_LIMIT, TimedOut, secret_files, within};
-use crate::config::text_file;
+use crate::config::text_decoding;
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
@@ -86,7 +86,7 @@ async fn exchange(url: &str, ca_file: Option<&Path>, head: Builder, body: String
     let (head, body) = sender.send_request(head.body(body)?).await?.into_parts();
     let bytes = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(Failure::Body)?.to_bytes();
     if head.status.is_success() {
-        return text_file::decode(&bytes).map_err(|_| Failure::NotText);
+        return text_decoding::decode(&bytes).map_err(|_| Failure::NotText);
     }
     let said: Value = serde_json::from_slice(&bytes).unwrap_or_default();
     let details = said.get("error").map(|error| format!(" {}", excerpt(&json!([error, said["error_description"]]))));

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use url::Url;
 
 use super::ldap_bind_name::{BindName, domain_root};
-use super::{TimedOut, bounded_socket, secret_files};
+use super::{TimedOut, ldap_response_limit, secret_files};
 
 /// For all responses to one login. That is enough for about 10,000 groups.
 const MAX_RESPONSE_BYTES: u64 = 2 << 20;
@@ -140,8 +140,9 @@ impl<'a> Server<'a> {
         let address = Url::parse(url).map_err(LdapError::from)?;
         let port = address.port().unwrap_or(if address.scheme() == "ldaps" { 636 } else { 389 });
         let host = address.host_str().filter(|host| !host.is_empty()).unwrap_or("localhost");
-        let (socket, relay) =
-            bounded_socket::connect(host, port, MAX_RESPONSE_BYTES, is_cut.clone()).await.map_err(LdapError::from)?;
+        let (socket, relay) = ldap_response_limit::connect(host, port, MAX_RESPONSE_BYTES, is_cut.clone())
+            .await
+            .map_err(LdapError::from)?;
         let mut driver = JoinSet::new();
         driver.spawn(relay.map(Ok));
         let (connection, ldap) =

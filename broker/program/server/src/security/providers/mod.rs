@@ -3,18 +3,18 @@
 //!
 //! - `oidc_issuer`: one issuer's keys, and their rotation.
 //! - `single_sign_on`: the console's authorization code flow.
-//! - `ldap_directory`: LDAP logins, with failover and a cache. `ldap_client` has the requests to one server.
+//! - `ldap_authentication`: LDAP logins, with failover and a cache. `ldap_client` has the requests to one server.
 //! - `ldap_bind_name`: Active Directory's names of users.
 //! - `http_backend`: RabbitMQ's HTTP back end.
 //! - `https_client`, `secret_files`: how providers are reached.
 //! - `status`: whether each provider works.
 
-mod bounded_socket;
 mod http_backend;
 mod https_client;
+mod ldap_authentication;
 mod ldap_bind_name;
 mod ldap_client;
-mod ldap_directory;
+mod ldap_response_limit;
 mod oidc_issuer;
 mod secret_files;
 pub mod single_sign_on;
@@ -34,7 +34,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use http_backend::{BackendError, HttpBackend};
-use ldap_directory::{Directory, DirectoryError};
+use ldap_authentication::{Directory, DirectoryError};
 use oidc_issuer::Issuer;
 use status::ProviderStatus;
 
@@ -135,15 +135,15 @@ impl Providers {
     }
 
     /// Asks the HTTP back end.
-    pub async fn authorize(&self, inquiry: AuthorizationRequest) -> AuthorizationResponse {
-        let (of, questions) = (inquiry.of.clone(), inquiry.queries.clone());
+    pub async fn authorize(&self, request: AuthorizationRequest) -> AuthorizationResponse {
+        let (of, queries) = (request.of.clone(), request.queries.clone());
         let decided = match self.http.clone() {
-            Some(http) => self.runtime.spawn(async move { http.authorize(inquiry).await }).await.ok(),
+            Some(http) => self.runtime.spawn(async move { http.authorize(request).await }).await.ok(),
             None => None,
         };
         AuthorizationResponse {
             of,
-            all: decided.unwrap_or_else(|| questions.into_iter().map(http_backend::undecided).collect()),
+            all: decided.unwrap_or_else(|| queries.into_iter().map(http_backend::undecided).collect()),
         }
     }
 
@@ -174,7 +174,7 @@ impl Providers {
         // A token that was read from a file may begin with a byte order mark.
         let token = if password.starts_with(b"\xEF\xBB\xBF") { password.slice(3..) } else { password.clone() };
         if Token::resembles(&token) {
-            match self.verify_in_turn(token).await {
+            match self.verify_with_permit(token).await {
                 Ok(None) => {}
                 Ok(Some(verdict)) => return verdict,
                 Err(why) => return Verdict::NotTheirs { hint: Some(why.to_string()) },
@@ -199,14 +199,14 @@ impl Providers {
         }
     }
 
-    async fn verify_in_turn(self: &Arc<Self>, password: Bytes) -> Result<Option<Verdict>, LoginError> {
+    async fn verify_with_permit(self: &Arc<Self>, password: Bytes) -> Result<Option<Verdict>, LoginError> {
         if password.len() > MAX_TOKEN_BYTES {
             return Err(LoginError::TokenTooLarge);
         }
-        let room = self.backlog.clone().try_acquire_many_owned(password.len().max(2048) as u32);
-        let (room, providers) = (room.map_err(|_| LoginError::TooManyTokens)?, self.clone());
+        let reservation = self.backlog.clone().try_acquire_many_owned(password.len().max(2048) as u32);
+        let (reservation, providers) = (reservation.map_err(|_| LoginError::TooManyTokens)?, self.clone());
         let work = async move {
-            let _room = room;
+            let _reservation = reservation;
             Ok(providers.verify(&password).await)
         };
         self.run(work).await

@@ -135,7 +135,7 @@ impl Providers {
         }
         let (body, issuer) = (form(&fields), issuer.clone());
         let work = async move {
-            let _turn = issuer.exchanges.try_acquire().map_err(|_| SignOnError::Busy)?;
+            let _permit = issuer.exchanges.try_acquire().map_err(|_| SignOnError::Busy)?;
             https_client::send(&discovery.token_endpoint, issuer.settings.ca_file.as_deref(), head, body)
                 .await
                 .map_err(SignOnError::Request)

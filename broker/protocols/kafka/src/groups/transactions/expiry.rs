@@ -11,7 +11,7 @@ use crate::groups::{BudgetKind, Coordinator, CoordinatorContext};
 /// Kafka's default for `transactional.id.expiration.ms`.
 const KEPT_MS: u64 = 7 * 24 * 3_600_000;
 /// While its user is short of memory. Flink takes a new id for each checkpoint.
-const KEPT_AT_LEAST_MS: u64 = 15 * 60_000;
+const MIN_RETENTION_MS: u64 = 15 * 60_000;
 const IDS_PER_TICK: usize = 2_000;
 
 impl Transactions {
@@ -55,9 +55,9 @@ impl Coordinator {
     fn forget_idle_ids(&mut self, around: &CoordinatorContext<'_>) {
         let Transactions { ids, unfinished, swept_to, .. } = &mut self.transactions;
         // After an outage, producers get the time to repeat a commit whose response they have missed.
-        let has_served = around.now_ms >= self.loaded_ms + KEPT_AT_LEAST_MS;
+        let has_served = around.now_ms >= self.loaded_ms + MIN_RETENTION_MS;
         let is_old = |state: &Transactional| match around.wall_ms.saturating_sub(state.used_ms) {
-            idle_ms if idle_ms < KEPT_AT_LEAST_MS.max(state.timeout_ms as u64) => false,
+            idle_ms if idle_ms < MIN_RETENTION_MS.max(state.timeout_ms as u64) => false,
             idle_ms => idle_ms >= KEPT_MS || self.budgets.of(BudgetKind::Offsets).is_short_for(&state.user),
         };
         let mut left = ids.range(std::mem::take(swept_to)..);

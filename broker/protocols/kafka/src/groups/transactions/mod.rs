@@ -10,16 +10,16 @@
 //! |---|---|
 //! | `stored_state` | what is stored for an id, and how a coordinator continues from that |
 //! | `producer_epochs` | InitProducerId and EndTxn |
-//! | `partitions`, `offsets` | what is added to a transaction; the verification of batches |
+//! | `add_partitions`, `offsets` | what is added to a transaction; the verification of batches |
 //! | `markers` | from a decision to its completion |
 //! | `expiry` | timeouts, and ids that are forgotten |
 //! | `admin_requests` | lists, describes and aborts transactions for administrators |
 
+mod add_partitions;
 mod admin_requests;
 mod expiry;
 mod markers;
 mod offsets;
-mod partitions;
 mod producer_epochs;
 mod stored_state;
 
@@ -30,11 +30,11 @@ use holdfast_machines::planted_bug;
 use super::memory_budget::{BudgetKind, Claimant};
 use super::{Caller, Coordinator, CoordinatorContext, code_of};
 use crate::Code;
-use crate::api::{Request, Response};
 use crate::messages::*;
+use crate::supported_apis::{Request, Response};
+pub use add_partitions::{Enlisted, Verdict, Verification};
 pub use markers::Marker;
 pub(super) use offsets::Unstable;
-pub use partitions::{Enlisted, Verdict, Verification};
 use stored_state::{Identity, Transaction, Transactional};
 pub use stored_state::{commits_by_stream, committed_transactions};
 

@@ -8,7 +8,7 @@ use holdfast_machines::planted_bug;
 use holdfast_machines::queue::{ConsumerGroupChange, Decision, TRANSACTIONS_KEY, TransactionId};
 
 use super::Transactions;
-use super::partitions::{Enlisted, Waiting};
+use super::add_partitions::{Enlisted, Waiting};
 use crate::codec::{Malformed, Nullable, Reader, Wire, Writer, structures};
 use crate::groups::consumer_group::{Group, Offset, Partition};
 use crate::groups::stored_records::{decode, encode};
@@ -211,11 +211,11 @@ impl Coordinator {
 
     fn account_for(&mut self, id: &str) {
         let Transactions { ids, unfinished, .. } = &mut self.transactions;
-        let (Some(state), room) = (ids.get_mut(id), self.budgets.of_mut(BudgetKind::Offsets)) else { return };
+        let (Some(state), budget) = (ids.get_mut(id), self.budgets.of_mut(BudgetKind::Offsets)) else { return };
         let bytes =
             Transactional::bytes_of(id, &state.user) + state.unfinished().map(Transaction::bytes).sum::<usize>();
-        room.charge(&state.user, bytes);
-        room.release(&state.user, std::mem::replace(&mut state.charge, bytes));
+        budget.charge(&state.user, bytes);
+        budget.release(&state.user, std::mem::replace(&mut state.charge, bytes));
         match state.unfinished().next() {
             Some(_) => unfinished.insert(id.to_owned()),
             None => unfinished.remove(id),

@@ -2,10 +2,10 @@
 
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::meta::command::NewUser;
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::pattern::{Pattern, PatternError};
-use crate::meta::state::{UserInfo, Vhost};
+use crate::meta::record_types::{UserInfo, Vhost};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::version::MachineVersion;
 
 /// The permission that an operation on a queue or exchange needs.

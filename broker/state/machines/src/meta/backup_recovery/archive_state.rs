@@ -2,8 +2,8 @@
 //! the cluster to clients. It exists from [`crate::MachineVersion::ARCHIVE`] on.
 
 use crate::codec::{codec_enum, codec_struct};
-use crate::meta::effect::{MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
+use crate::meta::replies_and_changes::{MetaReply, Refusal};
 
 /// Tokens are kept for this many URLs, so that a cluster can return to an earlier one.
 const MAX_URLS: usize = 8;

@@ -10,13 +10,13 @@
 //! Every group begins a new incarnation with the bootstrap member as its only voter, and gets more replicas as members
 //! join. New members, groups and queues get higher numbers than any old one, so that no number ever has two meanings.
 
-use crate::command_sequences::Sequences;
+use crate::command_deduplication::Sequences;
 use crate::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId};
 use crate::meta::access::users::Grant;
-use crate::meta::backup_recovery::cluster_recovery::RecoveredIncarnation;
+use crate::meta::backup_recovery::forced_cluster_recovery::RecoveredIncarnation;
 use crate::meta::command::{ExpectedMember, NewMember, NewUser};
-use crate::meta::effect::Refusal;
 use crate::meta::machine::MetaMachine;
+use crate::meta::replies_and_changes::Refusal;
 use crate::version::MachineVersion;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,7 +85,7 @@ impl MetaMachine {
         }
         cluster.epoch = 1;
         cluster.expected.clone_from(&wanted.expected);
-        self.first_copies = Default::default();
+        self.initial_replication = Default::default();
         if let Some((factor, min_in_sync)) = wanted.defaults {
             crate::meta::placement::replication_factor::check_min_in_sync(min_in_sync)?;
             (cluster.replication_factor, cluster.default_min_in_sync_replicas) = (factor, min_in_sync);
@@ -109,8 +109,8 @@ impl MetaMachine {
                 ))
             })
             .collect();
-        for (id, reborn) in &incarnations {
-            self.apply_recovered_incarnation(*id, reborn);
+        for (id, recovered) in &incarnations {
+            self.apply_recovered_incarnation(*id, recovered);
         }
         self.derive();
         if let Some(user) = &wanted.user {

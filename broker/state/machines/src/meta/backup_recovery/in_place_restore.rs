@@ -5,14 +5,14 @@
 //! is routed to it and sessions cannot use it. The record of the restore stays until the object is deleted, so that a
 //! repeated restore recognises its own results.
 
-use crate::arguments::Arguments;
 use crate::codec::codec_struct;
+use crate::field_table::Arguments;
 use crate::ids::{BootId, MemberId, QueueId, RaftGroupId};
 use crate::machine::ApplyMeta;
 use crate::meta::command::Destination;
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
-use crate::meta::state::{Owner, Placement, QueueInfo, Vhost};
+use crate::meta::record_types::{Owner, Placement, QueueInfo, Vhost};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::meta::topology::queues::Declarer;
 use crate::router::Router;
 use std::collections::BTreeSet;

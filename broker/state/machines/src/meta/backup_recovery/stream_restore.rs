@@ -7,15 +7,15 @@
 //! have read: which streams there are, and how their transactions were decided.
 
 use super::in_place_restore::{QueueToRestore, WHOLE};
-use super::stream_layouts::{RestoredStream, StreamLayout};
+use super::partitions_to_restore::{RestoredStream, StreamLayout};
 use crate::codec::{codec_enum, codec_struct};
 use crate::ids::{MemberId, QueueId, SessionId};
 use crate::machine::ApplyMeta;
 use crate::meta::command::Binding;
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::protocols::kafka_topics::TopicCommand;
-use crate::meta::state::ExchangeInfo;
+use crate::meta::record_types::ExchangeInfo;
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::restore_steps::RestoreTarget;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -153,8 +153,8 @@ impl MetaMachine {
             return Err(exists("queue", vhost, &taken.name));
         }
         let queues = self.counted_queues(vhost) + layout.streams.len() as u64;
-        match self.vhost_limits(vhost).queues.filter(|most| queues > *most && !layout.streams.is_empty()) {
-            Some(most) => Err(conflict(format!("'{name}' would exceed the limit of {most} queues in vhost '{vhost}'"))),
+        match self.vhost_limits(vhost).queues.filter(|max| queues > *max && !layout.streams.is_empty()) {
+            Some(max) => Err(conflict(format!("'{name}' would exceed the limit of {max} queues in vhost '{vhost}'"))),
             None => Ok(()),
         }
     }

@@ -2,7 +2,7 @@
 //! other queue, so they need no machine version.
 
 use crate::meta::machine::MetaMachine;
-use crate::meta::state::{RaftGroupMetadata, Vhost};
+use crate::meta::record_types::{RaftGroupMetadata, Vhost};
 
 /// Holds one queue for each member that runs a canary, with the member's name.
 pub const CANARY_VHOST: &str = "amq.canary";

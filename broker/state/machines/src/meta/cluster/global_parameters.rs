@@ -1,8 +1,8 @@
 //! Global parameters: named values that belong to the whole cluster, such as its name. They exist from
 //! [`crate::MachineVersion::MANAGEMENT`] on.
 
-use crate::meta::effect::{MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
+use crate::meta::replies_and_changes::{MetaReply, Refusal};
 
 /// The parameter that holds the cluster's name.
 pub const CLUSTER_NAME: &str = "cluster_name";

@@ -4,9 +4,9 @@ use crate::ids::{BootId, Incarnation, MemberId, RaftGroupId, SessionId};
 use crate::invariant;
 use crate::meta::access::users::Grant;
 use crate::meta::command::{ExpectedMember, NewMember, NewUser};
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
-use crate::meta::state::{ClusterInfo, MemberInfo, RaftGroupMetadata};
+use crate::meta::record_types::{ClusterInfo, MemberInfo, RaftGroupMetadata};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 
 fn run_is_over() -> Refusal {
     Refusal { code: 406, text: "this run of the member was declared over".to_owned() }

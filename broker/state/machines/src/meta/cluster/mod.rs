@@ -3,11 +3,11 @@
 //! | file | holds |
 //! |---|---|
 //! | `members` | its bootstrap and its members |
-//! | `versions` | its machine version |
+//! | `state_machine_version` | its machine version |
 //! | `global_parameters` | named values, such as its name |
 //! | `canary_queues` | the queues of the members' canaries |
 
 pub(super) mod canary_queues;
 pub(super) mod global_parameters;
 pub(super) mod members;
-pub(super) mod versions;
+pub(super) mod state_machine_version;

@@ -1,10 +1,10 @@
 //! Resolves which exchanges and queues are federated by policies, and from which upstreams.
 
-use crate::arguments::{Arguments, Value};
+use crate::field_table::{Arguments, Value};
 use crate::meta::machine::MetaMachine;
 use crate::meta::pattern::Pattern;
+use crate::meta::record_types::Vhost;
 use crate::meta::settings::policy_error::PolicyError;
-use crate::meta::state::Vhost;
 use crate::meta::topology::internal_queues::QueueOperation;
 
 pub(in crate::meta) const UPSTREAM: &str = "federation-upstream";

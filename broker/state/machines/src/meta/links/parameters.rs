@@ -4,8 +4,8 @@
 
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::RaftGroupId;
-use crate::meta::effect::{MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
+use crate::meta::replies_and_changes::{MetaReply, Refusal};
 use crate::snapshot::digest;
 use crate::version::MachineVersion;
 use std::collections::BTreeMap;

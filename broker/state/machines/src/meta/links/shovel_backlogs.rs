@@ -5,7 +5,7 @@ use crate::ids::{QueueId, SessionId};
 use crate::meta::command::{Binding, Destination};
 use crate::meta::links::parameters::Component;
 use crate::meta::machine::MetaMachine;
-use crate::meta::state::QueueInfo;
+use crate::meta::record_types::QueueInfo;
 use crate::meta::{InternalQueue, queue_names};
 use crate::snapshot::digest;
 use crate::version::MachineVersion;

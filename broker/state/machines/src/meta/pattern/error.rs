@@ -2,7 +2,7 @@
 
 use super::MAX_TEXT_BYTES;
 use super::backtracking::{MAX_STEPS, USUAL_NAME};
-use crate::meta::effect::Refusal;
+use crate::meta::replies_and_changes::Refusal;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PatternError {

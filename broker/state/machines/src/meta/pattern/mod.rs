@@ -12,9 +12,9 @@ mod plain_regex;
 pub(super) mod routing_keys;
 
 use super::command::MetaCommand;
-use super::effect::Refusal;
 use super::links::federation::UPSTREAM_PATTERN;
-use crate::arguments::Value;
+use super::replies_and_changes::Refusal;
+use crate::field_table::Value;
 use backtracking::Backtracking;
 pub use client_id_variable::ClientIdInKeys;
 pub use error::PatternError;

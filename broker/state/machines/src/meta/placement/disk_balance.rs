@@ -7,8 +7,8 @@
 use crate::ids::{MemberId, RaftGroupId};
 use crate::meta::machine::MetaMachine;
 use crate::meta::placement::disk_usage::{DiskUsage, SMALL_REPLICA_BYTES};
-use crate::meta::placement::drained_backlogs::DrainedBacklogs;
 use crate::meta::placement::partition_spread::{Spread, TopicSpread};
+use crate::meta::placement::recent_backlogs::DrainedBacklogs;
 use crate::meta::placement::replica_balance::{RebalanceBlocked, Relocation};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -4,12 +4,12 @@
 //! space in the order of the groups. So copies that fit alone do not fill a volume together.
 
 use crate::ids::{MemberId, RaftGroupId};
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::disk_usage::{DiskUsage, SMALL_REPLICA_BYTES};
 use crate::meta::placement::member_selection::ChosenMembers;
 use crate::meta::placement::replica_balance::Relocation;
-use crate::meta::state::{MemberLifecycle, RaftGroupMetadata};
+use crate::meta::record_types::{MemberLifecycle, RaftGroupMetadata};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -131,14 +131,14 @@ impl MetaMachine {
         if !voters().any(|voter| voter == from) {
             return Vec::new();
         }
-        let wish = self.constraints_for_group(&self.members, group);
+        let constraints = self.constraints_for_group(&self.members, group);
         let zone = |member: MemberId| self.members.get(&member).map(|info| &info.zone);
         let neighbours = |member: MemberId| voters().filter(|it| *it != from && zone(*it) == zone(member)).count();
         let is_suitable = |to: &MemberId| {
             group.target.replica_on(*to).is_none()
                 && neighbours(*to) <= neighbours(from)
-                && wish.among.as_ref().is_none_or(|among| among.contains(to))
-                && self.keeps_leader_zone(&wish, group, from, *to)
+                && constraints.among.as_ref().is_none_or(|among| among.contains(to))
+                && self.keeps_leader_zone(&constraints, group, from, *to)
         };
         let present = self.members.iter().filter(|(_, info)| info.lifecycle == MemberLifecycle::Present);
         present.map(|(id, _)| *id).filter(is_suitable).collect()

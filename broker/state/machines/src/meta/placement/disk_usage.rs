@@ -3,7 +3,7 @@
 
 use crate::codec::codec_struct;
 use crate::ids::{MemberId, RaftGroupId};
-use crate::meta::state::RaftGroupMetadata;
+use crate::meta::record_types::RaftGroupMetadata;
 use crate::planted_bug;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,7 @@
 use crate::ids::MemberId;
 use crate::meta::machine::MetaMachine;
 use crate::meta::placement::disk_usage::Volume;
-use crate::meta::state::MemberLifecycle;
+use crate::meta::record_types::MemberLifecycle;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,13 +10,13 @@
 //! them than the new one, and undoes no move of higher priority. So the moves come to an end.
 
 use crate::ids::{MemberId, RaftGroupId};
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::disk_usage::DiskUsage;
 use crate::meta::placement::member_selection::{ChosenMembers, PlacementConstraints, zone_rank};
 use crate::meta::placement::partition_spread::{Spread, TopicSpread};
 use crate::meta::placement::replica_balance::{RebalanceBlocked, Relocation, tolerated};
-use crate::meta::state::RaftGroupMetadata;
+use crate::meta::record_types::RaftGroupMetadata;
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 
 impl MetaMachine {
     /// The next group whose leader should move to another voter. `None` if no move is useful or possible. `may_lead`
@@ -35,8 +35,8 @@ impl MetaMachine {
             return Ok(Some(misplaced));
         }
         let topics = TopicSpread::of(self, usage);
-        if let Some(crowded) = self.next_leader_move_of_topic(&topics, may_lead) {
-            return Ok(Some(crowded));
+        if let Some(topic_move) = self.next_leader_move_of_topic(&topics, may_lead) {
+            return Ok(Some(topic_move));
         }
         let leads = |member: MemberId| self.leads(member);
         let counts = || self.members.keys().map(|member| leads(*member));
@@ -49,15 +49,15 @@ impl MetaMachine {
         for (id, group) in self.groups.iter().filter(|(id, _)| **id != RaftGroupId::META) {
             let from = group.target.preferred_leader;
             let gap = |to: MemberId| leads(from).saturating_sub(leads(to));
-            let least = best.map_or(tolerated, |(gap, ..)| gap + 1);
+            let min_gap = best.map_or(tolerated, |(gap, ..)| gap + 1);
             let voters = group.target.voters.iter().map(|voter| voter.member);
-            let mut better: Vec<MemberId> = voters.filter(|to| gap(*to) >= least && may_lead(*id, *to)).collect();
+            let mut better: Vec<MemberId> = voters.filter(|to| gap(*to) >= min_gap && may_lead(*id, *to)).collect();
             if better.is_empty() || self.is_canary(group) {
                 continue;
             }
-            let Ok(wish) = self.movable(group) else { continue };
+            let Ok(constraints) = self.movable(group) else { continue };
             better.retain(|to| {
-                self.is_zone_as_preferred(&wish, from, *to) && topics.of_leaders(*id, from, *to) != Spread::Worse
+                self.is_zone_as_preferred(&constraints, from, *to) && topics.of_leaders(*id, from, *to) != Spread::Worse
             });
             let Some(to) = better.into_iter().min_by_key(|to| (leads(*to), *to)) else { continue };
             best = Some((gap(to), *id, from, to));
@@ -117,8 +117,8 @@ impl MetaMachine {
     }
 
     /// True if the zone of `to` is at least as preferred for the leader as that of `from`.
-    fn is_zone_as_preferred(&self, wish: &PlacementConstraints, from: MemberId, to: MemberId) -> bool {
-        wish.zone_rank(&self.members, to) <= wish.zone_rank(&self.members, from)
+    fn is_zone_as_preferred(&self, constraints: &PlacementConstraints, from: MemberId, to: MemberId) -> bool {
+        constraints.zone_rank(&self.members, to) <= constraints.zone_rank(&self.members, from)
     }
 
     /// Makes the voter `to` the preferred leader of a group instead of `from`. Refused if `from` is no longer the
@@ -128,11 +128,12 @@ impl MetaMachine {
         id: RaftGroupId,
         from: MemberId,
         to: MemberId,
-        wish: &PlacementConstraints,
+        constraints: &PlacementConstraints,
         changes: &mut Vec<Change>,
     ) -> Outcome {
         let leads = |group: &&RaftGroupMetadata| group.target.preferred_leader == from;
-        let Some(group) = self.groups.get(&id).filter(leads).filter(|_| self.is_zone_as_preferred(wish, from, to))
+        let Some(group) =
+            self.groups.get(&id).filter(leads).filter(|_| self.is_zone_as_preferred(constraints, from, to))
         else {
             let text = format!("group {id} is not to be led by member {to} in the place of member {from}");
             return Err(Refusal { code: 406, text });

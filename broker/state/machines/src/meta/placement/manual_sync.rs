@@ -13,10 +13,10 @@
 //! has already had (`RaftGroupMetadata::copies`).
 
 use crate::ids::{MemberId, QueueId, RaftGroupId, ReplicaId};
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::member_selection::ChosenMembers;
-use crate::meta::state::{MemberLifecycle, RaftGroupMetadata};
+use crate::meta::record_types::{MemberLifecycle, RaftGroupMetadata};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use std::collections::BTreeSet;
 
 impl MetaMachine {

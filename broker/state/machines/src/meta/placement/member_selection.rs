@@ -2,7 +2,7 @@
 //! constraints.
 
 use crate::ids::{MemberId, RaftGroupId, ReplicaId};
-use crate::meta::state::{MemberInfo, MemberLifecycle, RaftGroupMetadata, Target};
+use crate::meta::record_types::{MemberInfo, MemberLifecycle, RaftGroupMetadata, Target};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -122,33 +122,34 @@ pub(in crate::meta) fn discount(loads: &mut BTreeMap<MemberId, Load>, group: &Ra
 pub fn place(
     members: &BTreeMap<MemberId, MemberInfo>,
     loads: &BTreeMap<MemberId, Load>,
-    wish: &PlacementConstraints,
+    constraints: &PlacementConstraints,
 ) -> Option<ChosenMembers> {
-    let allowed = |id: &MemberId| wish.among.as_ref().is_none_or(|among| among.contains(id));
+    let allowed = |id: &MemberId| constraints.among.as_ref().is_none_or(|among| among.contains(id));
     let stays = |member: &MemberInfo| member.lifecycle == MemberLifecycle::Present;
     let free: Vec<MemberId> =
         members.iter().filter(|(id, member)| stays(member) && allowed(id)).map(|(id, _)| *id).collect();
-    let kept = |id: &MemberId| wish.keep.contains(id);
-    let runs = |id: &MemberId| members.get(id).is_some_and(|member| member.boot.is_some()) && !wish.silent.contains(id);
+    let kept = |id: &MemberId| constraints.keep.contains(id);
+    let runs =
+        |id: &MemberId| members.get(id).is_some_and(|member| member.boot.is_some()) && !constraints.silent.contains(id);
     let up = |id: &MemberId| kept(id) || runs(id);
     let load = |id: &MemberId| loads.get(id).copied().unwrap_or_default();
-    let full = |id: &MemberId| wish.full.contains(id) && !kept(id);
-    let siblings = |id: &MemberId| wish.siblings.get(id).copied().unwrap_or_default();
+    let full = |id: &MemberId| constraints.full.contains(id) && !kept(id);
+    let siblings = |id: &MemberId| constraints.siblings.get(id).copied().unwrap_or_default();
     let leads_least = |id: &MemberId| {
         let (of_topic, all) = (siblings(id), load(id));
         (Reverse(up(id)), full(id), of_topic.leaders, of_topic.replicas, all.leaders, all.replicas, *id)
     };
 
-    let rank = |id: &MemberId| wish.zone_rank(members, *id);
+    let rank = |id: &MemberId| constraints.zone_rank(members, *id);
     let best = free.iter().filter(|id| up(id)).map(rank).min();
-    let wished = wish.leader.filter(|leader| free.contains(leader) && up(leader) && Some(rank(leader)) == best);
+    let wished = constraints.leader.filter(|leader| free.contains(leader) && up(leader) && Some(rank(leader)) == best);
     let mut first = wished.filter(|leader| !full(leader));
-    if first.is_none() && (!free.iter().any(kept) || !wish.leader_zones.is_empty()) {
+    if first.is_none() && (!free.iter().any(kept) || !constraints.leader_zones.is_empty()) {
         let key = |id: &MemberId| (Reverse(up(id)), rank(id), Reverse(kept(id)), leads_least(id));
         first = Some(free.iter().copied().min_by_key(key)?);
     }
     let mut picks: Vec<MemberId> = first.into_iter().collect();
-    while picks.len() < wish.voters.max(1) + wish.learners {
+    while picks.len() < constraints.voters.max(1) + constraints.learners {
         let zone = |id: &MemberId| members.get(id).map(|member| member.zone.as_str());
         let crowd = |id: &MemberId| picks.iter().filter(|pick| zone(pick) == zone(id)).count();
         let candidates = free.iter().copied().filter(|id| !picks.contains(id));
@@ -158,7 +159,7 @@ pub fn place(
         let Some(next) = candidates.min_by_key(rank) else { break };
         picks.push(next);
     }
-    let mut learners = picks.split_off(wish.voters.max(1).min(picks.len()));
+    let mut learners = picks.split_off(constraints.voters.max(1).min(picks.len()));
     let leader = wished.filter(|leader| picks.contains(leader)).or(first);
     let leader = leader.or_else(|| picks.iter().copied().min_by_key(leads_least))?;
     picks.sort_unstable();
@@ -205,10 +206,10 @@ mod tests {
 
     #[rustfmt::skip]
     fn cases() -> Vec<Case> {
-        let led = |leader: u64, wish: PlacementConstraints| PlacementConstraints { leader: Some(MemberId(leader)), ..wish };
-        let among = |set: &[u64], wish: PlacementConstraints| PlacementConstraints { among: Some(ids(set).into_iter().collect()), ..wish };
-        let learning = |learners: usize, wish: PlacementConstraints| PlacementConstraints { learners, ..wish };
-        let in_zones = |zones: &str, wish: PlacementConstraints| PlacementConstraints { leader_zones: zones.chars().map(String::from).collect(), ..wish };
+        let led = |leader: u64, constraints: PlacementConstraints| PlacementConstraints { leader: Some(MemberId(leader)), ..constraints };
+        let among = |set: &[u64], constraints: PlacementConstraints| PlacementConstraints { among: Some(ids(set).into_iter().collect()), ..constraints };
+        let learning = |learners: usize, constraints: PlacementConstraints| PlacementConstraints { learners, ..constraints };
+        let in_zones = |zones: &str, constraints: PlacementConstraints| PlacementConstraints { leader_zones: zones.chars().map(String::from).collect(), ..constraints };
         vec![
             Case { what: "one in each zone", zones: "aabbcc", down: &[], wish: wish(3), voters: &[1, 3, 5], learners: &[], leader: 1 },
             Case { what: "the wished leader first", zones: "aabbcc", down: &[], wish: led(4, wish(3)), voters: &[1, 4, 5], learners: &[], leader: 4 },

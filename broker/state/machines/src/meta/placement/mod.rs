@@ -9,19 +9,19 @@
 //! | `replica_balance` | which replicas should move |
 //! | `leader_balance` | which leaders should move |
 //! | `disk_usage` | what the members report about their volumes and replicas |
-//! | `drained_backlogs` | consumed backlogs that may come back |
+//! | `recent_backlogs` | consumed backlogs that may come back |
 //! | `disk_capacity`, `full_members` | which new replicas fit on their members; which members they avoid |
 //! | `disk_balance`, `partition_spread` | the moves that even out volumes, and spread topics |
 
 pub(super) mod disk_balance;
 pub(super) mod disk_capacity;
 pub(super) mod disk_usage;
-mod drained_backlogs;
 pub(super) mod full_members;
 pub(super) mod leader_balance;
 pub(super) mod manual_sync;
 pub(super) mod member_selection;
 pub(super) mod partition_spread;
+mod recent_backlogs;
 pub(super) mod replica_assignment;
 pub(super) mod replica_balance;
 pub(super) mod replication_factor;

@@ -5,7 +5,7 @@ use crate::ids::{MemberId, QueueId, RaftGroupId};
 use crate::meta::machine::MetaMachine;
 use crate::meta::placement::disk_usage::{DiskUsage, SMALL_REPLICA_BYTES};
 use crate::meta::placement::member_selection::{self, Load};
-use crate::meta::state::Placement;
+use crate::meta::record_types::Placement;
 use std::collections::BTreeMap;
 
 /// What a move does to the spread of a topic.

@@ -2,10 +2,10 @@
 //! replaced.
 
 use crate::ids::{MemberId, RaftGroupId, ReplicaId};
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::member_selection::{self, ChosenMembers, PlacementConstraints};
-use crate::meta::state::{MemberLifecycle, Placement, QueueInfo, RaftGroupMetadata, Target};
+use crate::meta::record_types::{MemberLifecycle, Placement, QueueInfo, RaftGroupMetadata, Target};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::version::MachineVersion;
 use std::collections::BTreeSet;
 
@@ -24,8 +24,8 @@ impl MetaMachine {
     }
 
     /// Chooses members for a group by the present members and their loads.
-    pub fn place(&self, wish: &PlacementConstraints) -> Option<ChosenMembers> {
-        member_selection::place(&self.members, &self.loads, wish)
+    pub fn place(&self, constraints: &PlacementConstraints) -> Option<ChosenMembers> {
+        member_selection::place(&self.members, &self.loads, constraints)
     }
 
     /// Sets where a group's replicas should be. Members that already hold a suitable replica keep it; all others get a
@@ -211,21 +211,21 @@ impl MetaMachine {
     /// learner while it holds other replicas: it needs the metadata to hand over the groups that it leads.
     pub(in crate::meta) fn spread_metadata(&mut self, changes: &mut Vec<Change>) {
         let Some(group) = self.groups.get(&RaftGroupId::META) else { return };
-        let wish = PlacementConstraints {
+        let constraints = PlacementConstraints {
             voters: META_VOTERS,
             learners: self.members.len().saturating_sub(META_VOTERS),
             keep: group.target.voters.iter().map(|replica| replica.member).collect(),
             leader: Some(group.target.preferred_leader),
             ..PlacementConstraints::default()
         };
-        let leaving = |(id, member): (&MemberId, &crate::meta::state::MemberInfo)| {
+        let leaving = |(id, member): (&MemberId, &crate::meta::record_types::MemberInfo)| {
             let holds =
                 |(group, info): (&RaftGroupId, &RaftGroupMetadata)| *group != RaftGroupId::META && info.concerns(*id);
             (member.lifecycle == MemberLifecycle::Leaving && group.concerns(*id) && self.groups.iter().any(holds))
                 .then_some(*id)
         };
         let leaving: Vec<MemberId> = self.members.iter().filter_map(leaving).collect();
-        if let Some(mut chosen) = member_selection::place(&self.members, &self.loads, &wish) {
+        if let Some(mut chosen) = member_selection::place(&self.members, &self.loads, &constraints) {
             chosen.learners.extend(leaving);
             let _ = self.set_target(RaftGroupId::META, chosen, changes);
         }
@@ -276,13 +276,13 @@ impl MetaMachine {
             **group != RaftGroupId::META && info.target.full_replicas().any(|it| it.member == id)
         };
         for (group, info) in self.groups.iter().filter(concerned) {
-            let mut wish = self.constraints_for_group(&without, info);
+            let mut constraints = self.constraints_for_group(&without, info);
             // The group may already have fewer voters than it should. It must then keep as many as it has.
-            let voters = wish.voters.min(info.target.voters.len());
-            wish.voters = voters;
-            wish.keep.retain(|member| *member != id);
-            wish.leader = wish.leader.filter(|leader| *leader != id);
-            let chosen = member_selection::place(&without, &loads, &wish).unwrap_or_default();
+            let voters = constraints.voters.min(info.target.voters.len());
+            constraints.voters = voters;
+            constraints.keep.retain(|member| *member != id);
+            constraints.leader = constraints.leader.filter(|leader| *leader != id);
+            let chosen = member_selection::place(&without, &loads, &constraints).unwrap_or_default();
             if chosen.voters.len() < voters {
                 return Err(refused(406, self.too_few_replicas(&name, *group, chosen.voters.len(), voters)));
             }
@@ -324,7 +324,7 @@ impl MetaMachine {
         changes: &mut Vec<Change>,
     ) -> Result<(), Refusal> {
         let Some(name) = self.members.get(&new).map(|member| member.name.clone()) else { return Ok(()) };
-        let same = |(id, member): (&MemberId, &crate::meta::state::MemberInfo)| {
+        let same = |(id, member): (&MemberId, &crate::meta::record_types::MemberInfo)| {
             (*id != new && member.name == name && member.lifecycle == MemberLifecycle::Present).then_some(*id)
         };
         let replaced: Vec<MemberId> = self.members.iter().filter_map(same).collect();

@@ -15,12 +15,12 @@
 //! No move undoes one of higher priority, so the moves always come to an end.
 
 use crate::ids::{MemberId, RaftGroupId};
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::disk_balance::DiskBalance;
 use crate::meta::placement::disk_usage::DiskUsage;
 use crate::meta::placement::member_selection::{ChosenMembers, PlacementConstraints, zone_rank};
-use crate::meta::state::{MemberLifecycle, RaftGroupMetadata};
+use crate::meta::record_types::{MemberLifecycle, RaftGroupMetadata};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The smallest difference between two members that is reduced. With a difference of 1, a move would only exchange the
@@ -90,14 +90,14 @@ impl MetaMachine {
     /// are already being moved.
     pub fn next_relocation(&self, usage: &DiskUsage) -> Result<Option<Relocation>, RebalanceBlocked> {
         self.check_can_rebalance()?;
-        let (seats, bytes) = (self.eligible_members(), DiskBalance::of(self, usage));
+        let (eligible, bytes) = (self.eligible_members(), DiskBalance::of(self, usage));
         bytes.check_reports()?;
         Ok(self
-            .for_zones(&seats, usage)
+            .for_zones(&eligible, usage)
             .or_else(|| bytes.off_full_member())
             .or_else(|| bytes.for_even_bytes())
             .or_else(|| bytes.for_topic())
-            .or_else(|| self.for_even_counts(&seats, &bytes)))
+            .or_else(|| self.for_even_counts(&eligible, &bytes)))
     }
 
     /// Fails, with the reason, if nothing should be moved now.
@@ -118,35 +118,40 @@ impl MetaMachine {
 
     fn eligible_members(&self) -> EligibleMembers<'_> {
         let present = self.members.iter().filter(|(_, member)| member.lifecycle == MemberLifecycle::Present);
-        let seat = |id: &MemberId| self.loads.get(id).map_or(0, |load| load.replicas);
-        present.map(|(id, it)| (*id, EligibleMember { name: &it.name, zone: &it.zone, replicas: seat(id) })).collect()
+        let replicas_of = |id: &MemberId| self.loads.get(id).map_or(0, |load| load.replicas);
+        present
+            .map(|(id, it)| (*id, EligibleMember { name: &it.name, zone: &it.zone, replicas: replicas_of(id) }))
+            .collect()
     }
 
-    fn for_zones(&self, seats: &EligibleMembers<'_>, usage: &DiskUsage) -> Option<Relocation> {
+    fn for_zones(&self, eligible: &EligibleMembers<'_>, usage: &DiskUsage) -> Option<Relocation> {
         let groups = || self.groups.iter().filter(|(id, _)| **id != RaftGroupId::META);
         // A group can only be distributed more evenly if two of its voters are in the same zone. That excludes most
         // groups quickly.
-        let crowded = |group: &RaftGroupMetadata| {
-            let zones: BTreeSet<&str> = zones_of(seats, group).collect();
+        let shares_zone = |group: &RaftGroupMetadata| {
+            let zones: BTreeSet<&str> = zones_of(eligible, group).collect();
             zones.len() < group.target.voters.len()
         };
-        if let Some(next) = groups().find_map(|(id, group)| self.to_leader_zone(seats, *id, group, usage)) {
+        if let Some(next) = groups().find_map(|(id, group)| self.to_leader_zone(eligible, *id, group, usage)) {
             return Some(next);
         }
-        let has_zones = seats.values().any(|seat| seats.values().next().is_some_and(|first| first.zone != seat.zone));
-        for (id, group) in groups().filter(|(_, group)| has_zones && crowded(group)) {
+        let has_zones = eligible
+            .values()
+            .any(|replicas_of| eligible.values().next().is_some_and(|first| first.zone != replicas_of.zone));
+        for (id, group) in groups().filter(|(_, group)| has_zones && shares_zone(group)) {
             if let Some((_, from, to)) =
-                self.best_move(seats, group, &|worth, _, to| worth.spread > 0 && usage.fits(*id, to))
+                self.best_move(eligible, group, &|score, _, to| score.spread > 0 && usage.fits(*id, to))
             {
-                let why = format!("spreads the group over zones: '{}' has fewer of its voters", seats.get(&to)?.zone);
+                let why =
+                    format!("spreads the group over zones: '{}' has fewer of its voters", eligible.get(&to)?.zone);
                 return Some(Relocation { group: *id, from, to, why });
             }
         }
         None
     }
 
-    fn for_even_counts(&self, seats: &EligibleMembers<'_>, bytes: &DiskBalance<'_>) -> Option<Relocation> {
-        let counts = || seats.values().map(|seat| seat.replicas);
+    fn for_even_counts(&self, eligible: &EligibleMembers<'_>, bytes: &DiskBalance<'_>) -> Option<Relocation> {
+        let counts = || eligible.values().map(|replicas_of| replicas_of.replicas);
         let tolerated = tolerated(counts());
         let widest = counts().max()?.saturating_sub(counts().min()?);
         if widest < tolerated {
@@ -155,19 +160,19 @@ impl MetaMachine {
         let (tolerated, widest) = (i64::try_from(tolerated).ok()?, i64::try_from(widest).ok()?);
         let mut best: Option<(MoveScore, RaftGroupId, MemberId, MemberId)> = None;
         for (id, group) in self.groups.iter().filter(|(id, _)| **id != RaftGroupId::META) {
-            let found = self.best_move(seats, group, &|worth, from, to| {
-                worth.spread == 0 && worth.gap >= tolerated && bytes.allows(*id, from, to)
+            let found = self.best_move(eligible, group, &|score, from, to| {
+                score.spread == 0 && score.gap >= tolerated && bytes.allows(*id, from, to)
             });
-            let Some((worth, from, to)) = found else { continue };
-            if best.is_none_or(|(other, ..)| worth > other) {
-                best = Some((worth, *id, from, to));
+            let Some((score, from, to)) = found else { continue };
+            if best.is_none_or(|(other, ..)| score > other) {
+                best = Some((score, *id, from, to));
             }
-            if worth.gap == widest && worth.follows {
+            if score.gap == widest && score.follows {
                 break; // No move can be better.
             }
         }
         let (_, group, from, to) = best?;
-        let (full, empty) = (seats.get(&from)?, seats.get(&to)?);
+        let (full, empty) = (eligible.get(&from)?, eligible.get(&to)?);
         let why = format!(
             "evens the members out: '{}' holds {} replicas, '{}' {}",
             full.name, full.replicas, empty.name, empty.replicas
@@ -179,7 +184,7 @@ impl MetaMachine {
     /// equally preferred zone. This is useful if the zone had no running members when the queue was declared.
     fn to_leader_zone(
         &self,
-        seats: &EligibleMembers<'_>,
+        eligible: &EligibleMembers<'_>,
         id: RaftGroupId,
         group: &RaftGroupMetadata,
         usage: &DiskUsage,
@@ -190,52 +195,53 @@ impl MetaMachine {
         }
         let rank = |member: MemberId| zone_rank(zones, &self.members, member);
         let best = group.target.voters.iter().map(|voter| rank(voter.member)).min()?;
-        let (_, from, to) = self.best_move(seats, group, &|_, _, to| rank(to) < best && usage.fits(id, to))?;
-        let why = format!("brings the group to zone '{}', where a policy wants its leader", seats.get(&to)?.zone);
+        let (_, from, to) = self.best_move(eligible, group, &|_, _, to| rank(to) < best && usage.fits(id, to))?;
+        let why = format!("brings the group to zone '{}', where a policy wants its leader", eligible.get(&to)?.zone);
         Some(Relocation { group: id, from, to, why })
     }
 
     /// The best move of a voter that satisfies `is_enough`, or `None` if there is none or the group must not move.
     fn best_move(
         &self,
-        seats: &EligibleMembers<'_>,
+        eligible: &EligibleMembers<'_>,
         group: &RaftGroupMetadata,
         is_enough: &dyn Fn(MoveScore, MemberId, MemberId) -> bool,
     ) -> Option<(MoveScore, MemberId, MemberId)> {
-        let in_zone = |zone: &str| zones_of(seats, group).filter(|other| *other == zone).count() as i64;
+        let in_zone = |zone: &str| zones_of(eligible, group).filter(|other| *other == zone).count() as i64;
         let mut moves = Vec::new();
         for voter in &group.target.voters {
-            let Some(from) = seats.get(&voter.member) else { continue };
-            for (to, seat) in seats.iter().filter(|(to, _)| !group.concerns(**to)) {
-                let spread = if from.zone == seat.zone { 0 } else { in_zone(from.zone) - 1 - in_zone(seat.zone) };
-                let gap = from.replicas as i64 - seat.replicas as i64;
-                let worth = MoveScore { spread, gap, follows: group.target.preferred_leader != voter.member };
-                if is_enough(worth, voter.member, *to) {
-                    moves.push((worth, voter.member, *to));
+            let Some(from) = eligible.get(&voter.member) else { continue };
+            for (to, replicas_of) in eligible.iter().filter(|(to, _)| !group.concerns(**to)) {
+                let spread =
+                    if from.zone == replicas_of.zone { 0 } else { in_zone(from.zone) - 1 - in_zone(replicas_of.zone) };
+                let gap = from.replicas as i64 - replicas_of.replicas as i64;
+                let score = MoveScore { spread, gap, follows: group.target.preferred_leader != voter.member };
+                if is_enough(score, voter.member, *to) {
+                    moves.push((score, voter.member, *to));
                 }
             }
         }
-        moves.retain(|(worth, ..)| worth.follows || !self.is_canary(group));
+        moves.retain(|(score, ..)| score.follows || !self.is_canary(group));
         if moves.is_empty() {
             return None;
         }
-        let wish = self.movable(group).ok()?;
+        let constraints = self.movable(group).ok()?;
         moves.retain(|(_, from, to)| {
-            let is_allowed = wish.among.as_ref().is_none_or(|among| among.contains(to));
-            is_allowed && self.keeps_leader_zone(&wish, group, *from, *to)
+            let is_allowed = constraints.among.as_ref().is_none_or(|among| among.contains(to));
+            is_allowed && self.keeps_leader_zone(&constraints, group, *from, *to)
         });
-        moves.into_iter().max_by_key(|(worth, from, to)| (*worth, std::cmp::Reverse((*from, *to))))
+        moves.into_iter().max_by_key(|(score, from, to)| (*score, std::cmp::Reverse((*from, *to))))
     }
 
     /// True if the group can still be led from an equally preferred zone after a voter has moved.
     pub(super) fn keeps_leader_zone(
         &self,
-        wish: &PlacementConstraints,
+        constraints: &PlacementConstraints,
         group: &RaftGroupMetadata,
         from: MemberId,
         to: MemberId,
     ) -> bool {
-        let rank = |member: MemberId| wish.zone_rank(&self.members, member);
+        let rank = |member: MemberId| constraints.zone_rank(&self.members, member);
         let stay = group.target.voters.iter().map(|voter| voter.member).filter(|member| *member != from);
         stay.map(rank).chain([rank(to)]).min() <= group.target.voters.iter().map(|voter| rank(voter.member)).min()
     }
@@ -245,14 +251,14 @@ impl MetaMachine {
     /// # Errors
     /// Says why they may not: replicas are already being moved, voters are missing, or replicas are unsynchronised.
     pub(in crate::meta) fn movable(&self, group: &RaftGroupMetadata) -> Result<PlacementConstraints, &'static str> {
-        let wish = self.constraints_for_group(&self.members, group);
+        let constraints = self.constraints_for_group(&self.members, group);
         if !group.is_settled() {
             return Err("its replicas are on their way");
         }
-        if !group.target.unsynchronised.is_empty() || group.voters.len() < wish.voters.min(self.members.len()) {
+        if !group.target.unsynchronised.is_empty() || group.voters.len() < constraints.voters.min(self.members.len()) {
             return Err("it lacks voters");
         }
-        Ok(wish)
+        Ok(constraints)
     }
 
     /// Moves a voter of a group to another member, or the leadership if that member already votes. Refused if a change
@@ -268,14 +274,14 @@ impl MetaMachine {
         let Some(group) = self.groups.get(&id).filter(|_| id != RaftGroupId::META) else {
             return Err(refused("there is no such group"));
         };
-        let wish = self.movable(group).map_err(refused)?;
+        let constraints = self.movable(group).map_err(refused)?;
         if group.target.voters.iter().any(|voter| voter.member == to) {
-            return self.move_preferred_leader(id, from, to, &wish, changes);
+            return self.move_preferred_leader(id, from, to, &constraints, changes);
         }
-        if group.concerns(to) || wish.among.as_ref().is_some_and(|among| !among.contains(&to)) {
+        if group.concerns(to) || constraints.among.as_ref().is_some_and(|among| !among.contains(&to)) {
             return Err(refused("it is there already, or a policy wants it elsewhere"));
         }
-        if !self.keeps_leader_zone(&wish, group, from, to) {
+        if !self.keeps_leader_zone(&constraints, group, from, to) {
             return Err(refused("a policy wants its leader in the zone that it would leave"));
         }
         let mut chosen = ChosenMembers::of(&group.target);
@@ -286,7 +292,7 @@ impl MetaMachine {
         chosen.voters.sort_unstable();
         if chosen.leader == from {
             let leads = |member: MemberId| self.loads.get(&member).map_or(0, |load| load.leaders);
-            let min_leading = |member: &&MemberId| (wish.zone_rank(&self.members, **member), leads(**member));
+            let min_leading = |member: &&MemberId| (constraints.zone_rank(&self.members, **member), leads(**member));
             chosen.leader = chosen.voters.iter().min_by_key(min_leading).copied().unwrap_or(to);
         }
         self.set_target(id, chosen, changes)?;
@@ -295,6 +301,6 @@ impl MetaMachine {
     }
 }
 
-fn zones_of<'a>(seats: &'a EligibleMembers<'a>, group: &'a RaftGroupMetadata) -> impl Iterator<Item = &'a str> {
-    group.target.voters.iter().filter_map(|voter| seats.get(&voter.member).map(|seat| seat.zone))
+fn zones_of<'a>(eligible: &'a EligibleMembers<'a>, group: &'a RaftGroupMetadata) -> impl Iterator<Item = &'a str> {
+    group.target.voters.iter().filter_map(|voter| eligible.get(&voter.member).map(|replicas_of| replicas_of.zone))
 }

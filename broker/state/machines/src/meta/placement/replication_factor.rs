@@ -1,15 +1,15 @@
 //! Computes a queue's replication factor, its minimum of in-sync replicas and its placement constraints. Combines queue
 //! arguments, policies and the cluster's defaults.
 
-use crate::arguments::Value;
+use crate::field_table::Value;
 use crate::ids::{MemberId, QueueId, RaftGroupId};
 use crate::meta::cluster::canary_queues::CANARY_VHOST;
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::member_selection::{self, ChosenMembers, PlacementConstraints};
 use crate::meta::placement::replica_assignment::META_VOTERS;
+use crate::meta::record_types::{MemberInfo, MemberLifecycle, Placement, QueueInfo, RaftGroupMetadata};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::meta::settings::policy_keys::{HaMode, LeaderLocator};
-use crate::meta::state::{MemberInfo, MemberLifecycle, Placement, QueueInfo, RaftGroupMetadata};
 use crate::meta::topology::queue_types::QueueType;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +74,7 @@ impl MetaMachine {
             return 0;
         }
         let named = self.members_named(queue).unwrap_or(usize::MAX);
-        let most = match of_policy {
+        let max = match of_policy {
             // One policy cannot ask for more copies than replicas. But a user policy may set the replicas, and an
             // operator policy a larger number of copies, or the reverse. Without this limit, every publish would then
             // be refused.
@@ -84,7 +84,7 @@ impl MetaMachine {
                 self.replicas_wanted(queue).min(named).saturating_sub(waiting)
             }
         };
-        wanted.min(u32::try_from(most).unwrap_or(u32::MAX))
+        wanted.min(u32::try_from(max).unwrap_or(u32::MAX))
     }
 
     /// The largest [`MetaMachine::min_in_sync_replicas`] among the queues of a group.
@@ -142,14 +142,14 @@ impl MetaMachine {
     /// queues ask for if the cluster is too small or replicas wait to be synchronised.
     pub fn voters_expected(&self, group: RaftGroupId) -> usize {
         let expected = self.cluster.as_ref().map_or(0, |cluster| cluster.expected.len());
-        let most = expected.max(count_present(&self.members));
+        let max = expected.max(count_present(&self.members));
         if group == RaftGroupId::META {
-            return most.min(META_VOTERS);
+            return max.min(META_VOTERS);
         }
         let wanted = |queue: &QueueId| self.members_named(*queue).unwrap_or_else(|| self.replicas_wanted(*queue));
         let queues = self.group(group).into_iter().flat_map(|info| &info.queues);
         let waiting = self.group(group).map_or(0, |info| info.target.unsynchronised.len());
-        queues.map(wanted).max().unwrap_or(0).min(most).saturating_sub(waiting)
+        queues.map(wanted).max().unwrap_or(0).min(max).saturating_sub(waiting)
     }
 
     /// The number of replicas without a policy: from the queue's arguments or else the cluster's default.
@@ -173,10 +173,10 @@ impl MetaMachine {
         // As in RabbitMQ, an argument takes precedence over a policy.
         let locator = argument.and_then(LeaderLocator::of).or(policy.leader_locator);
         let leader = near.filter(|_| locator != Some(LeaderLocator::Balanced));
-        let wish = constraints(&self.members, policy.mode.as_ref(), self.declared_replicas(queue), leader);
+        let placement = constraints(&self.members, policy.mode.as_ref(), self.declared_replicas(queue), leader);
         // A canary's queue has to be led by its own member.
         let full = if queue.vhost == CANARY_VHOST { BTreeSet::new() } else { self.full_members.clone() };
-        PlacementConstraints { leader_zones: policy.leader_zones, full, ..wish }
+        PlacementConstraints { leader_zones: policy.leader_zones, full, ..placement }
     }
 
     /// Where the replicas of an existing group should be if the cluster had these members.
@@ -190,12 +190,12 @@ impl MetaMachine {
         let mode = policy.and_then(|policy| policy.mode.as_ref());
         let declared = queue.and_then(|queue| self.queue(*queue)).map(|info| self.declared_replicas(info));
         let declared = declared.unwrap_or(group.target.voters.len());
-        let wish = constraints(members, mode, declared, Some(group.target.preferred_leader));
+        let placement = constraints(members, mode, declared, Some(group.target.preferred_leader));
         let waiting = group.target.unsynchronised.iter().copied();
         let keep = group.target.replicas().map(|replica| replica.member).chain(waiting).collect();
         let leader_zones = self.leader_zones(group).to_vec();
         let learners = ChosenMembers::of(&group.target).learners.len();
-        PlacementConstraints { keep, learners, leader_zones, full: self.full_members.clone(), ..wish }
+        PlacementConstraints { keep, learners, leader_zones, full: self.full_members.clone(), ..placement }
     }
 
     /// The zones where a policy wants the leader of a group, the preferred one first.
@@ -218,14 +218,14 @@ impl MetaMachine {
             if *id == RaftGroupId::META {
                 return None;
             }
-            let wish = self.constraints_for_group(&self.members, group);
+            let placement = self.constraints_for_group(&self.members, group);
             let named = |among: BTreeSet<MemberId>| group.target.voters.iter().any(|it| !among.contains(&it.member));
-            let misplaced = wish.among.as_ref().is_some_and(|among| named(among.clone()));
+            let misplaced = placement.among.as_ref().is_some_and(|among| named(among.clone()));
             let stays = |id: &MemberId| self.members.get(id).is_some_and(|it| it.lifecycle == MemberLifecycle::Present);
             let misplaced = misplaced || group.target.replicas().any(|replica| !stays(&replica.member));
-            let rank = |member: &MemberId| wish.zone_rank(&self.members, *member);
+            let rank = |member: &MemberId| placement.zone_rank(&self.members, *member);
             let misplaced = misplaced || self.members.keys().any(|it| rank(it) < rank(&group.target.preferred_leader));
-            (misplaced || self.lacks_voters(group, &wish)).then_some(*id)
+            (misplaced || self.lacks_voters(group, &placement)).then_some(*id)
         };
         let groups: Vec<RaftGroupId> = self.groups.iter().filter_map(hungry).collect();
         for group in groups {
@@ -241,9 +241,9 @@ impl MetaMachine {
             .is_some_and(|group| self.lacks_voters(group, &self.constraints_for_group(&self.members, group)))
     }
 
-    fn lacks_voters(&self, group: &RaftGroupMetadata, wish: &PlacementConstraints) -> bool {
+    fn lacks_voters(&self, group: &RaftGroupMetadata, placement: &PlacementConstraints) -> bool {
         let wanted = group.target.voters.len() + group.target.unsynchronised.len();
-        wanted < wish.voters.min(count_present(&self.members))
+        wanted < placement.voters.min(count_present(&self.members))
     }
 
     /// Moves the preferred leadership of a group to another voter, if its present leader leads more groups than the
@@ -251,7 +251,7 @@ impl MetaMachine {
     /// after a restore, when one member leads every group.
     pub(in crate::meta) fn share_leaderships(&mut self, id: RaftGroupId, changes: &mut Vec<Change>) {
         let Some(group) = self.groups.get(&id) else { return };
-        let (target, wish) = (&group.target, self.constraints_for_group(&self.members, group));
+        let (target, placement) = (&group.target, self.constraints_for_group(&self.members, group));
         let leads = |member: &MemberId| self.loads.get(member).map_or(0, |load| load.leaders);
         let share =
             self.loads.values().map(|load| load.leaders).sum::<u64>().div_ceil(count_present(&self.members) as u64);
@@ -259,7 +259,7 @@ impl MetaMachine {
             return;
         }
         let voters = target.voters.iter().map(|replica| replica.member);
-        let key = |member: &MemberId| (wish.zone_rank(&self.members, *member), leads(member), *member);
+        let key = |member: &MemberId| (placement.zone_rank(&self.members, *member), leads(member), *member);
         let Some(leader) = voters.min_by_key(key) else { return };
         let chosen = ChosenMembers { leader, ..ChosenMembers::of(target) };
         let _ = self.set_target(id, chosen, changes);
@@ -267,9 +267,9 @@ impl MetaMachine {
 
     pub(in crate::meta) fn retarget(&mut self, id: RaftGroupId, changes: &mut Vec<Change>) {
         let Some(group) = self.groups.get(&id) else { return };
-        let wish = self.constraints_for_group(&self.members, group);
+        let placement = self.constraints_for_group(&self.members, group);
         // If all candidates are leaving, no member can take the group, and it stays where it is.
-        let Some(mut chosen) = member_selection::place(&self.members, &self.loads, &wish) else { return };
+        let Some(mut chosen) = member_selection::place(&self.members, &self.loads, &placement) else { return };
         let have = group.voters.iter().chain(&group.target.voters).map(|replica| replica.member).collect();
         let unsynchronised = self.hold_growth_back(group, &have, &mut chosen);
         // If the group should have fewer voters from now on, lost replicas are only replaced up to the new number.
@@ -304,16 +304,16 @@ fn constraints(
     declared: usize,
     leader: Option<MemberId>,
 ) -> PlacementConstraints {
-    let most = MAX_REPLICAS as usize;
+    let max = MAX_REPLICAS as usize;
     let (voters, among) = match mode {
-        Some(HaMode::All) => (count_present(members).clamp(1, most), None),
+        Some(HaMode::All) => (count_present(members).clamp(1, max), None),
         Some(HaMode::Exactly(count)) => (*count, None),
         Some(HaMode::Nodes(names)) => {
             let named =
                 |member: &MemberInfo| member.lifecycle == MemberLifecycle::Present && names.contains(&member.name);
             let among: BTreeSet<MemberId> =
                 members.iter().filter(|(_, member)| named(member)).map(|(id, _)| *id).collect();
-            if among.is_empty() { (declared, None) } else { (among.len().min(most), Some(among)) }
+            if among.is_empty() { (declared, None) } else { (among.len().min(max), Some(among)) }
         }
         None => (declared, None),
     };

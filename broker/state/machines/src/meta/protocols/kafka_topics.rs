@@ -3,18 +3,18 @@
 //!
 //! Each partition has its own copy of the settings. Binding a stream to a super stream therefore changes nothing in it.
 
-use crate::arguments::{Arguments, Value};
 use crate::codec::{codec_enum, codec_struct};
+use crate::field_table::{Arguments, Value};
 use crate::ids::{BootId, MemberId, QueueId};
 use crate::machine::ApplyMeta;
 use crate::meta::backup_recovery::stream_restore::StreamRestoreCommand;
 use crate::meta::command::Destination;
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::queue_names::CONSUMER_GROUPS_QUEUE;
+use crate::meta::record_types::{Owner, Placement, QueueInfo};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::meta::settings::policies::PolicyKind;
 use crate::meta::settings::streams::{StreamRules, interval_ms};
-use crate::meta::state::{Owner, Placement, QueueInfo};
 use crate::meta::topology::memory_accounting::Cost;
 use crate::meta::topology::queues::Declarer;
 use crate::meta::topology::super_streams::NewSuperStream;

@@ -3,9 +3,9 @@
 //! | file | holds |
 //! |---|---|
 //! | `mqtt_sessions` | client ids and wills |
-//! | `shared_subscriptions` | who has each of MQTT's shared subscriptions |
+//! | `mqtt_shared_subscriptions` | who has each of MQTT's shared subscriptions |
 //! | `kafka_topics` | the settings of Kafka's topics, and the queue of its consumer groups |
 
 pub(super) mod kafka_topics;
 pub mod mqtt_sessions;
-mod shared_subscriptions;
+mod mqtt_shared_subscriptions;

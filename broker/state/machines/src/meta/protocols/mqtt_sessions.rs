@@ -10,10 +10,10 @@ use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, code
 use crate::ids::{QueueId, SessionId};
 use crate::memory_accounts::{MemoryAccounts, Owner};
 use crate::meta::command::{Destination, MetaCommand};
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::queue_names;
-use crate::meta::state::QueueInfo;
+use crate::meta::record_types::QueueInfo;
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::version::MachineVersion;
 
 pub use crate::meta::queue_names::RETAINED_QUEUE;
@@ -57,7 +57,7 @@ pub struct MqttSession {
     pub is_resumed: bool,
     pub expiry_s: u32,
     pub will: Option<Box<Will>>,
-    pub terms: MqttSessionOptions,
+    pub options: MqttSessionOptions,
 }
 
 /// All but the claims have no effect unless they name the holder.
@@ -79,7 +79,7 @@ pub enum SessionCommand {
     Expire,
     /// `Claim` from [`MachineVersion::OWNED_TOPOLOGY`] on, which the next command needs too.
     ClaimWith {
-        terms: MqttSessionOptions,
+        options: MqttSessionOptions,
         clean_start: bool,
         expiry_s: u32,
         will: Option<Box<Will>>,
@@ -97,7 +97,7 @@ pub enum SessionCommand {
 #[derive(Clone, Debug, Default)]
 pub(in crate::meta) struct MqttSessions {
     by_id: BTreeMap<ClientId, MqttSession>,
-    ledger: MemoryAccounts,
+    memory_accounts: MemoryAccounts,
     /// How many sessions have [`MqttSessionOptions::skips_qos_0`].
     skipping: usize,
 }
@@ -112,7 +112,7 @@ codec_enum!(SessionCommand, "command for an MQTT session" {
     2 => Release { keeps_will, expiry_s },
     3 => WillSent,
     4 => Expire,
-    5 => ClaimWith { terms, clean_start, expiry_s, will, is_forced, predecessor },
+    5 => ClaimWith { options, clean_start, expiry_s, will, is_forced, predecessor },
     6 => Unsubscribe { queue, subscriber },
 });
 
@@ -146,13 +146,13 @@ const HAS_TERMS: u8 = 2;
 /// Without terms, these are the bytes of machine version 10, which has `is_released` in place of the flags.
 impl Codec for MqttSession {
     fn encode(&self, out: &mut Writer) {
-        let has_terms = self.terms != MqttSessionOptions::default();
+        let has_terms = self.options != MqttSessionOptions::default();
         self.holder.encode(out);
         out.u8(if self.is_released { IS_RELEASED } else { 0 } | if has_terms { HAS_TERMS } else { 0 });
         (self.is_resumed, self.expiry_s).encode(out);
         self.will.encode(out);
         if has_terms {
-            self.terms.encode(out);
+            self.options.encode(out);
         }
     }
 
@@ -162,14 +162,14 @@ impl Codec for MqttSession {
             return Err(DecodeError::Invalid("an MQTT session has unknown flags"));
         }
         let ((is_resumed, expiry_s), will) = Codec::decode(input)?;
-        let terms = if flags & HAS_TERMS != 0 { Codec::decode(input)? } else { MqttSessionOptions::default() };
+        let options = if flags & HAS_TERMS != 0 { Codec::decode(input)? } else { MqttSessionOptions::default() };
         Ok(MqttSession {
             holder,
             is_released: flags & IS_RELEASED != 0,
             is_resumed,
             expiry_s,
             will: detached(will),
-            terms,
+            options,
         })
     }
 }
@@ -177,7 +177,7 @@ impl Codec for MqttSession {
 impl Codec for MqttSessions {
     fn encode(&self, out: &mut Writer) {
         self.by_id.encode(out);
-        self.ledger.total().encode(out);
+        self.memory_accounts.total().encode(out);
     }
 
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
@@ -206,7 +206,7 @@ impl ClientId {
 
 impl MqttSession {
     pub fn owner<'a>(&'a self, id: &'a ClientId) -> Owner<'a> {
-        Owner { vhost: &id.vhost, user: &self.terms.user }
+        Owner { vhost: &id.vhost, user: &self.options.user }
     }
 
     fn will_user(&self) -> Option<&str> {
@@ -224,7 +224,7 @@ fn taken_meanwhile(client_id: &str) -> Refusal {
 fn bytes_of(id: &ClientId, session: &MqttSession) -> u64 {
     let will = session.will.as_ref().map(|will| &will.message);
     let will = will.map_or(0, |it| RECORD_BYTES + it.routing_key.len() + it.properties.len() + it.body.len());
-    let user = session.will_user().map_or(0, str::len) + session.terms.user.len();
+    let user = session.will_user().map_or(0, str::len) + session.options.user.len();
     (RECORD_BYTES + id.vhost.len() + id.name.len() + will + user) as u64
 }
 
@@ -235,15 +235,15 @@ impl MqttSessions {
 
     fn put(&mut self, id: ClientId, session: MqttSession) {
         self.take(&id);
-        self.ledger.charge(session.owner(&id), bytes_of(&id, &session));
-        self.skipping += usize::from(session.terms.skips_qos_0);
+        self.memory_accounts.charge(session.owner(&id), bytes_of(&id, &session));
+        self.skipping += usize::from(session.options.skips_qos_0);
         self.by_id.insert(id, session);
     }
 
     fn take(&mut self, id: &ClientId) -> Option<MqttSession> {
         let session = self.by_id.remove(id)?;
-        self.ledger.release(session.owner(id), bytes_of(id, &session));
-        self.skipping -= usize::from(session.terms.skips_qos_0);
+        self.memory_accounts.release(session.owner(id), bytes_of(id, &session));
+        self.skipping -= usize::from(session.options.skips_qos_0);
         Some(session)
     }
 
@@ -282,7 +282,7 @@ impl MetaMachine {
 
     /// The bytes of the records and their wills.
     pub fn mqtt_memory_accounts(&self) -> &MemoryAccounts {
-        &self.mqtt.ledger
+        &self.mqtt.memory_accounts
     }
 
     pub fn has_sessions_that_skip_qos_0(&self) -> bool {
@@ -296,7 +296,7 @@ impl MetaMachine {
 
     /// A later user of the same name must not inherit the wills.
     pub(in crate::meta) fn free_mqtt_sessions_of_user(&mut self, user: &str) {
-        let is_owner = |session: &MqttSession| !user.is_empty() && session.terms.user == user;
+        let is_owner = |session: &MqttSession| !user.is_empty() && session.options.user == user;
         // The will of a token with the same name stays.
         self.free_mqtt_sessions(|_, it| it.will_user() == Some(user) || (it.will.is_none() && is_owner(it)));
     }
@@ -345,18 +345,18 @@ impl MetaMachine {
         let own = self.mqtt_session(&id).filter(|session| session.holder == holder).cloned();
         let session = match (command, own) {
             (SessionCommand::Claim { clean_start, expiry_s, will, is_forced }, _) => {
-                let (terms, predecessor) =
+                let (options, predecessor) =
                     (MqttSessionOptions::default(), self.mqtt_session(&id).map(|session| session.holder));
-                let claim = SessionCommand::ClaimWith { terms, clean_start, expiry_s, will, is_forced, predecessor };
+                let claim = SessionCommand::ClaimWith { options, clean_start, expiry_s, will, is_forced, predecessor };
                 return self.run_mqtt(id, holder, claim, changes);
             }
-            (SessionCommand::ClaimWith { terms, clean_start, expiry_s, will, is_forced, predecessor }, None) => {
+            (SessionCommand::ClaimWith { options, clean_start, expiry_s, will, is_forced, predecessor }, None) => {
                 self.check_overtaken_claim(&id, predecessor, if clean_start { 0 } else { expiry_s })?;
                 let will = will.filter(|will| will.user.as_ref().is_none_or(|user| self.user(user).is_some()));
                 let is_resumed = !clean_start && self.is_mqtt_session_kept(&id);
                 return self.claim_client_id(
                     id,
-                    MqttSession { holder, is_released: false, is_resumed, expiry_s, will: detached(will), terms },
+                    MqttSession { holder, is_released: false, is_resumed, expiry_s, will: detached(will), options },
                     is_forced,
                     changes,
                 );
@@ -417,13 +417,13 @@ impl MetaMachine {
     /// There is no capacity for them.
     pub fn check_session_budget(&self, id: &ClientId, new: &MqttSession) -> Result<u64, Refusal> {
         let more = bytes_of(id, new).saturating_sub(self.mqtt_session(id).map_or(0, |old| bytes_of(id, old)));
-        let (owner, most) = (new.owner(id), MAX_BYTES >> 20);
-        let held = self.mqtt.ledger.shares(owner);
+        let (owner, max) = (new.owner(id), MAX_BYTES >> 20);
+        let held = self.mqtt.memory_accounts.shares(owner);
         let text = if self.version < MachineVersion::OWNED_TOPOLOGY {
             if held.total + more <= MAX_BYTES {
                 return Ok(more);
             }
-            format!("the cluster's MQTT sessions and wills take {most} MiB, which is the limit")
+            format!("the cluster's MQTT sessions and wills take {max} MiB, which is the limit")
         } else {
             // A record that ends with its connection is bounded like connections. A client needs one to clear a session.
             let more = if new.expiry_s == 0 && new.will.is_none() { 0 } else { more };
@@ -431,7 +431,7 @@ impl MetaMachine {
                 return Ok(more);
             }
             format!(
-                "the {most} MiB for MQTT sessions and wills are used up, {} MiB of them by {owner}: reuse client ids, \
+                "the {max} MiB for MQTT sessions and wills are used up, {} MiB of them by {owner}: reuse client ids, \
                  shorten will delays and session expiries, or have an administrator free them",
                 held.of_user >> 20
             )

@@ -5,13 +5,13 @@
 //! | `policies` | storing, matching and merging |
 //! | `policy_keys` | the keys and their permitted values |
 //! | `policy_error` | why a policy is rejected |
-//! | `queue_limits` | the settings of a queue |
-//! | `message_groups` | the arguments of message groups |
+//! | `effective_queue_settings` | the settings of a queue |
+//! | `message_group_arguments` | the arguments of message groups |
 //! | `streams` | the settings of a stream |
 
-pub(super) mod message_groups;
+pub(super) mod effective_queue_settings;
+pub(super) mod message_group_arguments;
 pub(super) mod policies;
 pub(super) mod policy_error;
 pub(super) mod policy_keys;
-pub(super) mod queue_limits;
 pub(super) mod streams;

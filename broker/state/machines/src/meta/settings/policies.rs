@@ -1,17 +1,17 @@
 //! Policies: stored by virtual host, matched by name, and merged into the effective policy of each queue.
 
-use crate::arguments::{Arguments, Value};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
+use crate::field_table::{Arguments, Value};
 use crate::ids::QueueId;
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::links::federation::Upstreams;
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::pattern::Pattern;
+use crate::meta::record_types::{QueueInfo, Vhost};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::meta::settings::policy_error::PolicyError;
 use crate::meta::settings::policy_keys::{self, Promote, Replication};
-use crate::meta::state::{QueueInfo, Vhost};
-use crate::meta::topology::exchanges::ALTERNATE;
 use crate::meta::topology::queue_types::QueueType;
+use crate::meta::topology::vhosts_exchanges_bindings::ALTERNATE;
 use crate::version::MachineVersion;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -109,7 +109,7 @@ impl Policy {
     fn new(name: &str, asked: NewPolicy, is_operator: bool, version: MachineVersion) -> Result<Policy, PolicyError> {
         for (what, text) in [("name", name), ("pattern", asked.pattern.as_str())] {
             if text.len() > MAX_TEXT_BYTES {
-                return Err(PolicyError::TooLong { what, bytes: text.len(), most: MAX_TEXT_BYTES });
+                return Err(PolicyError::TooLong { what, bytes: text.len(), max: MAX_TEXT_BYTES });
             }
         }
         if name.is_empty() {
@@ -457,7 +457,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn single_changes_give_the_same_as_matching_everything_anew(
+        fn single_changes_give_the_same_as_matching_everything_again(
             steps in prop::collection::vec(
                 (
                     select(&[PolicyKind::User, PolicyKind::Operator][..]),

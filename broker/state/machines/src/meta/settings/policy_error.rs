@@ -8,8 +8,8 @@ use crate::meta::placement::replication_factor::MAX_REPLICAS;
 pub enum PolicyError {
     #[error("the policy needs a name")]
     NoName,
-    #[error("the {what} has {bytes} bytes; at most {most} are allowed")]
-    TooLong { what: &'static str, bytes: usize, most: usize },
+    #[error("the {what} has {bytes} bytes; at most {max} are allowed")]
+    TooLong { what: &'static str, bytes: usize, max: usize },
     #[error(transparent)]
     Pattern(#[from] PatternError),
     #[error("apply-to must be one of: {}, not '{name}'", .known.join(", "))]

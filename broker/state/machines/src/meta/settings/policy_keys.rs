@@ -1,6 +1,6 @@
 //! The keys of policies, their permitted values, and how the replication keys are combined.
 
-use crate::arguments::{Arguments, Value};
+use crate::field_table::{Arguments, Value};
 use crate::meta::links::federation::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
 use crate::meta::placement::replication_factor::MAX_REPLICAS;
 use crate::meta::settings::policy_error::PolicyError;
@@ -26,8 +26,8 @@ pub(in crate::meta) enum Merge {
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Number {
-        least: i64,
-        most: i64,
+        min: i64,
+        max: i64,
     },
     Text,
     /// A text such as `7D`.
@@ -59,9 +59,9 @@ const FIRST: MachineVersion = MachineVersion::OLDEST;
 const SECOND: MachineVersion = MachineVersion::QUEUE_LIMITS;
 const THIRD: MachineVersion = MachineVersion::MORE_POLICY_KEYS;
 
-const NOT_NEGATIVE: Kind = Kind::Number { least: 0, most: i64::MAX };
-const POSITIVE: Kind = Kind::Number { least: 1, most: i64::MAX };
-const FILTER_BYTES: Kind = Kind::Number { least: MIN_FILTER_BYTES as i64, most: u8::MAX as i64 };
+const NOT_NEGATIVE: Kind = Kind::Number { min: 0, max: i64::MAX };
+const POSITIVE: Kind = Kind::Number { min: 1, max: i64::MAX };
+const FILTER_BYTES: Kind = Kind::Number { min: MIN_FILTER_BYTES as i64, max: u8::MAX as i64 };
 const PROMOTE: Kind = Kind::OneOf(&["when-synced", "always"]);
 
 /// All keys: those of RabbitMQ, `min-in-sync-replicas` and `queue-leader-zones`.
@@ -93,22 +93,22 @@ static KEYS: [Key; 37] = [
     key("max-length", NOT_NEGATIVE, Merge::Smaller, SECOND),
     key("max-length-bytes", NOT_NEGATIVE, Merge::Smaller, SECOND),
     key("message-ttl", NOT_NEGATIVE, Merge::Smaller, SECOND),
-    key("min-in-sync-replicas", Kind::Number { least: 1, most: MAX_REPLICAS as i64 }, Merge::Larger, FIRST),
+    key("min-in-sync-replicas", Kind::Number { min: 1, max: MAX_REPLICAS as i64 }, Merge::Larger, FIRST),
     key("overflow", Kind::OneOf(&["drop-head", "reject-publish", "reject-publish-dlx"]), Merge::Operator, SECOND),
     key("queue-leader-locator", Kind::OneOf(&["client-local", "balanced"]), Merge::Operator, FIRST),
     key("queue-leader-zones", Kind::Names, Merge::Operator, FIRST),
     key("queue-master-locator", Kind::OneOf(&["client-local", "min-masters", "random"]), Merge::Operator, FIRST),
     key("queue-mode", Kind::OneOf(&["default", "lazy"]), Merge::UserOnly, FIRST),
-    key("queue-version", Kind::Number { least: 1, most: 2 }, Merge::UserOnly, FIRST),
+    key("queue-version", Kind::Number { min: 1, max: 2 }, Merge::UserOnly, FIRST),
     key("stream-filter-size-bytes", FILTER_BYTES, Merge::UserOnly, THIRD),
-    key("stream-max-segment-size-bytes", Kind::Number { least: 0, most: MAX_SEGMENT_BYTES }, Merge::UserOnly, THIRD),
+    key("stream-max-segment-size-bytes", Kind::Number { min: 0, max: MAX_SEGMENT_BYTES }, Merge::UserOnly, THIRD),
     key("target-group-size", POSITIVE, Merge::Larger, THIRD),
 ];
 
 /// Keys of [`KEYS`] that permit more from a later version on.
 static WIDENED: [Key; 2] = [
-    key("delivery-limit", Kind::Number { least: i64::MIN, most: i64::MAX }, Merge::Smaller, THIRD),
-    key("queue-version", Kind::Number { least: 1, most: 2 }, Merge::Operator, THIRD),
+    key("delivery-limit", Kind::Number { min: i64::MIN, max: i64::MAX }, Merge::Smaller, THIRD),
+    key("queue-version", Kind::Number { min: 1, max: 2 }, Merge::Operator, THIRD),
 ];
 
 /// The keys that a machine of this version stores. The first release stored those of the second without an effect.
@@ -153,11 +153,11 @@ impl Kind {
     /// Says what is wrong with a value, as the end of a sentence. `None` if it is permitted.
     fn broken_by(self, value: &Value) -> Option<String> {
         match self {
-            Kind::Number { least, most } => match value.as_integer() {
-                Some(number) if (least..=most).contains(&number) => None,
-                _ if least == i64::MIN => Some("must be a whole number".to_owned()),
-                _ if most == i64::MAX => Some(format!("must be a number of at least {least}")),
-                _ => Some(format!("must be a number from {least} to {most}")),
+            Kind::Number { min, max } => match value.as_integer() {
+                Some(number) if (min..=max).contains(&number) => None,
+                _ if min == i64::MIN => Some("must be a whole number".to_owned()),
+                _ if max == i64::MAX => Some(format!("must be a number of at least {min}")),
+                _ => Some(format!("must be a number from {min} to {max}")),
             },
             Kind::Text => value.as_text().is_none().then(|| "must be a text".to_owned()),
             Kind::Interval => {

@@ -1,12 +1,12 @@
 //! The settings of a stream, which follow from its arguments, its policies and its bindings. Unlike in other queues, a
 //! policy overrides an argument, as in RabbitMQ: the retention of a stream can then be changed in both directions.
 
-use crate::arguments::{Arguments, Value};
+use crate::field_table::{Arguments, Value};
 use crate::ids::QueueId;
 use crate::meta::command::{Binding, Destination};
-use crate::meta::effect::Refusal;
 use crate::meta::machine::MetaMachine;
-use crate::meta::state::QueueInfo;
+use crate::meta::record_types::QueueInfo;
+use crate::meta::replies_and_changes::Refusal;
 use crate::meta::topology::queue_types::QueueType;
 use crate::version::MachineVersion;
 

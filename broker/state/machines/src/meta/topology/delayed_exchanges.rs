@@ -2,13 +2,13 @@
 //! message is due, it leaves the queue as a dead letter for the same exchange, which then routes it by its present
 //! bindings.
 
-use crate::arguments::Arguments;
+use crate::field_table::Arguments;
 use crate::ids::{BootId, MemberId, QueueId};
 use crate::machine::ApplyMeta;
-use crate::meta::effect::{Change, Refusal};
 use crate::meta::machine::MetaMachine;
 use crate::meta::queue_names;
-use crate::meta::state::{ExchangeKind, Owner, Placement, QueueInfo};
+use crate::meta::record_types::{ExchangeKind, Owner, Placement, QueueInfo};
+use crate::meta::replies_and_changes::{Change, Refusal};
 use crate::meta::topology::queues::Declarer;
 
 impl MetaMachine {

@@ -9,10 +9,10 @@ use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::machine::ApplyMeta;
 use crate::memory_accounts::{Owner, Shares};
 use crate::meta::command::{Destination, MetaCommand};
-use crate::meta::effect::{Change, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::protocols::kafka_topics::TopicCommand;
-use crate::meta::state::ExchangeKind;
+use crate::meta::record_types::ExchangeKind;
+use crate::meta::replies_and_changes::{Change, Refusal};
 
 /// The tag of [`MetaCommand::Charged`].
 const CHARGED: u8 = 23;
@@ -103,9 +103,9 @@ impl MetaMachine {
         let is_new = |vhost, queue: &str| self.vhost(vhost).is_some_and(|vhost| !vhost.queues.contains_key(queue));
         let (vhost, cost) = match command {
             MetaCommand::Bind { vhost, binding, .. } => {
-                let room =
+                let capacity =
                     self.check_cost(self.owner_of(vhost, &binding.destination), Cost::of_binding(binding), *budget);
-                return if room.is_err() && self.is_bound(vhost, binding) { Ok(()) } else { room };
+                return if capacity.is_err() && self.is_bound(vhost, binding) { Ok(()) } else { capacity };
             }
             MetaCommand::DeclareExchange { vhost, name, kind, arguments, .. }
                 if self.exchange(vhost, name).is_err() =>

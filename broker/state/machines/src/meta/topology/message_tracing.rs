@@ -1,9 +1,9 @@
 //! Message tracing. While a virtual host is traced, gateways copy each message that its clients publish or get, and
 //! publish the copy to the exchange `amq.rabbitmq.trace`. Tracing exists from [`MachineVersion::MANAGEMENT`] on.
 
-use crate::meta::effect::MetaReply;
 use crate::meta::machine::{MetaMachine, Outcome};
-use crate::meta::state::{ExchangeInfo, ExchangeKind};
+use crate::meta::record_types::{ExchangeInfo, ExchangeKind};
+use crate::meta::replies_and_changes::MetaReply;
 use crate::version::MachineVersion;
 
 /// The topic exchange that gets the copies. Clients cannot publish to it.

@@ -2,22 +2,21 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `exchanges` | virtual hosts, exchanges and bindings |
+//! | `vhosts_exchanges_bindings` | virtual hosts, exchanges and bindings |
 //! | `queues` | declaration and deletion of queues; the arguments that are accepted |
 //! | `queue_types` | the table of what each type of queue accepts |
 //! | `internal_queues` | the table of what may be done with the broker's own queues |
 //! | `memory_accounting`, `memory_budget` | who has created what, and how much memory all of it may take |
-//! | `free_memory` | deletes all that one owner has |
-//! | `transient_queues` | an index of transient queues |
-//! | `closed_queues` | queues that are closed to publishers |
+//! | `free_tenant_metadata` | deletes all that one owner has |
+//! | `transient_queue_index` | an index of transient queues |
+//! | `close_to_publishers` | queues that are closed to publishers |
 //! | `delayed_exchanges` | exchanges that delay messages |
 //! | `super_streams` | partitioned streams |
 //! | `message_tracing` | message tracing |
 
-pub(super) mod closed_queues;
+pub(super) mod close_to_publishers;
 pub(super) mod delayed_exchanges;
-pub(super) mod exchanges;
-pub(super) mod free_memory;
+pub(super) mod free_tenant_metadata;
 pub(super) mod internal_queues;
 pub(super) mod memory_accounting;
 pub(super) mod memory_budget;
@@ -25,4 +24,5 @@ pub(super) mod message_tracing;
 pub(super) mod queue_types;
 pub(super) mod queues;
 pub(super) mod super_streams;
-pub(super) mod transient_queues;
+pub(super) mod transient_queue_index;
+pub(super) mod vhosts_exchanges_bindings;

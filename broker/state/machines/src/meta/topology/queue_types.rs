@@ -3,7 +3,7 @@
 //!
 //! A queue's type is stored as its argument `x-queue-type`, as the client sent it, and only this file reads that text.
 
-use crate::arguments::{Arguments, Value};
+use crate::field_table::{Arguments, Value};
 use crate::meta::queue_names;
 use crate::meta::settings::policies::ApplyTo;
 use crate::meta::settings::policy_keys::{QUEUE_KEYS, STREAM_KEYS};

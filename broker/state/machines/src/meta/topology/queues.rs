@@ -1,15 +1,15 @@
 //! Queues: declaration, comparison with existing queues, exclusive access, and deletion.
 
-use crate::arguments::{Arguments, Value};
+use crate::field_table::{Arguments, Value};
 use crate::ids::{Incarnation, MemberId, QueueId, RaftGroupId, SessionId};
 use crate::machine::ApplyMeta;
 use crate::meta::command::Destination;
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::member_selection::{self, PlacementConstraints};
-use crate::meta::settings::message_groups::InvalidGrouping;
+use crate::meta::record_types::{Owner, Placement, QueueInfo, RaftGroupMetadata};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
+use crate::meta::settings::message_group_arguments::InvalidGrouping;
 use crate::meta::settings::streams::{MAX_SEGMENT_BYTES, MIN_FILTER_BYTES, interval_ms};
-use crate::meta::state::{Owner, Placement, QueueInfo, RaftGroupMetadata};
 use crate::meta::topology::internal_queues::{LimitRule, QueueKindRules};
 use crate::meta::topology::memory_accounting::Cost;
 use crate::meta::topology::queue_types::{NamedType, QueueType};
@@ -156,8 +156,8 @@ impl MetaMachine {
         let placement = self.place_queue(meta, queue, &asked, by, changes)?;
         self.last_queue = queue.0;
         self.router.add_queue(&asked.vhost, &asked.name, queue);
-        let namesake = self.vhost_mut(&asked.vhost)?.queues.insert(asked.name.clone(), queue);
-        invariant!(namesake.is_none(), "a name leads to one queue");
+        let same_named = self.vhost_mut(&asked.vhost)?.queues.insert(asked.name.clone(), queue);
+        invariant!(same_named.is_none(), "a name leads to one queue");
         if let Some(policy) = self.match_policies(&asked) {
             self.effective.insert(queue, policy);
         }
@@ -226,8 +226,8 @@ impl MetaMachine {
             return Ok(Placement::Transient { owner: Owner { member, boot: session.boot } });
         }
         let (silent, siblings) = (silent.iter().copied().collect(), siblings.cloned().unwrap_or_default());
-        let wish = PlacementConstraints { silent, siblings, ..self.constraints_for_new(asked, near) };
-        let Some(chosen) = self.place(&wish) else {
+        let constraints = PlacementConstraints { silent, siblings, ..self.constraints_for_new(asked, near) };
+        let Some(chosen) = self.place(&constraints) else {
             return Err(Refusal { code: 541, text: "the cluster has no members".to_owned() });
         };
         invariant!(chosen.voters.contains(&chosen.leader), "the first leader of a group is one of its voters");
@@ -522,11 +522,11 @@ impl Rule {
                     (Rule::LimitOrNone, Some(-1)) => None,
                     (_, Some(number)) if number < 0 => Some(format!("{{value_negative,{number}}}")),
                     (Rule::Positive, Some(0)) => Some("{value_zero,0}".to_owned()),
-                    (Rule::AtMost(most), Some(number)) if number > *most => {
+                    (Rule::AtMost(max), Some(number)) if number > *max => {
                         Some(format!("{{max_value_exceeded,{number}}}"))
                     }
-                    (Rule::AtLeast(least), Some(number)) if number < *least => {
-                        Some(format!("it must be at least {least}, not {number}"))
+                    (Rule::AtLeast(min), Some(number)) if number < *min => {
+                        Some(format!("it must be at least {min}, not {number}"))
                     }
                     _ => None,
                 }

@@ -2,15 +2,15 @@
 //! is a direct exchange with `x-super-stream`, and the streams that are bound to it, its partitions. Clients and
 //! definitions can also declare these one by one. The commands here create or delete all of them in one step.
 
-use crate::arguments::{Arguments, Value};
 use crate::codec::{codec_enum, codec_struct};
+use crate::field_table::{Arguments, Value};
 use crate::ids::{BootId, MemberId, QueueId, SessionId};
 use crate::machine::ApplyMeta;
 use crate::meta::command::{Binding, Destination};
-use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
+use crate::meta::record_types::{ExchangeInfo, ExchangeKind, Owner, Placement, QueueInfo};
+use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::meta::settings::streams::PARTITION_ORDER;
-use crate::meta::state::{ExchangeInfo, ExchangeKind, Owner, Placement, QueueInfo};
 use crate::meta::topology::queue_types::QueueType;
 use crate::meta::topology::queues::{Declarer, check_arguments};
 use crate::version::MachineVersion;
@@ -170,8 +170,8 @@ impl MetaMachine {
             }
         }
         let queues = self.counted_queues(vhost) + new.count().saturating_sub(from) as u64;
-        if let Some(most) = self.vhost_limits(vhost).queues.filter(|most| queues > *most) {
-            return refuse(format!("its partitions would exceed the vhost's limit of {most} queues"));
+        if let Some(max) = self.vhost_limits(vhost).queues.filter(|max| queues > *max) {
+            return refuse(format!("its partitions would exceed the vhost's limit of {max} queues"));
         }
         let partition = new.partition(new.streams().next().unwrap_or_default().1);
         if !partition.is_stream() {

@@ -24,9 +24,9 @@ impl Queue {
     pub(in crate::queue) fn dispatch_to_groups(&mut self, now_ms: u64, effects: &mut Vec<QueueEffect>) {
         self.deliver_owed(now_ms, effects);
         while let Some(next) = self.next_with_capacity()
-            && let Some(turn) = self.next_dispatch()
+            && let Some(dispatch) = self.next_dispatch()
         {
-            let (id, message) = match turn {
+            let (id, message) = match dispatch {
                 NextDispatch::Ungrouped => (next, self.ready.pop()),
                 NextDispatch::Free(group) => (next, self.take_from(group, next)),
                 NextDispatch::Held(group, holder) if self.has_capacity(&holder) => {
@@ -56,12 +56,12 @@ impl Queue {
     fn next_dispatch(&mut self) -> Option<NextDispatch> {
         let has_ungrouped = !self.ready.is_empty();
         let line = self.ready.grouped.as_mut()?;
-        if has_ungrouped && (line.is_turn_of_ungrouped || !line.has_next()) {
-            line.is_turn_of_ungrouped = false;
+        if has_ungrouped && (line.is_ungrouped_next || !line.has_next()) {
+            line.is_ungrouped_next = false;
             return Some(NextDispatch::Ungrouped);
         }
         let group = line.pop_next_group()?;
-        line.is_turn_of_ungrouped = true;
+        line.is_ungrouped_next = true;
         let holder = line.holders.get(&group);
         planted_bug!(GroupShared => let holder = None);
         Some(holder.map_or(NextDispatch::Free(group), |holder| NextDispatch::Held(group, *holder)))

@@ -13,7 +13,7 @@ struct Found {
     waiting: Vec<MessageRef>,
     unacked: Vec<MessageRef>,
     consumers: BTreeSet<ConsumerId>,
-    obstacles: u32,
+    blockers: u32,
 }
 
 impl Queue {
@@ -22,13 +22,13 @@ impl Queue {
         for message in self.ready.iter() {
             let Some(found) = message.message_group.map(|number| all.entry(number).or_default()) else { continue };
             found.waiting.push(message.at);
-            found.obstacles += u32::from(message.ready_ms > 0);
+            found.blockers += u32::from(message.ready_ms > 0);
         }
         for (id, consumer) in &self.consumers {
             for message in consumer.unacked.iter().map(|one| one.message) {
                 let Some(found) = message.message_group.map(|number| all.entry(number).or_default()) else { continue };
                 if self.taker(id) == Taker::Mover {
-                    found.obstacles += 1;
+                    found.blockers += 1;
                 } else {
                     found.unacked.push(message.at);
                     found.consumers.insert(*id);
@@ -44,24 +44,25 @@ impl Queue {
         let all = self.find_groups();
         if !line.directory.iter().map(|(number, _)| number).eq(all.keys().copied())
             || line.directory.len() != all.len()
-            || line.turns.iter().chain(line.holders.keys().copied()).any(|number| !all.contains_key(&number))
+            || line.round_robin.iter().chain(line.holders.keys().copied()).any(|number| !all.contains_key(&number))
         {
             return broken("its message groups are not those of its messages".to_owned());
         }
-        let most = usize::from(line.grouping.max_unacked);
+        let max = usize::from(line.grouping.max_unacked);
         for ((number, group), found) in line.directory.iter().zip(all.values()) {
             let (holder, next) = (found.consumers.first(), found.waiting.first());
-            let has_turn = line.turns.contains(number) || holder.is_some_and(|id| line.owed.contains(&(*id, number)));
+            let is_scheduled =
+                line.round_robin.contains(number) || holder.is_some_and(|id| line.owed.contains(&(*id, number)));
             let is_abandoned = holder.is_some_and(|id| self.consumers[id].cancelled);
             let faults = [
                 (found.consumers.len() > 1, "is with several consumers"),
-                (found.unacked.len() > most, "has too many unacknowledged messages"),
-                (most == 1 && next.is_some() && found.unacked.first() > next, "has delivered out of order"),
+                (found.unacked.len() > max, "has too many unacknowledged messages"),
+                (max == 1 && next.is_some() && found.unacked.first() > next, "has delivered out of order"),
                 (group.waiting.len() != found.waiting.len() || group.waiting.first().as_ref() != next, "lists others"),
-                (group.unacked as usize != found.unacked.len() || group.obstacles != found.obstacles, "miscounts"),
-                (line.holders.get(&number) != holder.filter(|_| most > 1), "has the wrong holder"),
-                (has_turn && !line.grouping.lets_deliver(group), "has a turn although it is held back"),
-                (!has_turn && !is_abandoned && line.grouping.lets_deliver(group), "never gets a turn"),
+                (group.unacked as usize != found.unacked.len() || group.blockers != found.blockers, "miscounts"),
+                (line.holders.get(&number) != holder.filter(|_| max > 1), "has the wrong holder"),
+                (is_scheduled && !line.grouping.lets_deliver(group), "has a turn although it is held back"),
+                (!is_scheduled && !is_abandoned && line.grouping.lets_deliver(group), "never gets a turn"),
             ];
             if let Some((_, fault)) = faults.iter().find(|(is_there, _)| *is_there) {
                 return broken(format!("message group {} {fault}: {found:?}", group.name().escape_ascii()));

@@ -10,26 +10,26 @@
 //! | `group_key` | the group that a message belongs to |
 //! | `ready_messages` | the waiting messages, and the rule for when a group may deliver |
 //! | `dispatch` | which consumer gets the next message |
-//! | `directory`, `slot_map` | the groups, by name and by number |
-//! | `positions` | the waiting messages of one group |
+//! | `group_lookup`, `slot_map` | the groups, by name and by number |
+//! | `waiting_positions` | the waiting messages of one group |
 //! | `round_robin` | the order in which groups deliver |
-//! | `snapshots`, `invariants`, `reports` | what is stored, checked and shown |
+//! | `snapshots`, `invariants`, `monitoring_report` | what is stored, checked and shown |
 //! | `planted_bugs` | the bugs that the simulator plants here |
 
-mod directory;
 mod dispatch;
 mod group_key;
+mod group_lookup;
 mod invariants;
+mod monitoring_report;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
-mod positions;
 mod ready_messages;
-mod reports;
 mod round_robin;
 mod slot_map;
 mod snapshots;
+mod waiting_positions;
 
 pub use group_key::{GroupBy, Grouping, with_original_key};
+pub use monitoring_report::{MessageGroupSummary, MessageGroupsReport};
 pub(super) use ready_messages::{GroupedMessages, Taker};
-pub use reports::{MessageGroupSummary, MessageGroupsReport};
 pub(super) use slot_map::MessageGroupNumber;

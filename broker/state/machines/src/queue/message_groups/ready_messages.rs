@@ -1,7 +1,7 @@
 //! The ready messages of all message groups of a queue, and the rule for when a group may deliver.
 
-use super::directory::{Directory, MessageGroup};
 use super::group_key::Grouping;
+use super::group_lookup::{Directory, MessageGroup};
 use super::round_robin::RoundRobin;
 use super::slot_map::MessageGroupNumber;
 use crate::codec::Message;
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::queue) enum Taker {
     Consumer(ConsumerId),
-    /// See [`crate::queue::message_operations`].
+    /// See [`crate::queue::pause_move_delete`].
     Mover,
 }
 
@@ -25,9 +25,9 @@ pub(in crate::queue) struct GroupedMessages {
     /// Also those that wait for a retry, since they keep their places.
     pub(super) messages: PackedMap<MessageRecord>,
     pub(super) directory: Directory,
-    pub(super) turns: RoundRobin,
+    pub(super) round_robin: RoundRobin,
     /// Messages without a group get every second delivery, so that neither kind starves the other.
-    pub(super) is_turn_of_ungrouped: bool,
+    pub(super) is_ungrouped_next: bool,
     /// Groups whose turn came while their holder had no capacity. They go first when it has.
     pub(super) owed: BTreeSet<(ConsumerId, MessageGroupNumber)>,
     /// Derived: the consumer of each group with unacknowledged messages. Only kept if it may get further ones.
@@ -38,7 +38,7 @@ pub(in crate::queue) struct GroupedMessages {
 
 impl Grouping {
     pub(super) fn lets_deliver(&self, group: &MessageGroup) -> bool {
-        group.waiting.len() > 0 && group.obstacles == 0 && group.unacked < u32::from(self.max_unacked)
+        group.waiting.len() > 0 && group.blockers == 0 && group.unacked < u32::from(self.max_unacked)
     }
 }
 
@@ -48,8 +48,8 @@ impl GroupedMessages {
             grouping,
             messages: PackedMap::default().for_scattered_changes(),
             directory: Directory::new(seed),
-            turns: RoundRobin::default(),
-            is_turn_of_ungrouped: false,
+            round_robin: RoundRobin::default(),
+            is_ungrouped_next: false,
             owed: BTreeSet::new(),
             holders: BTreeMap::new(),
             retries: BTreeMap::new(),
@@ -62,7 +62,7 @@ impl GroupedMessages {
 
     /// Whether a group waits only for a consumer with capacity.
     pub(in crate::queue) fn has_next(&self) -> bool {
-        !self.turns.is_empty()
+        !self.round_robin.is_empty()
     }
 
     /// Gives a new message its group, if it has one. It must be inserted next. A priority would let it overtake.
@@ -90,12 +90,12 @@ impl GroupedMessages {
             is_owed = self.owed.contains(&(holder, number));
         }
         match may_deliver && !is_owed {
-            true => self.turns.join(number),
-            false => self.turns.leave(number),
+            true => self.round_robin.join(number),
+            false => self.round_robin.leave(number),
         }
         if !group.has_messages() {
             self.directory.remove(number);
-            self.turns.shrink_to(self.directory.upper_bound());
+            self.round_robin.shrink_to(self.directory.upper_bound());
         }
     }
 
@@ -112,7 +112,7 @@ impl GroupedMessages {
         }
         self.change(number, |group| {
             group.waiting.insert(message.at);
-            group.obstacles += u32::from(message.ready_ms > 0);
+            group.blockers += u32::from(message.ready_ms > 0);
         });
     }
 
@@ -123,10 +123,10 @@ impl GroupedMessages {
         if let Some(taker) = taker {
             self.count_taken(number, taker);
         }
-        let was_obstacle = message.ready_ms > 0 && self.retries.remove(&(message.ready_ms, *at)).is_some();
+        let was_blocker = message.ready_ms > 0 && self.retries.remove(&(message.ready_ms, *at)).is_some();
         self.change(number, |group| {
             group.waiting.remove(*at);
-            group.obstacles -= u32::from(was_obstacle);
+            group.blockers -= u32::from(was_blocker);
         });
         Some(message)
     }
@@ -134,7 +134,7 @@ impl GroupedMessages {
     pub(super) fn count_taken(&mut self, number: MessageGroupNumber, taker: Taker) {
         let Some(group) = self.directory.get_mut(number) else { return };
         match taker {
-            Taker::Mover => group.obstacles += 1,
+            Taker::Mover => group.blockers += 1,
             Taker::Consumer(id) => {
                 group.unacked += 1;
                 if self.grouping.max_unacked > 1 {
@@ -147,7 +147,7 @@ impl GroupedMessages {
     /// Ends a delivery. A message that returns must have been inserted before, or its group might end here.
     pub(in crate::queue) fn settled(&mut self, number: MessageGroupNumber, taker: Taker) {
         self.change(number, |group| match taker {
-            Taker::Mover => group.obstacles -= 1,
+            Taker::Mover => group.blockers -= 1,
             Taker::Consumer(_) => group.unacked -= 1,
         });
     }
@@ -157,7 +157,7 @@ impl GroupedMessages {
         self.messages.insert(new);
         let Some(number) = self.retries.remove(&(old.ready_ms, old.at)) else { return };
         match new.ready_ms {
-            0 => self.change(number, |group| group.obstacles -= 1),
+            0 => self.change(number, |group| group.blockers -= 1),
             ready_ms => drop(self.retries.insert((ready_ms, new.at), number)),
         }
     }
@@ -172,9 +172,9 @@ impl GroupedMessages {
     }
 
     /// Ends the delays that are over by `now_ms`, at most `most` of them. Returns how many.
-    pub(in crate::queue) fn wake(&mut self, now_ms: u64, most: usize) -> usize {
+    pub(in crate::queue) fn wake(&mut self, now_ms: u64, max: usize) -> usize {
         let over: Vec<MessageRecord> =
-            self.retried().take_while(|message| message.ready_ms <= now_ms).take(most).collect();
+            self.retried().take_while(|message| message.ready_ms <= now_ms).take(max).collect();
         over.iter().for_each(|message| self.replace(message, MessageRecord { ready_ms: 0, ..*message }));
         over.len()
     }
@@ -182,10 +182,10 @@ impl GroupedMessages {
     /// Drops all waiting messages.
     pub(in crate::queue) fn purge(&mut self) {
         for number in std::mem::take(&mut self.retries).into_values() {
-            self.change(number, |group| group.obstacles -= 1);
+            self.change(number, |group| group.blockers -= 1);
         }
         self.messages = PackedMap::default().for_scattered_changes();
-        (self.turns, self.owed) = Default::default();
+        (self.round_robin, self.owed) = Default::default();
         self.directory.purge();
     }
 
@@ -197,6 +197,6 @@ impl GroupedMessages {
     }
 
     pub(super) fn pop_next_group(&mut self) -> Option<MessageGroupNumber> {
-        self.turns.pop(|number| self.directory.get(number)?.waiting.first())
+        self.round_robin.pop(|number| self.directory.get(number)?.waiting.first())
     }
 }

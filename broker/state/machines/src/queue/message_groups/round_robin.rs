@@ -116,8 +116,8 @@ impl Codec for RoundRobin {
     }
 
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
-        let mut turns = RoundRobin { left_in_round: Codec::decode(input)?, ..RoundRobin::default() };
-        Vec::decode(input)?.into_iter().for_each(|group| turns.join(group));
-        Ok(turns)
+        let mut round_robin = RoundRobin { left_in_round: Codec::decode(input)?, ..RoundRobin::default() };
+        Vec::decode(input)?.into_iter().for_each(|group| round_robin.join(group));
+        Ok(round_robin)
     }
 }

@@ -18,9 +18,9 @@ impl Queue {
             out.bytes(group.name());
         }
         line.messages.encode(out);
-        line.turns.encode(out);
+        line.round_robin.encode(out);
         line.owed.encode(out);
-        line.is_turn_of_ungrouped.encode(out);
+        line.is_ungrouped_next.encode(out);
     }
 
     /// The queue must have its consumers and movers already.
@@ -48,9 +48,9 @@ impl Queue {
             groups.for_each(|number| line.count_taken(number, self.taker(id)));
         }
         line.messages = messages.for_scattered_changes();
-        line.turns = Codec::decode(input)?;
+        line.round_robin = Codec::decode(input)?;
         line.owed = Codec::decode(input)?;
-        line.is_turn_of_ungrouped = Codec::decode(input)?;
+        line.is_ungrouped_next = Codec::decode(input)?;
         self.ready.attach(Some(Box::new(line)));
         Ok(())
     }

@@ -7,18 +7,18 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `live_scan` | finds the survivors of each entry, in slices |
-//! | `builder` | makes the commands |
-//! | `locations` | where repacked contents are |
+//! | `find_live_messages` | finds the survivors of each entry, in slices |
+//! | `command_builder` | makes the commands |
+//! | `message_locations` | where repacked contents are |
 
-mod builder;
-mod live_scan;
-mod locations;
+mod command_builder;
+mod find_live_messages;
+mod message_locations;
 
-pub use builder::{Repack, SURVIVOR_OVERHEAD_BYTES};
-pub(super) use live_scan::ToScan;
-pub use live_scan::{LiveScan, ScannedEntry};
-pub(super) use locations::{Place, Repacked};
+pub use command_builder::{Repack, SURVIVOR_OVERHEAD_BYTES};
+pub(super) use find_live_messages::ToScan;
+pub use find_live_messages::{LiveScan, ScannedEntry};
+pub(super) use message_locations::{Place, Repacked};
 
 use super::machine::QueueMachine;
 use crate::ids::MessageRef;
@@ -58,7 +58,7 @@ impl QueueMachine {
             let has_all = (1..=of_entry.len()).contains(&(count as usize));
             let Some(&time_ms) = times_ms.get(&index).filter(|_| has_all) else { continue };
             (0..count).for_each(|_| self.live.add(holder));
-            self.repacked.insert(locations::Origin { index, holder, count, time_ms }, of_entry);
+            self.repacked.insert(message_locations::Origin { index, holder, count, time_ms }, of_entry);
             self.release_contents(&vec![old; count as usize]);
         }
     }

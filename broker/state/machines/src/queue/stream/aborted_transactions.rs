@@ -1,7 +1,7 @@
 //! Indexes the records of aborted Kafka transactions. Each chunk lists its own, so the list goes when retention drops
 //! the chunk, or compaction rewrites it without them.
 
-use super::payload::StreamMessage;
+use super::messages_in_log::StreamMessage;
 use super::state::Stream;
 use super::transactions::TransactionId;
 use crate::codec::codec_struct;

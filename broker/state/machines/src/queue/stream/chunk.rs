@@ -2,7 +2,7 @@
 
 use super::aborted_transactions::AbortedIndex;
 use super::bloom_filter::Filter;
-use super::payload::Payload;
+use super::messages_in_log::Payload;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 
 /// A chunk has at most this many bytes, unless it has only one message.

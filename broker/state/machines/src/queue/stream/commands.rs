@@ -3,13 +3,13 @@
 //! A stream is a queue with a [`Stream`] in place of ready messages. So it is created and deleted like any queue, and
 //! takes publishes, transactions, dead letters and forwarded messages by the same commands, each of them once.
 
-use super::chunk_packing::Pack;
-use super::payload::carries_messages;
+use super::merge_small_entries::Pack;
+use super::messages_in_log::carries_messages;
 use super::state::{Arrival, Stream};
 use crate::codec::{Codec, DecodeError, Entry, Message, Reader, Writer};
 use crate::ids::{ConsumerId, MessageRef, QueueId};
 use crate::meta::StreamRules;
-use crate::queue::incarnation_numbering::NUMBERS_PER_INCARNATION;
+use crate::queue::numbering_after_recovery::NUMBERS_PER_INCARNATION;
 use crate::queue::{QueueCommand, QueueEffect, QueueMachine, QueueReply};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -145,8 +145,8 @@ impl QueueMachine {
                 Some(stored) => stream.join(queue, consumer, &name, stored, effects),
                 None => QueueReply::NoCapacityForName,
             }),
-            QueueCommand::StoreOffset { queue, consumer, turn, offset, release } => {
-                stream.store_offset(queue, consumer, turn, offset, release, effects);
+            QueueCommand::StoreOffset { queue, consumer, epoch, offset, release } => {
+                stream.store_offset(queue, consumer, epoch, offset, release, effects);
                 None
             }
             QueueCommand::ResetOffset { queue, name, to } => {

@@ -2,8 +2,8 @@
 //! place of a run of chunks. They cover the same offsets, since a batch may cover offsets for which it has no records.
 
 use super::chunk::Chunk;
-use super::chunk_packing::Pack;
-use super::payload::Payload;
+use super::merge_small_entries::Pack;
+use super::messages_in_log::Payload;
 use super::state::{Arrival, Stream};
 use crate::codec::codec_struct;
 use crate::invariant;

@@ -3,9 +3,9 @@
 
 use super::aborted_transactions::HiddenBatches;
 use super::chunk::Chunk;
-use super::chunk_packing::Pack;
 use super::integrity_checks::StreamDamage;
-use super::payload::{Payload, StreamMessage, crc_with};
+use super::merge_small_entries::Pack;
+use super::messages_in_log::{Payload, StreamMessage, crc_with};
 use super::state::{Arrival, Stream};
 use crate::MachineVersion;
 use crate::codec::codec_struct;

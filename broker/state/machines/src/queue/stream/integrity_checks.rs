@@ -1,7 +1,7 @@
 //! Checks a stream: its state against itself, and its payloads against its checksums.
 
 use super::chunk::Chunk;
-use super::payload::{Payload, StreamMessage, crc_with};
+use super::messages_in_log::{Payload, StreamMessage, crc_with};
 use super::state::Stream;
 use crate::codec::{Codec, Writer};
 use crate::ids::QueueId;

@@ -6,10 +6,10 @@
 //! | file | holds |
 //! |---|---|
 //! | `state` | a stream, and how messages are added to it |
-//! | `chunk`, `payload` | its two kinds of records; the messages in the bytes of a payload |
+//! | `chunk`, `messages_in_log` | its two kinds of records; the messages in the bytes of a payload |
 //! | `offset_lookup` | from an offset or a time to the payloads; the summary |
 //! | `bloom_filter` | the filter values of messages, and what a chunk knows of them |
-//! | `chunk_packing` | replaces the many small payloads of a chunk by one |
+//! | `merge_small_entries` | replaces the many small payloads of a chunk by one |
 //! | `retention` | drops chunks by age, by size and on request |
 //! | `recovery` | the jump of offsets, and lost payloads |
 //! | `in_place_restore` | copies a stream into a running cluster |
@@ -17,26 +17,26 @@
 //! | `commands` | what the machine of the group does with its streams |
 //! | `record_batch`, `producer_state`, `idempotent_producers` | Kafka's record batches; the last batches of idempotent producers |
 //! | `transactions`, `aborted_transactions` | Kafka's open transactions; the records of aborted ones |
-//! | `committed_tail` | the last committed records, and the lag up to them |
+//! | `read_committed_end` | the last committed records, and the lag up to them |
 //! | `compaction` | replaces a run of chunks by the records that survive |
-//! | `kafka` | the commands for Kafka clients |
+//! | `kafka_commands` | the commands for Kafka clients |
 //! | `integrity_checks` | invariants, and the comparison of payloads with checksums |
 
 mod aborted_transactions;
 mod bloom_filter;
 mod chunk;
-mod chunk_packing;
 mod commands;
-mod committed_tail;
 mod compaction;
 mod idempotent_producers;
 mod in_place_restore;
 mod integrity_checks;
-mod kafka;
+mod kafka_commands;
+mod merge_small_entries;
+mod messages_in_log;
 mod named_consumers;
 mod offset_lookup;
-mod payload;
 mod producer_state;
+mod read_committed_end;
 mod record_batch;
 mod recovery;
 mod retention;
@@ -45,14 +45,14 @@ mod transactions;
 
 pub use aborted_transactions::HiddenBatches;
 pub use bloom_filter::filter_value;
-pub use chunk_packing::{Pack, Packer};
 pub use compaction::{Cleaned, ClosedChunk};
 pub use idempotent_producers::{BatchSender, ProducerState, Producers};
 pub use in_place_restore::{RestoredChunk, StreamOutline};
 pub use integrity_checks::StreamDamage;
+pub use merge_small_entries::{Pack, Packer};
+pub use messages_in_log::{Payload, StreamMessage, stored_size};
 pub use named_consumers::{MAX_NAMES, NamedConsumer};
 pub use offset_lookup::{StreamStart, StreamSummary};
-pub use payload::{Payload, StreamMessage, stored_size};
 pub use producer_state::UseTime;
 pub use record_batch::{BatchHeader, RECORD_TIMESTAMP};
 pub use state::Stream;

@@ -11,7 +11,7 @@ use super::state::Stream;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::ids::{ConsumerId, QueueId};
 use crate::invariant::Inconsistency;
-use crate::queue::incarnation_numbering::last_number_before;
+use crate::queue::numbering_after_recovery::last_number_before;
 use crate::queue::{QueueEffect, QueueReply};
 use crate::{impossible, invariant, planted_bug};
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +60,7 @@ codec_struct! {
 impl Name {
     fn effect(&self, queue: QueueId) -> Option<QueueEffect> {
         let ConsumerEpoch { consumer, number, ends } = self.epoch?;
-        Some(QueueEffect::StreamConsumerEpoch { consumer, queue, turn: number, stored: self.stored, ends })
+        Some(QueueEffect::StreamConsumerEpoch { consumer, queue, epoch: number, stored: self.stored, ends })
     }
 }
 
@@ -78,7 +78,7 @@ impl Stream {
             name: name.clone(),
             offset: of.stored,
             lag: self.lag_from(of.stored),
-            active: of.epoch.map(|turn| turn.consumer),
+            active: of.epoch.map(|epoch| epoch.consumer),
             waiting: of.consumers.len().saturating_sub(1) as u64,
         })
     }
@@ -137,7 +137,7 @@ impl Stream {
             if let Some(of) = names.get_mut(&name) {
                 let was_there = of.consumers.remove(&consumer);
                 invariant!(was_there, "each consumer in the index is listed under its name");
-                of.epoch.take_if(|turn| turn.consumer == consumer);
+                of.epoch.take_if(|epoch| epoch.consumer == consumer);
             }
             changed.insert(name);
         }
@@ -156,8 +156,9 @@ impl Stream {
     ) {
         let Some(name) = self.names.name_of.get(&consumer).cloned() else { return };
         // A higher number is that of a reset which a recovery has lost.
-        let has_turn = |of: &&mut Name| of.epoch.is_some_and(|turn| turn.consumer == consumer && turn.number <= number);
-        let Some(of) = self.names.names.get_mut(&name).filter(has_turn) else { return };
+        let has_epoch =
+            |of: &&mut Name| of.epoch.is_some_and(|epoch| epoch.consumer == consumer && epoch.number <= number);
+        let Some(of) = self.names.names.get_mut(&name).filter(has_epoch) else { return };
         of.stored = offset.min(self.next);
         if release {
             of.epoch = None;
@@ -174,7 +175,7 @@ impl Stream {
         to: Option<u64>,
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {
-        let NamedConsumers { names, last_epoch: last_turn, .. } = &mut self.names;
+        let NamedConsumers { names, last_epoch, .. } = &mut self.names;
         let Some(of) = names.get_mut(name) else { return QueueReply::NoSuchName };
         match to {
             Some(offset) => of.stored = offset,
@@ -184,9 +185,9 @@ impl Stream {
                 return QueueReply::OffsetReset { offset: None };
             }
         }
-        if let Some(turn) = &mut of.epoch {
-            *last_turn += 1;
-            turn.number = *last_turn;
+        if let Some(epoch) = &mut of.epoch {
+            *last_epoch += 1;
+            epoch.number = *last_epoch;
         }
         effects.extend(of.effect(queue));
         QueueReply::OffsetReset { offset: to }
@@ -200,21 +201,24 @@ impl Stream {
 
     /// Begins an epoch for the consumer that is due, or asks the active one to release its own.
     fn choose(&mut self, queue: QueueId, name: &str, effects: &mut Vec<QueueEffect>) {
-        let NamedConsumers { names, last_epoch: last_turn, .. } = &mut self.names;
+        let NamedConsumers { names, last_epoch, .. } = &mut self.names;
         let Some(of) = names.get_mut(name) else {
             impossible!("a name is not deleted while it has consumers");
             return;
         };
-        invariant!(of.epoch.is_none_or(|turn| of.consumers.contains(&turn.consumer)), "a turn ends with its consumer");
-        invariant!(of.epoch.is_none_or(|turn| turn.number <= *last_turn), "the numbers of turns never go back");
+        invariant!(
+            of.epoch.is_none_or(|epoch| of.consumers.contains(&epoch.consumer)),
+            "a turn ends with its consumer"
+        );
+        invariant!(of.epoch.is_none_or(|epoch| epoch.number <= *last_epoch), "the numbers of turns never go back");
         let place = (self.rules.partition.unwrap_or_default() as usize).checked_rem(of.consumers.len());
         let Some(due) = place.and_then(|place| of.consumers.iter().nth(place)).copied() else { return };
         match &mut of.epoch {
-            Some(turn) if turn.ends || turn.consumer == due || self.rules.partition.is_none() => return,
-            Some(turn) => turn.ends = true,
+            Some(epoch) if epoch.ends || epoch.consumer == due || self.rules.partition.is_none() => return,
+            Some(epoch) => epoch.ends = true,
             None => {
-                *last_turn += 1;
-                of.epoch = Some(ConsumerEpoch { consumer: due, number: *last_turn, ends: false });
+                *last_epoch += 1;
+                of.epoch = Some(ConsumerEpoch { consumer: due, number: *last_epoch, ends: false });
             }
         }
         effects.extend(of.effect(queue));
@@ -242,7 +246,7 @@ impl Stream {
         let broken = |found| Err(Inconsistency::Stream { id, found });
         for (name, of) in &self.names.names {
             let is_right = match of.epoch {
-                Some(turn) => of.consumers.contains(&turn.consumer) && turn.number <= self.names.last_epoch,
+                Some(epoch) => of.consumers.contains(&epoch.consumer) && epoch.number <= self.names.last_epoch,
                 None => of.consumers.is_empty(),
             };
             if !is_right || of.stored > self.next {

@@ -2,8 +2,8 @@
 //! has applied.
 
 use super::chunk::Chunk;
+use super::messages_in_log::Payload;
 use super::named_consumers::NamedConsumer;
-use super::payload::Payload;
 use super::state::Stream;
 use crate::codec::{codec_enum, codec_struct};
 use crate::meta::StreamRules;

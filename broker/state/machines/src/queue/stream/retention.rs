@@ -50,7 +50,7 @@ impl Stream {
     /// When a chunk exceeds the limits, if the later ones have `rest` bytes.
     fn due_ms(&self, chunk: &Chunk, rest: u64) -> Option<u64> {
         planted_bug!(RetentionEarly => let rest = self.bytes);
-        let is_excess = self.rules.max_bytes.is_some_and(|most| rest >= most) && chunk.end() <= self.last_entry.1;
+        let is_excess = self.rules.max_bytes.is_some_and(|max| rest >= max) && chunk.end() <= self.last_entry.1;
         if is_excess {
             return Some(AT_ONCE);
         }

@@ -1,11 +1,11 @@
 //! The state of a stream, and the appending of messages to it.
 
 use super::chunk::{CHUNK_BYTES, CHUNK_MS, CHUNK_PAYLOADS, CHUNKS_PER_LIMIT, Chunk};
-use super::committed_tail::Tail;
 use super::compaction::Cleaned;
 use super::idempotent_producers::Producers;
+use super::messages_in_log::{Payload, crc_with, stored_size};
 use super::named_consumers::NamedConsumers;
-use super::payload::{Payload, crc_with, stored_size};
+use super::read_committed_end::Tail;
 use super::transactions::Transactions;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_struct};
 use crate::meta::StreamRules;
@@ -98,7 +98,7 @@ impl Stream {
 
     /// Gives a message the next offset. True if it begins a new [`Payload`].
     pub(super) fn append(&mut self, message: &Message, arrival: Arrival) -> bool {
-        let Arrival { index, position, now_ms, lacks_cluster_time: is_adrift, version } = arrival;
+        let Arrival { index, position, now_ms, lacks_cluster_time, version } = arrival;
         let (offset, bytes) = (self.next, stored_size(message));
         invariant!(offset >= self.floor, "a new message is above all trimmed ones");
         let (timestamp, count) = (message.indexed_timestamp(version), message.offsets());
@@ -143,7 +143,7 @@ impl Stream {
             self.last_entry = (index, offset);
         }
         self.tail.committed = None;
-        if is_adrift {
+        if lacks_cluster_time {
             self.no_cluster_time_from.get_or_insert(offset);
         }
         is_new
@@ -153,10 +153,10 @@ impl Stream {
     /// decode the whole entry for each of its pieces.
     fn has_capacity(&self, bytes: u32, count: u32, Arrival { index, now_ms, .. }: Arrival) -> bool {
         let Some((chunk, since_ms)) = self.chunks.back().zip(self.open_since_ms) else { return false };
-        let most = |limit: Option<u64>, most: u64| limit.map_or(most, |limit| most.min(limit / CHUNKS_PER_LIMIT));
+        let max = |limit: Option<u64>, max: u64| limit.map_or(max, |limit| max.min(limit / CHUNKS_PER_LIMIT));
         let max_bytes = self.rules.max_bytes.filter(|_| index != self.last_entry.0);
-        u64::from(chunk.bytes) + u64::from(bytes) <= most(max_bytes, CHUNK_BYTES)
-            && now_ms.saturating_sub(since_ms) <= most(self.rules.max_age_ms, CHUNK_MS)
+        u64::from(chunk.bytes) + u64::from(bytes) <= max(max_bytes, CHUNK_BYTES)
+            && now_ms.saturating_sub(since_ms) <= max(self.rules.max_age_ms, CHUNK_MS)
             && chunk.payloads < CHUNK_PAYLOADS
             && chunk.count.saturating_add(count) <= i32::MAX as u32
     }

@@ -6,8 +6,8 @@
 pub mod stream;
 
 use bytes::Bytes;
-use holdfast_machines::arguments::Arguments;
 use holdfast_machines::codec::{Batch, Codec, EntryBuilder, Message, Origin};
+use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{BootId, ChannelRef, ConsumerId, QueueId, SessionId};
 use holdfast_machines::meta::{ExpectedMember, MetaCommand, MetaMachine, NewMember};
 use holdfast_machines::queue::{Delivery, Outcome, QueueCommand, QueueEffect, QueueReply, Span};

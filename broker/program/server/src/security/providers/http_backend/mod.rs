@@ -91,8 +91,8 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(super) fn undecided(question: AccessQuery) -> AccessDecision {
-    AccessDecision { query: question, decision: Decision::Undecided, valid_for: Duration::ZERO }
+pub(super) fn undecided(access_query: AccessQuery) -> AccessDecision {
+    AccessDecision { query: access_query, decision: Decision::Undecided, valid_for: Duration::ZERO }
 }
 
 impl HttpBackend {
@@ -139,7 +139,7 @@ impl HttpBackend {
 
     pub async fn log_in(&self, attempt: LoginAttempt) -> Result<Identity, BackendError> {
         // The service is not asked about a name that it cannot have.
-        let with_stored_rights = Identity::external(&attempt.name, Source::Http, None)?;
+        let with_stored_permissions = Identity::external(&attempt.name, Source::Http, None)?;
         // Services take a request without a password for a login with a certificate.
         if !attempt.is_certified && attempt.password.as_ref().is_none_or(|password| password.is_empty()) {
             return Err(BackendError::NoPassword);
@@ -149,7 +149,7 @@ impl HttpBackend {
         }
         match self.ask(&attempt.name, Query::of_login(&attempt)).await?.response {
             Response::Deny => Err(BackendError::Denied),
-            Response::Allow { .. } if self.settings.vhost_url.is_none() => Ok(with_stored_rights),
+            Response::Allow { .. } if self.settings.vhost_url.is_none() => Ok(with_stored_permissions),
             Response::Allow { tags } => {
                 Ok(Identity::delegated(AccessSubject { user: attempt.name, tags, origin: attempt.origin })?)
             }
@@ -157,38 +157,40 @@ impl HttpBackend {
     }
 
     /// After a timeout, the remaining questions are not asked.
-    pub async fn authorize(
-        &self,
-        AuthorizationRequest { of, queries: questions }: AuthorizationRequest,
-    ) -> Vec<AccessDecision> {
+    pub async fn authorize(&self, AuthorizationRequest { of, queries }: AuthorizationRequest) -> Vec<AccessDecision> {
         let has_timed_out = AtomicBool::new(false);
-        let rulings =
-            futures::stream::iter(questions).map(|question| self.decide(&of.subject, question, &has_timed_out));
-        rulings.buffer_unordered(AT_A_TIME_FOR_CLIENT).collect().await
+        let decisions =
+            futures::stream::iter(queries).map(|access_query| self.decide(&of.subject, access_query, &has_timed_out));
+        decisions.buffer_unordered(AT_A_TIME_FOR_CLIENT).collect().await
     }
 
     /// Retries with backoff, and gives up only once the timeout has passed. So the caller can ask again at once.
-    async fn decide(&self, asker: &AccessSubject, question: AccessQuery, has_timed_out: &AtomicBool) -> AccessDecision {
+    async fn decide(
+        &self,
+        subject: &AccessSubject,
+        access_query: AccessQuery,
+        has_timed_out: &AtomicBool,
+    ) -> AccessDecision {
         let (deadline, mut backoff) = (Instant::now() + self.settings.timeout(), FIRST_BACKOFF);
         while Instant::now() < deadline && !has_timed_out.load(Ordering::Relaxed) {
-            match self.ask(&asker.user, Query::of_question(asker, &question)).await {
+            match self.ask(&subject.user, Query::of_access_query(subject, &access_query)).await {
                 Ok(Cached { response, until }) => {
                     let decision = if response == Response::Deny { Decision::Deny } else { Decision::Allow };
                     return AccessDecision {
-                        query: question,
+                        query: access_query,
                         decision,
                         valid_for: until.saturating_duration_since(Instant::now()),
                     };
                 }
                 Err(error) if error.is_outage() => sleep_until(deadline.min(Instant::now() + backoff)).await,
                 Err(_) => {
-                    return AccessDecision { query: question, decision: Decision::Deny, valid_for: Duration::ZERO };
+                    return AccessDecision { query: access_query, decision: Decision::Deny, valid_for: Duration::ZERO };
                 }
             }
             backoff *= 2;
         }
         has_timed_out.store(true, Ordering::Relaxed);
-        undecided(question)
+        undecided(access_query)
     }
 
     async fn ask(&self, user: &str, query: Query) -> Result<Cached, BackendError> {
@@ -199,10 +201,10 @@ impl HttpBackend {
             return Ok(cached);
         }
         let bytes = u32::try_from(REQUEST_BYTES + query.form.len()).unwrap_or(u32::MAX);
-        let _room = self.backlog.try_acquire_many(bytes).map_err(|_| BackendError::Busy)?;
+        let _reservation = self.backlog.try_acquire_many(bytes).map_err(|_| BackendError::Busy)?;
         let exchange = async {
             let _in_lane = self.lanes[self.lane_hasher.hash_one(user) as usize % LANES].acquire().await;
-            let _turn = self.permits.acquire().await;
+            let _permit = self.permits.acquire().await;
             if let Some(cached) = recall() {
                 return Ok(cached);
             }

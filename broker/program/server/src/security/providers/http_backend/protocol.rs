@@ -61,13 +61,13 @@ impl Query {
             .with_optional("client_id", origin.client_id.as_ref())
     }
 
-    pub fn of_question(
+    pub fn of_access_query(
         AccessSubject { user, tags, origin }: &AccessSubject,
-        AccessQuery { vhost, access: wish }: &AccessQuery,
+        AccessQuery { vhost, access }: &AccessQuery,
     ) -> Self {
         let client_id = origin.client_id.as_ref();
         let to = |endpoint| Self::new(endpoint, user).with("vhost", vhost).with("tags", tags.join(" "));
-        match wish {
+        match access {
             RequestedAccess::Enter => to(Endpoint::Vhost)
                 .with("ip", origin.address.map(|ip| ip.to_canonical().to_string()).unwrap_or_default())
                 .with_optional("client_id", client_id),

@@ -1,18 +1,18 @@
 //! The queues that the broker keeps for its own features, and the one table of what may be done with each.
 //!
-//! `names` derives the kind from a name, and is the only code that reads such names. `rules` is the table.
+//! `names` derives the kind from a name, and is the only code that reads such names. `allowed_operations` is the table.
 //!
 //! Two things are outside the table, because they hold for every queue. Anybody in its virtual host may count its
 //! messages. The admin API may delete it, which is the last resort after its replicas are lost.
 
+mod allowed_operations;
 pub(crate) mod names;
-mod rules;
 
-pub(crate) use rules::LimitRule;
-pub use rules::{QueueKindRules, RestoreRule};
+pub(crate) use allowed_operations::LimitRule;
+pub use allowed_operations::{QueueKindRules, RestoreRule};
 
 use crate::meta::access::users::Permission;
-use crate::meta::effect::Refusal;
+use crate::meta::replies_and_changes::Refusal;
 
 /// The exchange whose routing keys are MQTT's topics.
 pub const TOPICS_EXCHANGE: &str = "amq.topic";

@@ -2,7 +2,7 @@
 
 use super::{InternalQueue, QueueKindRules, RestoreRule};
 use crate::ids::QueueId;
-use crate::meta::state::Vhost;
+use crate::meta::record_types::Vhost;
 
 /// The queue with the retained messages of a virtual host.
 pub const RETAINED_QUEUE: &str = "amq.mqtt.retained";

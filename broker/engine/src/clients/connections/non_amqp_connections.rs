@@ -1,0 +1,135 @@
+//! Tracks connections whose protocol, such as Kafka's, does not use the AMQP session. The part that speaks the protocol
+//! gets their bytes, logs them in through [`crate::clients::Logins`], and reads [`RawConnectionEvent`]s. Limits, lists
+//! and closing treat them like all others.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use holdfast_session::Refusal;
+
+use crate::clients::connections::connection_counts::ConnectionCounters;
+use crate::clients::connections::connection_info::Endpoint;
+use crate::clients::connections::origin::Caller;
+use crate::cx::Cx;
+use crate::io::{ConnId, Output};
+
+#[derive(Debug)]
+pub(crate) enum RawConnectionEvent {
+    /// The result of [`crate::clients::Logins::authenticate`].
+    Authenticated(bool),
+    /// The result of [`crate::clients::Logins::open_vhost`].
+    Opened(Result<(), Refusal>),
+    /// The connection must end for this reason. Send what is left to say, and then [`Output::ClientClose`].
+    Close(String),
+    /// The socket is gone, and the connection is forgotten.
+    Closed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    LoggingIn,
+    Open,
+    Closing,
+}
+
+#[derive(Debug)]
+pub(crate) struct RawConnection {
+    pub(crate) conn: ConnId,
+    pub(crate) endpoint: Endpoint,
+
+    phase: Phase,
+}
+
+impl RawConnection {
+    pub(crate) fn is_open(&self) -> bool {
+        self.phase == Phase::Open
+    }
+
+    pub(crate) fn send(&mut self, bytes: Bytes, cx: &mut Cx) {
+        self.endpoint.sent += bytes.len() as u64;
+        self.endpoint.traffic.sent_bytes.add(bytes.len() as u64, cx.wall_ms);
+        cx.outputs.push_back(Output::ClientSend { conn: self.conn, bytes });
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct RawConnections {
+    all: BTreeMap<ConnId, RawConnection>,
+    events: VecDeque<(ConnId, RawConnectionEvent)>,
+    /// Those that may have a backlog.
+    sending: BTreeSet<ConnId>,
+    pub(in crate::clients) sums: ConnectionCounters,
+}
+
+impl RawConnections {
+    pub(crate) fn connect(
+        &mut self,
+        conn: ConnId,
+        peer: String,
+        plain_port: bool,
+        protocol: &'static str,
+        cx: &mut Cx,
+    ) {
+        let mut endpoint = Endpoint::new(Caller::Network, peer, plain_port, cx);
+        endpoint.protocol = protocol;
+        self.all.insert(conn, RawConnection { conn, endpoint, phase: Phase::LoggingIn });
+        cx.metrics.connections_opened += 1;
+    }
+
+    pub(crate) fn next_event(&mut self) -> Option<(ConnId, RawConnectionEvent)> {
+        self.events.pop_front()
+    }
+
+    pub(crate) fn get(&self, conn: ConnId) -> Option<&RawConnection> {
+        self.all.get(&conn)
+    }
+
+    pub(crate) fn get_mut(&mut self, conn: ConnId) -> Option<&mut RawConnection> {
+        self.sending.insert(conn);
+        self.all.get_mut(&conn)
+    }
+
+    /// The backlogs that are not empty.
+    pub(in crate::clients) fn backlogs(&mut self) -> impl Iterator<Item = u64> {
+        self.sending.retain(|conn| self.all.get(conn).is_some_and(|raw| raw.endpoint.backlog() > 0));
+        self.sending.iter().map(|conn| self.all[conn].endpoint.backlog())
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &RawConnection> {
+        self.all.values()
+    }
+
+    pub(in crate::clients) fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    pub(in crate::clients) fn notify(&mut self, conn: ConnId, event: RawConnectionEvent) {
+        let Some(raw) = self.all.get_mut(&conn).filter(|raw| raw.phase != Phase::Closing) else { return };
+        match event {
+            RawConnectionEvent::Opened(Ok(())) => raw.phase = Phase::Open,
+            RawConnectionEvent::Close(_) => raw.phase = Phase::Closing,
+            _ => {}
+        }
+        let channels = raw.is_open().then_some(0);
+        self.sums.count(&mut raw.endpoint, channels);
+        self.events.push_back((conn, event));
+    }
+
+    pub(in crate::clients) fn close(&mut self, conn: ConnId, why: &str) {
+        self.notify(conn, RawConnectionEvent::Close(why.to_owned()));
+    }
+
+    pub(in crate::clients) fn close_open(&mut self, why: &str) {
+        for conn in self.values().filter(|raw| raw.is_open()).map(|raw| raw.conn).collect::<Vec<_>>() {
+            self.close(conn, why);
+        }
+    }
+
+    pub(in crate::clients) fn closed(&mut self, conn: ConnId, cx: &mut Cx) {
+        if let Some(mut raw) = self.all.remove(&conn) {
+            self.sums.count(&mut raw.endpoint, None);
+            cx.metrics.connections_closed += 1;
+            self.events.push_back((conn, RawConnectionEvent::Closed));
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! Authorizes the requests of users whose permissions come from the HTTP auth back end. The member denies what the
+//! service has not decided yet, so the service is asked, and the request is made again.
+
+use holdfast_access::LoginRefusal;
+use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction};
+use holdfast_machines::time::Instant;
+
+use crate::Management;
+use crate::responses::errors::Refusal;
+
+impl Management {
+    pub(crate) async fn ask_until_decided(&self, mut action: AdminAction) -> Result<AdminReply, Refusal> {
+        let AdminAction::Manage(managing) = &mut action else { return self.ask_once(action).await };
+        // These report a denial in their reply, and all others fail.
+        let is_query = matches!(managing, ManagementAction::Caller { .. } | ManagementAction::May { .. });
+        let delegation = managing.checked_user().and_then(|user| {
+            user.detach();
+            user.delegation().cloned()
+        });
+        let Some(delegation) = delegation else { return self.ask_once(action).await };
+        loop {
+            let reply = self.ask_once(action.clone()).await;
+            let Some(request) = delegation.take_authorization_request().filter(|_| is_query || reply.is_err()) else {
+                return reply;
+            };
+            let decisions = self.authenticator.providers.authorize(request).await;
+            if !decisions.are_complete() {
+                return Err(Refusal::unavailable(LoginRefusal::UNAVAILABLE));
+            }
+            // No decision expires within one request.
+            decisions.record(Instant::default());
+        }
+    }
+
+    async fn ask_once(&self, action: AdminAction) -> Result<AdminReply, Refusal> {
+        match self.inbox.admin(AdminRequest { token: None, action }).await {
+            Ok(answer) => answer.map_err(Refusal::from),
+            Err(_) => Err(Refusal::unavailable("this member is stopping")),
+        }
+    }
+}
