@@ -1,4 +1,4 @@
-//! The operator's metrics and probes, on one port without TLS.
+//! Serves the operator's Prometheus metrics and health probes, on one HTTP port without TLS.
 
 use std::{
     fmt, io,

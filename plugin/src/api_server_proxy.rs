@@ -1,5 +1,7 @@
-//! Chooses the proxy for the API server as kubectl does. kube compares `NO_PROXY` with the proxy's address instead of
-//! the server's, and its errors quote the proxy's password.
+//! Chooses the proxy through which to reach the Kubernetes API server, by kubectl's rules.
+//!
+//! kube-rs is not used for this: it compares `NO_PROXY` with the proxy's address instead of the server's, and its
+//! errors quote the proxy's password.
 
 use std::net::IpAddr;
 

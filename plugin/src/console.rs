@@ -1,4 +1,4 @@
-//! `console`: forwards the management port, and shows how to log in.
+//! `kubectl holdfast console`: forwards a local port to the management web UI, and shows how to log in.
 
 use std::{
     io::{IsTerminal, stdout},

@@ -1,4 +1,5 @@
-//! `prepare-rollback`: takes `v1beta1` out of `metadata.managedFields`, so that CRDs without it can be put back.
+//! `kubectl holdfast prepare-rollback`: prepares a downgrade to CRDs that lack `v1beta1`, by removing that version from
+//! the resources' `metadata.managedFields`.
 //!
 //! The API server records the version of each write there. Once a CRD has lost a recorded version, every server-side
 //! apply to that object fails (kubernetes/kubernetes#111937), and so does the operator's write of its status. Both

@@ -1,5 +1,7 @@
-//! `promote --check`: reports what would go wrong for clients if a standby were promoted now. What cannot be checked
-//! does not pass.
+//! `kubectl holdfast promote --check`: reports what would go wrong for clients if a standby cluster became the primary
+//! now.
+//!
+//! A check that cannot be run does not count as passed.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
-//! Lists the shovels and federation links that are down. The brokers know all of them, however they were defined.
+//! Asks the brokers which shovels and federation links are down.
+//!
+//! The brokers know all of them, however they were defined.
 
 use anyhow::{Context as _, Result};
 use holdfast_admin::CallError;

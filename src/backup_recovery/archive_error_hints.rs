@@ -1,5 +1,7 @@
-//! Adds hints to a broker's error about an unreadable archive, which name the manifest's fields to correct. Brokers
-//! know only options and paths. Pure.
+//! Adds a hint to a broker's error about an unreadable backup archive, naming the field of the custom resource to
+//! correct.
+//!
+//! Brokers know only their own options and paths. Nothing here does I/O.
 
 /// A mistake in the settings, which no retry corrects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

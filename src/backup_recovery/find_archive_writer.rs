@@ -1,5 +1,7 @@
-//! Finds the member that writes a cluster's archive, for the controllers of backups and schedules. The operator never
-//! reaches a store itself: only the leader of that cluster's metadata can make the store keep or release a backup.
+//! Finds the member that writes a cluster's backup archive, which is the leader of the metadata Raft group.
+//!
+//! The controllers of backups and schedules need it because the operator never reaches object storage itself: only that
+//! member can make the archive keep or release a backup.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
-//! Recovers a cluster that has lost quorum. The remaining members are frozen and report what their disks hold. One of
-//! them makes a plan. Each member then prepares and applies its part of the plan.
+//! The steps that force a cluster which has lost quorum to continue from its surviving members.
+//!
+//! These members are frozen and report what their disks hold. One of them makes a recovery plan. Each member then
+//! prepares and applies its share of the plan.
 //!
 //! The brokers refuse if there is a majority after all, or if a disk differs from the plan. Nothing changes before
 //! every member has prepared its part. An interrupted recovery can continue: members that have applied their part

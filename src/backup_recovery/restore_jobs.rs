@@ -1,5 +1,6 @@
-//! Builds the Kubernetes Jobs that run the broker's binary. Loaders send the contents of snapshots to the first member
-//! of a new cluster. Other Jobs restore into a running cluster.
+//! Builds the Kubernetes Jobs that run the broker's binary to restore a backup into a new or a running cluster.
+//!
+//! The Jobs that send the contents of volume snapshots to the first member of a new cluster are called loaders.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Summarises the response to an import of definitions, so that it fits into a condition.
+//! Shortens a broker's response to the import of a RabbitMQ definitions file, so that the result fits into a status
+//! condition.
 
 use holdfast_admin::{CallError, RawResponse};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! The admin request that prepares or applies a member's part of a forced recovery.
+//! The admin API request that tells one member to prepare or apply the plan for a forced recovery after quorum loss.
 
 use holdfast_admin::{Encoded, PartRequest, RawInventory};
 

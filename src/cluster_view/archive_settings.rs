@@ -1,4 +1,7 @@
-//! Validates `archive`, `standby` and an archive in `bootstrap.recovery`, and adds their settings to the pods.
+//! Validates the settings of the backup archives that a cluster writes, follows as a standby or is restored from, and
+//! adds them to the broker pods.
+//!
+//! The spec's fields are `archive`, `standby` and `bootstrap.recovery`.
 //!
 //! The sections of the broker's configuration are environment variables. Older brokers ignore those, and they change
 //! only with the pod, together with the mounts that they name.

@@ -1,5 +1,7 @@
-//! Checks `spec.authentication`, and adds it to a pod. The broker's section has the same fields, with files in place of
-//! Secrets. It is an environment variable, which older brokers ignore.
+//! Validates a cluster's `spec.authentication`, and passes these settings to the broker pods.
+//!
+//! The broker's configuration has the same fields, with files in place of Secrets. They are passed in an environment
+//! variable, which older brokers ignore.
 
 use std::collections::BTreeSet;
 

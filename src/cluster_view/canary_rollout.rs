@@ -1,4 +1,7 @@
-//! Adds `rollout.canary` to a pod, and tracks the last good template that a failed update rolls back to.
+//! Passes the settings of the canary (test messages that check each updated broker) to the pods, and tracks the last
+//! good pod template, to which a failed update rolls back.
+//!
+//! The spec's field is `rollout.canary`.
 //!
 //! The status records the last good spec instead of its template, since a newer operator can always read a spec.
 

@@ -1,4 +1,4 @@
-//! Describes the changes that are deferred until a maintenance window.
+//! Describes the changes to a cluster that must wait for its next maintenance window.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Validates `placement.drainZones`: which of the zones exist, which are empty, and whether any other zone is left.
+//! Validates `placement.drainZones`, the availability zones that the user wants emptied of members. Finds out which of
+//! them exist, which are already empty, and whether any other zone is left.
 
 use std::collections::BTreeSet;
 

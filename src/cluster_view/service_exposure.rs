@@ -1,4 +1,5 @@
-//! Checks the Services of a spec, and what they expose outside Kubernetes.
+//! Validates the Kubernetes Services that a cluster's spec asks for, and warns if they expose something that the user
+//! probably did not intend.
 
 use super::{inherited_metadata::Metadata, validate::invalid};
 use crate::{

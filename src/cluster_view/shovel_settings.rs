@@ -1,5 +1,7 @@
-//! Checks `spec.shovels`, and adds it to a pod. The section of the broker's configuration is an environment variable,
-//! which older brokers ignore.
+//! Validates `spec.shovels`, the remote brokers and Secrets that shovels and federation links may use, and passes these
+//! settings to the broker pods.
+//!
+//! They are passed in an environment variable, which older brokers ignore.
 
 use std::collections::BTreeSet;
 

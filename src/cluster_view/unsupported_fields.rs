@@ -1,5 +1,6 @@
-//! Reports fields of the spec that the running brokers are too old to support. They reach the pods as environment
-//! variables, so such brokers start.
+//! Reports fields of a cluster's spec that the running brokers are too old to support.
+//!
+//! These fields reach the pods as environment variables, so old brokers ignore them and still start.
 
 use holdfast_admin::authentication_config::EXTENDED_FEATURE;
 use kube::ResourceExt;

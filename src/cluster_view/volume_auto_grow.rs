@@ -1,5 +1,7 @@
-//! Decides on automatic volume expansion (`storage.autoGrow`). Each volume grows when its own broker reports it nearly
-//! full, or when a leaving member's replicas do not fit on it. The claims hold the only state, so `storage.size` stays
+//! Decides when to expand a member's volume automatically (`storage.autoGrow`): when the volume is nearly full, or too
+//! small for the replicas of a leaving member.
+//!
+//! Each broker reports how full its own volume is. Only the volume claims record the growth, so `storage.size` stays
 //! what Git says.
 
 use std::{

@@ -1,4 +1,4 @@
-//! Short hashes, for names and to notice changes.
+//! Computes short hashes, which the operator uses in object names and to detect changes.
 
 use sha2::{Digest, Sha256};
 

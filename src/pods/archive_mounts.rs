@@ -1,6 +1,7 @@
-//! Gives a pod access to an archive's object storage and keys: volumes and mounts, the section of a broker's
-//! configuration, and the options of a command. Secrets are mounted whole, so that the kubelet renews their files while
-//! the pod runs.
+//! Builds the volumes, mounts, broker configuration and command-line options with which a pod accesses a backup archive
+//! and its keys.
+//!
+//! Secrets are mounted whole, so that the kubelet renews their files while the pod runs.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Volume, VolumeMount};
 use serde::Serialize;

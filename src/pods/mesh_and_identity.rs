@@ -1,5 +1,5 @@
-//! Extracts from the user's pod template what service meshes and workload identity need. Every pod that is made for a
-//! cluster needs it.
+//! Extracts the settings for service meshes and cloud workload identity from the user's pod template, so that a
+//! cluster's other pods, such as those of Jobs, get them too.
 //!
 //! Other labels stay with the members, since a Service of the user may select them. Other annotations may name the
 //! broker's container, or add a sidecar with which a Job never ends.

@@ -1,4 +1,4 @@
-//! What the pods of members and of Jobs have in common.
+//! Builds the security context and the base container that broker pods and Job pods have in common.
 
 use k8s_openapi::api::core::v1::{Capabilities, Container, PodSecurityContext, SeccompProfile, SecurityContext};
 

@@ -1,5 +1,5 @@
-//! Runs a reconcile pass from cached reads first, so that one which changes nothing makes no requests to the API
-//! server.
+//! Tries each reconcile against cached reads first, so that a reconcile which changes nothing makes no requests to the
+//! API server.
 //!
 //! A pass first runs with a [`Context`] that reads from the caches and cannot change anything. Its first attempt to
 //! write an object, to publish an Event or to instruct a broker ends it before the request is sent. The pass then runs

@@ -1,4 +1,4 @@
-//! Finds CRDs that are missing or older than the operator. It needs no permission to read them.
+//! Detects CRDs that are missing or older than the operator, without needing RBAC permission to read CRDs.
 
 use std::{sync::Mutex, time::Duration};
 

@@ -1,5 +1,6 @@
-//! Holds the operator's in-memory state of each object between reconcile passes. It has an entry for an object only
-//! while that exists: see [`Context::forget_all_but`](super::Context::forget_all_but).
+//! Holds what the operator remembers in memory about each custom resource from one reconcile to the next.
+//!
+//! An entry is kept only while its resource exists: see [`Context::forget_all_but`](super::Context::forget_all_but).
 
 use std::{
     collections::{HashMap, HashSet},

@@ -1,5 +1,7 @@
-//! Runs the controllers of all kinds. A [`Kind`] says what it watches and how it reconciles. The [`Runner`] gives each
-//! pass a span, counts and logs failures, repeats failed passes with back-off, and forgets objects that are gone.
+//! Runs the controllers' reconcile loops, with tracing, failure metrics and logs, and retries with back-off.
+//!
+//! A [`Kind`] says what a controller watches and how it reconciles. The [`Runner`] does the rest, and forgets objects
+//! that are gone.
 
 use std::{collections::HashSet, fmt::Debug, sync::Arc, time::Duration};
 

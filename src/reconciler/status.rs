@@ -1,4 +1,4 @@
-//! The last step of every kind: writes the status and publishes Events.
+//! Writes a custom resource's status and publishes its Events, as the last step of every controller's reconcile.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{

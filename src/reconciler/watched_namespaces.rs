@@ -1,4 +1,5 @@
-//! The namespaces that the operator watches. The API server watches one or all, so several watches are joined into one.
+//! Watches resources in the namespaces that the operator is configured for. A Kubernetes watch covers either one
+//! namespace or all, so several watches are merged into one stream.
 
 use std::{collections::BTreeSet, fmt, future::ready, time::Duration};
 

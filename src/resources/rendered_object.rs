@@ -1,4 +1,6 @@
-//! A Kubernetes object that a controller has rendered, and that [`manifest_writer`](super::ownership::manifest_writer) applies.
+//! A Kubernetes object that a controller has built, ready for server-side apply.
+//!
+//! [`manifest_writer`](super::ownership::manifest_writer) applies it.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Rewrites a connection Secret that a tool has copied from another namespace. Its addresses and its password are the
-//! original's, so a copied application would consume the original's messages.
+//! Rewrites a Secret with broker addresses and credentials after a tool such as Velero has copied it from another
+//! namespace. Otherwise, a copied application would consume the original cluster's messages.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Derives the keys of a connection Secret with which Kafka and MQTT clients log in. Their protocols have no virtual
-//! hosts, so the user name is `VHOST:USER`.
+//! Derives the login entries for Kafka and MQTT clients in the Secret with which applications connect. These protocols
+//! have no virtual hosts, so the user name is `VHOST:USER`.
 
 use std::collections::BTreeMap;
 

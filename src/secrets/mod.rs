@@ -1,4 +1,5 @@
-//! Reads the values of Secrets, and maintains the keys of connection Secrets.
+//! Reads the values of Kubernetes Secrets, and maintains the Secrets that give applications a cluster's addresses and
+//! credentials (connection Secrets).
 
 use k8s_openapi::api::core::v1::Secret;
 

@@ -1,5 +1,7 @@
-//! The continuations of commands to Raft groups: they say who waits until a command is durable, or for its response.
-//! The sequence keeps these beside the command, and `member/response_dispatch.rs` passes them back to their parts.
+//! Types that record who waits for a command sent to a Raft group, either for its response or for it to become durable.
+//!
+//! The command sequence keeps them beside the command, and `member/response_dispatch.rs` passes them back to the
+//! modules that wait.
 
 use bytes::Bytes;
 use holdfast_machines::ids::{BootId, QueueId, RaftGroupId, SessionId};

@@ -1,5 +1,5 @@
-//! The I/O interface of a [`crate::Member`]: the inputs and outputs that it exchanges with its driver, which is the
-//! node or the simulator.
+//! The inputs and outputs of the broker's deterministic core ([`crate::Member`]). The actual I/O is done by a *driver*:
+//! the real server or the simulator.
 //!
 //! The driver owns sockets, files and clocks. The member makes every decision. The driver repeats these steps:
 //!

@@ -1,4 +1,5 @@
-//! The deterministic core of a broker member, without I/O: sessions, routing, replicas and effects.
+//! The deterministic core of a broker member, without I/O: client sessions, message routing, Raft replicas, confirms
+//! and deliveries.
 //!
 //! The driver of a [`Member`] is either the node, with real sockets and files, or the simulator, with fakes. [`io`]
 //! is the interface between them.

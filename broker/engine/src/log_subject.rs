@@ -1,4 +1,5 @@
-//! The Raft group and the member that a log event concerns: ids in the engine, and names in the log.
+//! Identifies the Raft group and the member that a diagnostic log line is about. The engine records their ids, and the
+//! printed line shows their names.
 
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 

@@ -1,5 +1,5 @@
-//! The top-level state machine of a member, without I/O: dispatches inputs to the engine's parts, and runs rounds and
-//! ticks.
+//! The top-level state machine of a broker member, without I/O: dispatches inputs to the engine's modules, and runs
+//! their work for each event loop iteration (*round*) and timer tick.
 
 mod background_work_limit;
 mod delivery_references;

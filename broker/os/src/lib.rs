@@ -1,4 +1,6 @@
-//! The system calls that differ between Linux and macOS. Both files have the same items, which `linux` describes.
+//! Wraps the system calls that differ between Linux and macOS in one interface.
+//!
+//! Both implementations have the same items, which are documented in `linux`.
 //!
 //! macOS is for development, so it does without what only makes a member faster. Syncs are not here: on macOS,
 //! `File::sync_data` and `File::sync_all` use `F_FULLFSYNC`, which flushes the drive's cache. A plain `fsync` does not.

@@ -1,4 +1,5 @@
-//! Fails a run in which the broker has violated one of its own assertions. A release build does not panic there.
+//! Fails a simulation in which the broker has violated one of its own assertions, since these do not panic in a release
+//! build.
 
 use holdfast_machines::invariant::take_violation;
 

@@ -1,4 +1,4 @@
-//! One broker process: the production member and journal over a simulated disk.
+//! One simulated broker process: the production broker logic and write-ahead log, running on a simulated disk.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -1,4 +1,6 @@
-//! A simulated AMQP client without I/O: a producer or consumer that records its messages in the ledger.
+//! A simulated AMQP producer or consumer, which records what it sends and receives so that lost messages are detected.
+//!
+//! It does no I/O. The record is called the ledger.
 //!
 //! The client exchanges real AMQP frames through `holdfast-amqp-codec`. When its connection ends, or a reply takes too long,
 //! the client reports that, and the world connects it to the next member.

@@ -1,6 +1,7 @@
-//! A scenario in which members on cloned disks run beside their originals under load, with the same names and
-//! addresses. The originals must ignore them, also while one of them is down, and must still accept each other's
-//! restarts while DNS lags.
+//! A scenario in which copies of members, started from cloned disks, run beside the originals, which must ignore them.
+//!
+//! The cluster is under load, and the clones have the same names and addresses. The originals must ignore them even
+//! while one original is down, and must still accept each other's restarts while DNS lags.
 
 use crate::Violation;
 use crate::broker_process::Process;

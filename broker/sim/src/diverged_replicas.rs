@@ -1,5 +1,8 @@
-//! A scenario in which a cluster starts from disks that were copied at different times, the two older ones first. The
-//! newest must be found diverged, and be kept until it is given up. After that, any member may fail.
+//! A scenario in which a cluster starts from disks copied at different times, and must detect that the Raft logs on the
+//! newest disk have diverged.
+//!
+//! The two older disks start first. The diverged replicas must be kept until they are explicitly given up. After that,
+//! any member may fail.
 
 use holdfast_engine::admin::{AdminAction, Health};
 

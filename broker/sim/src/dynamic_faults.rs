@@ -1,5 +1,6 @@
-//! Supports profiles that choose their faults at random during the run, instead of planning them before it. The state
-//! of the cluster determines which faults are possible.
+//! Helpers for simulations that choose random faults while they run, instead of planning them in advance.
+//!
+//! The state of the cluster determines which faults are possible.
 //!
 //! Each fault has a random stream of its own. Leaving one fault out hardly changes the later ones, so a failing run can
 //! be minimised.

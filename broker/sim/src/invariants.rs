@@ -1,5 +1,6 @@
-//! Checks the safety invariants that must hold after every simulation step, under any faults. The ledger checks the
-//! promises to clients.
+//! Checks the cluster's internal safety invariants, which must hold after every simulation step under any faults.
+//!
+//! The ledger checks the promises to clients.
 
 mod clone_rejection;
 mod election_safety;

@@ -1,6 +1,8 @@
-//! Simulates a polling JMS consumer, at the end of a run of the profile `amqp1`. A consumer takes one message for each
-//! link, as `JmsTemplate.receive()` does, and releases the rest of its prefetch. No message may reach the delivery
-//! limit. Nothing fails meanwhile, since the deliveries of a lost connection do count.
+//! Simulates a polling JMS consumer, to check that prefetched messages which it releases never reach the queue's
+//! delivery limit.
+//!
+//! It runs at the end of the profile `amqp1`. It takes one message for each AMQP 1.0 link, as `JmsTemplate.receive()`
+//! does, and releases the rest. Nothing fails meanwhile, since the deliveries of a lost connection do count.
 
 use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::ApplyTo;

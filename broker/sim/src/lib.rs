@@ -1,4 +1,5 @@
-//! Seeded simulator of a whole cluster: virtual time, network and disk; workload, ledger, invariants.
+//! A deterministic simulator of a whole broker cluster, with virtual time, network and disks. From a seed it generates
+//! client load and faults, and checks invariants and delivery guarantees.
 //!
 //! The seed determines everything. Three machines run the production `Member` and `Journal`. Only sockets, disks and
 //! the clock are replaced. Clients exchange real AMQP frames and keep the ledger. The invariants are checked after

@@ -1,4 +1,5 @@
-//! `holdfast-sim`: runs seeds, prints progress and a summary, and the command that replays a failing seed.
+//! The command `holdfast-sim`: runs one cluster simulation for each random seed, and prints progress, a summary, and
+//! the command that replays a failure.
 
 use clap::{Parser, ValueEnum};
 use holdfast_sim::dynamic_faults::DynamicProfile;

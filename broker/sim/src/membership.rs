@@ -1,5 +1,8 @@
-//! Scenarios in which members join and leave under load (faults 18, 19, 25, 26, 29). They are added, removed, replaced
-//! by a blank disk under the old name, and damaged on disk. Meanwhile others are killed, stopped or cut off.
+//! Scenarios in which members are added, removed, replaced by a blank disk or damaged on disk while the cluster is
+//! under load.
+//!
+//! These are faults 18, 19, 25, 26 and 29. A replacement keeps the old name. Meanwhile other members are killed,
+//! stopped or partitioned.
 //!
 //! A disk is removed or damaged only while the cluster is whole. Nobody can restore what two of three disks lost
 //! together. All other faults may happen at any time.

@@ -1,7 +1,9 @@
-//! Checks MQTT QoS 2 across a restore or a forced recovery, at the end of a run of the profile `dialects`. A backup or
-//! a copy of a disk is made while QoS 2 exchanges are open. Their client completes them, uses the packet ids for new
-//! messages, and repeats these in the cluster that begins from the older state. That cluster must deliver whatever it
-//! acknowledges.
+//! Checks that MQTT QoS 2 messages with reused packet ids are not lost after a cluster is restored from a backup or
+//! recovered from an older disk.
+//!
+//! This runs at the end of the profile `dialects`. A backup or a copy of a disk is made while QoS 2 exchanges are open.
+//! Their client completes them, uses the packet ids for new messages, and repeats these in the cluster that begins from
+//! the older state. That cluster must deliver whatever it acknowledges.
 
 use crate::Violation;
 use crate::client::{Client, MQTT_QUEUES, Role};

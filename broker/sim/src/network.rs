@@ -1,5 +1,7 @@
-//! A simulated network of TCP-like links between members. Each direction is a FIFO stream with a delay. A cut holds all
-//! data back, and a link that stays cut breaks. Lost segments only appear as delay.
+//! A simulated network of TCP-like connections between members, with delays and partitions.
+//!
+//! Each direction is a FIFO stream. A partition holds all data back, and breaks the connection if it lasts. Lost
+//! segments only appear as delay.
 
 use crate::rng::Rng;
 

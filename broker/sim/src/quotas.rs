@@ -1,5 +1,7 @@
-//! A scenario in which workers publish without confirms, while quotas change, connections break and members restart. No
-//! job may be gone without its results ([`Program::Working`]).
+//! A scenario that checks that quotas lose no messages of clients that publish without confirms, while quotas change,
+//! connections break and members restart.
+//!
+//! The clients consume jobs and publish results. No job may be gone without its results ([`Program::Working`]).
 //!
 //! No member crashes: without confirms, that can lose a result which is past all quotas.
 

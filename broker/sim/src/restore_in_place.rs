@@ -1,5 +1,6 @@
-//! Restores a virtual host into a running cluster, with pauses and crashes between the steps. Its messages have a TTL
-//! or a delay that ends meanwhile. Each must still take its route, exactly once.
+//! Simulates restoring a virtual host from a backup into a running cluster, with pauses and crashes between the steps.
+//!
+//! The messages have a TTL or a delay that ends meanwhile. Each must still be routed onward exactly once.
 
 use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, ShortStr};
 use holdfast_engine::admin::{AdminAction, ImportedObject, ManagementAction};

@@ -1,6 +1,7 @@
-//! Restores a backup into a new cluster. Production code builds the bootstrap member's disk from copies of held files,
-//! and two blank machines join. Consumers must receive exactly the messages in the copies, and all groups must get all
-//! their replicas.
+//! Simulates restoring a backup into a new cluster, whose consumers must receive exactly the messages in the backup.
+//!
+//! Production code builds the bootstrap member's disk from the backup's files, and two blank machines join. All Raft
+//! groups must get all their replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 

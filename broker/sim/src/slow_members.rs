@@ -1,5 +1,7 @@
-//! Scenarios in which members get a slow disk, CPU or network. Leaders must leave a member that alone is slow, stay
-//! away, and return after it has recovered. They must not wander if no other member would do better.
+//! Scenarios in which members get a slow disk, CPU or network, to check that Raft leadership moves to healthy members.
+//!
+//! Leaders must leave a member that alone is slow, stay away, and return after it has recovered. They must not wander
+//! if no other member would do better.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! A thread-safe wrapper of the ledger ([`holdfast_ledger`]), which records each message's publish, confirm and
-//! delivery, and measures confirm latency.
+//! Records each test message's publish, confirm and delivery during a load test, and measures confirm latency.
+//!
+//! This is a thread-safe wrapper of [`holdfast_ledger`].
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,5 @@
-//! Producers and consumers that use a real client (lapin) and record in the ledger, while brokers fail.
+//! The load generator's producers and consumers. They use a real AMQP client (lapin), and record every publish, confirm
+//! and delivery while brokers fail.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -1,5 +1,5 @@
-//! Command-line options that locate an archive in object storage when no cluster's spec names it, for example because
-//! its cluster is gone.
+//! Command-line options that locate a continuous backup (an archive) in object storage. They are needed when no
+//! cluster's spec names the bucket, for example because the cluster is gone.
 
 use clap::Args;
 use serde_json::{Value, json};

@@ -1,4 +1,6 @@
-//! `demote`: sets `spec.demote`, and points `spec.standby` at the successor's archive.
+//! `kubectl holdfast demote`: turns a former primary cluster into a standby of the new primary.
+//!
+//! It sets `spec.demote`, and points `spec.standby` at the new primary's archive.
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;

@@ -1,4 +1,4 @@
-//! Finds out whether Argo CD or Flux would undo a change.
+//! Warns if Argo CD or Flux manages an object, and would undo the plugin's change to that object.
 
 use kube::api::ObjectMeta;
 

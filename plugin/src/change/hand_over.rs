@@ -1,4 +1,7 @@
-//! `hand-over`: sets `spec.archive.handOver`, the primary's half of a switchover.
+//! `kubectl holdfast hand-over`: makes a primary cluster stop serving clients, so that its standby cluster can take
+//! over.
+//!
+//! It sets `spec.archive.handOver`, the primary's half of a switchover.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;

@@ -1,4 +1,5 @@
-//! Finds the other cluster of a switchover or a demotion, which is usually in another Kubernetes cluster.
+//! Finds the other cluster of a primary and standby pair, for the `switchover` and `demote` commands. That cluster
+//! usually runs in another Kubernetes cluster.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,5 @@
-//! `recover`: creates a `MessageQueueRecovery`, shows its plan, and sets `spec.approve`.
+//! `kubectl holdfast recover`: forces a recovery after a permanent loss of quorum. The command creates a
+//! `MessageQueueRecovery`, shows its plan, and sets `spec.approve`.
 
 use std::io::{IsTerminal, stdin};
 

@@ -1,4 +1,6 @@
-//! `restart` and `replace`: set the annotation of a request, and follow its entry in `status.requests`.
+//! `kubectl holdfast restart` and `replace`: ask the operator to restart or replace members, and follow the progress.
+//!
+//! The request is an annotation, and its progress is in `status.requests`.
 
 use anyhow::{Result, ensure};
 use clap::Args;

@@ -1,4 +1,4 @@
-//! Decides which fields of the original's spec a restored cluster inherits.
+//! Decides which spec fields a cluster that is restored from a backup inherits from the original cluster.
 
 use holdfast::pods::mesh_and_identity;
 use serde_json::Value;

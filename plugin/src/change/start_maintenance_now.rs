@@ -1,4 +1,4 @@
-//! `maintain`: starts changes now that are waiting for a maintenance window.
+//! `kubectl holdfast maintain`: immediately starts the changes that are waiting for a maintenance window.
 
 use std::time::Duration;
 

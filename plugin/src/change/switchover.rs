@@ -1,4 +1,6 @@
-//! `switchover`: promotes the standby first, so that it is already waiting when the primary closes its clients.
+//! `kubectl holdfast switchover`: makes a planned switch from a primary cluster to its standby cluster.
+//!
+//! The promotion is requested first, so that the standby is already waiting when the primary disconnects its clients.
 
 use anyhow::{Result, ensure};
 use clap::Args;

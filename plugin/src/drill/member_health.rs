@@ -1,4 +1,5 @@
-//! Reads the state that the drill's [safety check](super::safety_check) needs, from Kubernetes and from every member.
+//! Reads the cluster's health from Kubernetes and from every member, so that the chaos test (`drill`) can
+//! [decide](super::safety_check) whether removing a pod is safe.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Removes one pod.
+//! Evicts or deletes one broker pod for the chaos test (`kubectl holdfast drill`).
 
 use anyhow::{Context as _, Result};
 use clap::ValueEnum;

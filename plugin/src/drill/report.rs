@@ -1,4 +1,4 @@
-//! Formats the plan and the results of a drill. Pure.
+//! Formats the plan and the results of the chaos test (`kubectl holdfast drill`), without I/O.
 
 use holdfast_load::ledger::Ledger;
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! Samples the CPU and memory usage of the members while the drill runs.
+//! Samples the members' CPU and memory usage during the chaos test (`kubectl holdfast drill`).
 //!
 //! Both are in the members' own metrics. Older brokers do not report CPU; then it comes from metrics-server.
 

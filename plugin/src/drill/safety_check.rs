@@ -1,4 +1,4 @@
-//! Decides whether a drill can safely remove a pod. Pure.
+//! Decides whether the chaos test (`kubectl holdfast drill`) can safely remove a pod. Does no I/O.
 //!
 //! This is the rule by which the operator restarts members, without its exceptions: the operator has to go on at some
 //! time, and a drill does not.

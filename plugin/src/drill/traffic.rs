@@ -1,4 +1,5 @@
-//! Generates the drill's load: one queue, with a producer and a consumer on each member.
+//! Generates the load for the chaos test (`kubectl holdfast drill`): one queue, with a producer and a consumer on each
+//! member.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -1,4 +1,5 @@
-//! Formats the canary's results for `status`.
+//! Formats, for `kubectl holdfast status`, the result of each member's canary: a probe that publishes and consumes a
+//! test message.
 
 use holdfast_admin::CanaryState;
 

@@ -1,4 +1,5 @@
-//! Renders the status report as text that fits on one screen. What needs a person comes last, where the eye is.
+//! Renders the status report as text that fits on one screen. Problems that need attention come last, next to the
+//! prompt.
 
 use holdfast::{
     api::v1alpha1::{ConditionType, VerificationResult},

@@ -1,4 +1,7 @@
-//! Finds a cluster's topology resources, such as queues and users, that are neither Ready nor Dormant.
+//! Finds the custom resources for a cluster's queues, users and the like that are not ready, for
+//! `kubectl holdfast status`.
+//!
+//! Those marked `Dormant` are left out.
 
 use futures::future::join_all;
 use holdfast::api::v1alpha1::{

@@ -1,5 +1,6 @@
-//! Collects the logs of Holdfast's own containers for a support bundle. What others write into theirs cannot be known,
-//! so they are not read.
+//! Collects the logs of Holdfast's own containers for a support bundle.
+//!
+//! Other containers are skipped, since their logs could contain anything.
 
 use std::time::Duration;
 

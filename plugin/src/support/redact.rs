@@ -1,4 +1,4 @@
-//! Redacts possible secrets from objects and texts. Pure.
+//! Removes possible secrets from the Kubernetes objects and texts that go into a support bundle. Does no I/O.
 //!
 //! Where users write freely (annotations, environments, command lines), only what is known to be harmless stays.
 

@@ -1,4 +1,5 @@
-//! `spec.listeners.additionalServices` of a `MessageQueueCluster`. Data only.
+//! Types for `spec.listeners.additionalServices` of a `MessageQueueCluster`: extra Kubernetes Services that each expose
+//! some of the listeners.
 
 use std::collections::BTreeMap;
 

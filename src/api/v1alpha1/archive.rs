@@ -1,4 +1,5 @@
-//! The types for continuous archiving and standbys, in the spec and the status of a `MessageQueueCluster`. Data only.
+//! The spec and status types of a `MessageQueueCluster` for its continuous backup (the archive), and for standby
+//! clusters that follow such a backup.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

@@ -1,4 +1,5 @@
-//! `spec.authentication` of a `MessageQueueCluster`. Data only.
+//! Types for `spec.authentication` of a `MessageQueueCluster`: logins with ServiceAccount tokens, OAuth 2, LDAP, an
+//! HTTP back end or SCRAM.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! `spec.bootstrap` of a `MessageQueueCluster`, and the progress of a restore. Data only.
+//! Types for `spec.bootstrap` of a `MessageQueueCluster`, which starts a new cluster from a backup, and for the
+//! progress of that restore.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

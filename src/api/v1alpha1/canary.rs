@@ -1,4 +1,5 @@
-//! `spec.rollout.canary` and `status.rollout` of a `MessageQueueCluster`.
+//! Types for `spec.rollout.canary` and `status.rollout` of a `MessageQueueCluster`. Each member publishes and consumes
+//! test messages, and a rolling update is rolled back if they fail.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Schemas that schemars cannot derive: free-form objects, quantities, and the default status.
+//! Hand-written CRD schemas for what schemars cannot derive, such as free-form objects, quantities and the default
+//! status.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSON, JSONSchemaProps,

@@ -1,4 +1,4 @@
-//! `spec.defaultUser` of a `MessageQueueCluster`. Data only.
+//! Types for `spec.defaultUser` of a `MessageQueueCluster`: the Secret with the default user's name and password.
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};

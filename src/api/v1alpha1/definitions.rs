@@ -1,4 +1,5 @@
-//! `spec.definitions` of a `MessageQueueCluster`, and the result of the import. Data only.
+//! Types for `spec.definitions` of a `MessageQueueCluster`, which names a RabbitMQ definitions file to import, and for
+//! the result of the import.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

@@ -1,4 +1,5 @@
-//! `spec.demote`, which turns a former primary into a standby, and the record of the archives that it wrote as primary.
+//! Types for `spec.demote`, which turns a former primary cluster into a standby, and for the list of continuous backups
+//! (archives) that the cluster wrote as primary.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

@@ -1,5 +1,6 @@
-//! The listeners for other protocols than AMQP 0-9-1. Pods, Services, NetworkPolicies and Secrets follow from the rows
-//! of [`ListenersSpec::extra`].
+//! The spec types of the listeners for protocols other than AMQP 0-9-1, such as Kafka and MQTT.
+//!
+//! Pods, Services, NetworkPolicies and Secrets follow from the rows of [`ListenersSpec::extra`].
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! `spec.inheritedMetadata` of a `MessageQueueCluster`. Data only.
+//! Types for `spec.inheritedMetadata` of a `MessageQueueCluster`: labels and annotations for all of the cluster's
+//! Kubernetes objects.
 
 use std::collections::BTreeMap;
 

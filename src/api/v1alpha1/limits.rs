@@ -1,4 +1,6 @@
-//! `spec.limits` of a `MessageQueueCluster`. Data only. The ranges are those of the broker's configuration.
+//! Types for `spec.limits` of a `MessageQueueCluster`: limits on connections, queues, memory, disk space and the like.
+//!
+//! The allowed ranges are those of the broker's configuration.
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};

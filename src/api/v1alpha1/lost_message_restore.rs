@@ -1,4 +1,5 @@
-//! The fields of a `MessageQueueRestore` that appends the messages which a failover has lost.
+//! The fields of a `MessageQueueRestore` for putting back the messages that were lost in a failover to a standby
+//! cluster.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

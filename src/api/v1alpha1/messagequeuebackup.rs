@@ -1,5 +1,7 @@
-//! `MessageQueueBackup` (`mqb`): one consistent copy of a cluster, as volume snapshots of members that together hold
-//! every queue, or as a point that its archive keeps. Data only; methods are in `messagequeuebackup_ext`.
+//! The custom resource `MessageQueueBackup` (`mqb`): one consistent backup of a cluster, as volume snapshots or as a
+//! point in time that is kept in the cluster's continuous backup.
+//!
+//! The snapshots are of members that together have every queue. Methods are in `messagequeuebackup_ext`.
 
 use std::collections::BTreeMap;
 

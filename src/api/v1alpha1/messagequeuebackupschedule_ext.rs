@@ -1,4 +1,5 @@
-//! Pure methods of `MessageQueueBackupSchedule`.
+//! A helper method of the `MessageQueueBackupSchedule` resource, which tells from the status whether the schedule is
+//! deliberately making no backups.
 
 use super::{ConditionType, MessageQueueBackupSchedule, Reason};
 

@@ -1,4 +1,4 @@
-//! Pure methods of `MessageQueueRecovery`.
+//! A helper method of the `MessageQueueRecovery` resource, which returns its status or an empty one.
 
 use super::{MessageQueueRecovery, MessageQueueRecoveryStatus};
 

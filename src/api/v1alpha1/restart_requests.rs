@@ -1,4 +1,5 @@
-//! The annotations that ask for a restart or a replacement, and their record in the status.
+//! The annotations with which a user asks the operator to restart or replace members, and the status types that record
+//! these requests.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! `spec.listeners.service` of a `MessageQueueCluster`. Data only.
+//! The types of `spec.listeners.service`, which configures the Kubernetes Service through which clients reach a
+//! cluster.
 
 use std::collections::BTreeMap;
 

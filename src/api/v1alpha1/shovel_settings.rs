@@ -1,4 +1,5 @@
-//! `spec.shovels` of a `MessageQueueCluster`. Data only.
+//! The type of a cluster's `spec.shovels`: which remote brokers and Secrets its shovels and federation links may use,
+//! and whether they resume after a restore.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The settings for STOMP, MQTT and the PROXY protocol.
+//! The types in a cluster's spec that configure the STOMP and MQTT listeners and the PROXY protocol.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

@@ -1,4 +1,5 @@
-//! `spec.topology` of a `MessageQueueCluster`: the other namespaces (teams) that may declare topology in it. Data only.
+//! The types of a cluster's `spec.topology`, which says which other namespaces (teams) may declare queues, users and
+//! the like in the cluster.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use schemars::JsonSchema;

@@ -1,5 +1,7 @@
-//! CEL validation rules for `spec.authentication`: the checks of `holdfast_admin::authentication`, apart from the
-//! syntax of scopes, which would cost too much in CEL.
+//! CEL rules with which the API server rejects an invalid `spec.authentication` of a cluster.
+//!
+//! They repeat the checks of `holdfast_admin::authentication`, apart from the syntax of scopes, which would cost too
+//! much in CEL.
 
 use super::Rule;
 

@@ -1,4 +1,5 @@
-//! Builds a ratcheting CEL validation rule, which an object that is already stored may go on breaking.
+//! Builds a ratcheting CEL validation rule for a CRD: new violations are rejected, but a stored object that already
+//! breaks the rule can still be updated.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{JSONSchemaProps, ValidationRule};
 

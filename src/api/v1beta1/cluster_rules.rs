@@ -1,5 +1,7 @@
-//! CEL validation rules for a cluster's spec: the checks of `cluster_view::validate` that need only the spec, and
-//! values that Kubernetes would reject in the cluster's objects.
+//! CEL rules with which the API server rejects an invalid `MessageQueueCluster` spec.
+//!
+//! They cover the checks of `cluster_view::validate` that need only the spec, and values that Kubernetes would reject
+//! in the cluster's objects.
 
 use super::{Rule, format_rules::HOST_NAME};
 

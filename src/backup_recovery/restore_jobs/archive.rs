@@ -1,4 +1,5 @@
-//! Builds a Job that reads an archive, with access to object storage and a scratch volume in which it rebuilds queues.
+//! Builds a Kubernetes Job that reads a backup archive. The Job gets access to object storage, and a scratch volume in
+//! which to rebuild queues.
 
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, Volume};
 

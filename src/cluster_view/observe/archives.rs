@@ -1,4 +1,5 @@
-//! Reads the archive status that the brokers report, and checks the Secrets and volume claims of the spec's archives.
+//! Reads what the brokers report about their backup archives, and checks the Secrets and volume claims that these
+//! archives need.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Api;

@@ -1,4 +1,5 @@
-//! Reads the marks that the demotion of a primary to a standby leaves on volume claims.
+//! Reads which volume claims are marked to have their data discarded, because a former primary cluster is being demoted
+//! to a standby.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;

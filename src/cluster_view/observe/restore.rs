@@ -1,4 +1,5 @@
-//! Reads the backup that a new cluster is restored from, and the Jobs that send it to the bootstrap member.
+//! Reads the backup from which a new cluster is restored, and the state of the Jobs that send the backup's data to the
+//! cluster's first member.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Finds the zones to which `placement.rebalanceAfterSeconds` may move a member.
+//! Finds the availability zones to which a member may be moved to spread the cluster more evenly
+//! (`placement.rebalanceAfterSeconds`).
 
 use std::{collections::BTreeMap, time::Duration};
 

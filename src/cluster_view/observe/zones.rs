@@ -1,5 +1,6 @@
-//! Reads the availability zones of the nodes. They are read only while a member has no place yet, or while
-//! `placement.drainZones` may be mistaken.
+//! Reads the availability zones of the Kubernetes nodes.
+//!
+//! They are read only while a member has yet to be placed, or while `placement.drainZones` may be mistaken.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,8 @@
-//! Releases a backup of method Archive that failed, or was deleted before it was complete. The brokers would finish it,
-//! and the store would keep it for ever. A finalizer keeps the object until then. A complete backup has none.
+//! Tells the brokers to drop an unfinished backup from the archive in object storage, after the backup has failed or
+//! its resource was deleted.
+//!
+//! Otherwise the brokers would finish the backup, and the archive would keep it for ever. A finalizer keeps the
+//! resource until this cleanup is done. A complete backup has no finalizer.
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
-//! Plans and runs an attempt of a backup with `method: Archive`. All attempts ask for the same name, so a later one
-//! finds what an earlier one has achieved, and nothing is released between them.
+//! Plans and runs a backup that the brokers write to their archive in object storage (`method: Archive`), without
+//! volume snapshots.
+//!
+//! All attempts ask for the same name, so a later one finds what an earlier one has achieved, and nothing is released
+//! between them.
 
 use jiff::Timestamp;
 

@@ -1,5 +1,5 @@
-//! Checks whether the snapshots of a complete backup still exist, since users can delete them directly. Likewise,
-//! they can release a backup in its archive.
+//! Checks that the data of a completed backup still exists. Users can delete its VolumeSnapshots, or drop it from the
+//! backup archive, without going through the operator.
 
 use std::time::Duration;
 

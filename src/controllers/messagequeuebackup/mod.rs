@@ -1,6 +1,9 @@
-//! Reconciles a `MessageQueueBackup`. The brokers take a barrier (a consistent cut through all queues) and hold its
-//! files. The storage takes snapshots of members that together hold everything. Then the brokers release their holds.
-//! With `method: Archive`, the brokers do the work, and the operator asks them until their store keeps the backup.
+//! Reconciles a `MessageQueueBackup`: makes a consistent backup of a cluster, as VolumeSnapshots or in an archive in
+//! object storage.
+//!
+//! For snapshots, the brokers take a barrier (a consistent cut through all queues) and keep its files from being
+//! deleted. The storage takes snapshots of members that together have all data. Then the brokers release the files.
+//! With `method: Archive`, the brokers do the work, and the operator polls them until the archive has the backup.
 
 use std::sync::Arc;
 

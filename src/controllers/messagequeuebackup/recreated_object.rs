@@ -1,5 +1,7 @@
-//! Handles a backup object that a tool such as Velero has recreated with its original's annotations. It refers to the
-//! original's snapshots or archive point, and never creates, owns, deletes or releases any.
+//! Handles a `MessageQueueBackup` that a tool such as Velero has recreated with the original's annotations. The copy
+//! only refers to the original's data.
+//!
+//! It never creates, owns, deletes or releases snapshots, or a backup in an archive.
 
 use std::{collections::BTreeMap, time::Duration};
 

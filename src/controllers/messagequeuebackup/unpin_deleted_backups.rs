@@ -1,5 +1,5 @@
-//! Releases the files that brokers still hold for backups that no longer exist. This can happen if a backup is deleted
-//! while no operator runs.
+//! Tells the brokers to release files that they still keep for a backup that no longer exists. Such files remain if a
+//! backup is deleted while no operator runs.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,5 +1,7 @@
-//! Verifies a backup by creating a cluster of one member from it. The broker starts that cluster only if every queue
-//! matches the backup's manifest, or every object of its archive matches its checksum. The cluster is deleted afterwards.
+//! Verifies a backup by restoring it into a temporary cluster of one member.
+//!
+//! The broker starts that cluster only if every queue matches the backup's manifest, or every object of its archive
+//! matches its checksum. The cluster is deleted afterwards.
 
 use std::time::Duration;
 

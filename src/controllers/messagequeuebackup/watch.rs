@@ -1,5 +1,7 @@
-//! Triggers a reconcile pass when a backup changes. While a backup is being made, each pass also requests another pass.
-//! Snapshots are not watched, because their kind may not be installed.
+//! Triggers a reconcile when a `MessageQueueBackup` changes.
+//!
+//! While a backup is being made, each reconcile also requests the next. VolumeSnapshots are not watched, because their
+//! CRD may not be installed.
 
 use std::{sync::Arc, time::Duration};
 

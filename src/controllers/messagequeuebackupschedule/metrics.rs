@@ -1,5 +1,7 @@
-//! The metrics of backups, one series for each schedule. They are computed at every request from the watched schedules.
-//! So they are complete right after a start of the operator, and end with their schedule.
+//! Exports Prometheus metrics about backups, with one series for each backup schedule.
+//!
+//! They are computed from the watched schedules at every scrape. So they are complete right after the operator starts,
+//! and disappear with their schedule.
 
 use std::{fmt, time::Duration};
 

@@ -1,5 +1,7 @@
-//! Reconcile step 5: writes the Kubernetes objects, then calls the brokers, then removes at most one pod. After an
-//! error, whatever may depend on the failed step is left for the next pass.
+//! Carries out the planned changes to a cluster: writes the Kubernetes objects, then calls the brokers, then removes at
+//! most one pod.
+//!
+//! This is reconcile step 5. After an error, whatever may depend on the failed step is left for the next reconcile.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,7 @@
-//! Makes the planned admin calls to brokers about archives. A refusal does not end the pass: its remedy may be the
-//! rolling restart that follows.
+//! Sends the admin API calls that make brokers read a backup archive, for a restore or as a standby, or switch over to
+//! a standby cluster.
+//!
+//! A refusal does not end the reconcile: its remedy may be the rolling restart that follows.
 
 use super::{
     apply::ApplyOutcome,

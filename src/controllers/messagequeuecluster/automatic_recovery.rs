@@ -1,5 +1,5 @@
-//! Runs a forced recovery automatically after quorum loss. The policies of all queues that may lose messages must allow
-//! it.
+//! Forces a cluster that has lost quorum to continue from its surviving members, without a person's approval. This
+//! happens only if every queue that may lose messages has a policy that allows the loss.
 
 use jiff::Timestamp;
 use kube::ResourceExt;

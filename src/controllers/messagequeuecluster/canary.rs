@@ -1,5 +1,5 @@
-//! Reports the results of the members' canary probes and any rollback, and lets the brokers raise their state machine
-//! version after an update.
+//! Reports the results of the canary (test messages that each broker sends), and the rollback of an update that failed
+//! them. After a good update, lets the brokers raise the version of their Raft state machines.
 
 use holdfast_admin::{CANARY_FEATURE, Canary, CanaryState};
 

@@ -1,6 +1,8 @@
-//! Keeps the brokers' default user in sync, and removes former default users. The connection Secret decides on its name
-//! and password, whatever the definitions say. With `spec.defaultUser`, the operator first copies both from that Secret
-//! into the connection Secret.
+//! Keeps the brokers' default user in sync with the Secret with which applications connect, and removes former default
+//! users.
+//!
+//! This connection Secret decides the name and password, whatever an imported definitions file says. With
+//! `spec.defaultUser`, the operator first copies both from the Secret named there.
 
 use holdfast_admin::percent_encoded;
 use http::Method;

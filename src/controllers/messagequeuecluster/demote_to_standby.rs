@@ -1,4 +1,5 @@
-//! Turns a superseded primary into a standby, on the same volumes.
+//! Turns a former primary cluster into a standby after another cluster has taken over. The volumes are reused, but
+//! their data is discarded.
 //!
 //! 1. `plan::demotion` and then the Job of `preflight_job` decide whether the data may go.
 //! 2. The volume claims are marked. The first mark is the point of no return.

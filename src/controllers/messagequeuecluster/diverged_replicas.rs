@@ -1,5 +1,6 @@
-//! Reports replicas that have diverged from the cluster, or do not catch up. A diverged replica may have the only copy
-//! of confirmed messages, so the operator never gives it up.
+//! Reports replicas that have diverged from the rest of the cluster, or do not catch up.
+//!
+//! The operator never discards a diverged replica, which may have the only copy of confirmed messages.
 
 use super::{observe::ObservedCluster, validate::ValidatedCluster};
 use crate::{

@@ -1,4 +1,6 @@
-//! Defers disruptive changes until a maintenance window, before the plan is made.
+//! Defers disruptive changes to a cluster until its next maintenance window.
+//!
+//! This runs before the planning step of a reconcile.
 //!
 //! While a restart waits, all later steps see the last good template, as after a rollback. So new and repaired members
 //! get what the others run, and Services and Secrets name only ports that exist. A member that cannot run is the

@@ -1,4 +1,5 @@
-//! Reconciles a `MessageQueueCluster`, in six steps.
+//! The controller of `MessageQueueCluster`. Each reconcile observes the cluster, validates its spec, plans changes,
+//! builds the Kubernetes objects, applies them, and writes the status.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Gives a new cluster on OpenShift the default `podIDs: Platform`.
+//! Detects OpenShift, and there lets the platform assign the user and group IDs of a new cluster's pods by default
+//! (`podIDs: Platform`).
 //!
 //! The choice is in the status before any pod template depends on it. Members, Jobs and verifications all take it from
 //! there, so it does not follow later changes of the API server.

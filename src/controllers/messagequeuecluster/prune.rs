@@ -1,4 +1,4 @@
-//! Deletes objects that the operator makes only for some specs, once the spec no longer asks for them.
+//! Deletes a cluster's optional Kubernetes objects once its spec no longer asks for them.
 
 use k8s_openapi::{
     api::{

@@ -1,4 +1,5 @@
-//! Removes a member. Its objects are deleted once the brokers have let it go.
+//! Removes a member from the brokers' cluster, and deletes the member's Kubernetes objects once the brokers confirm the
+//! removal.
 
 use std::collections::BTreeMap;
 

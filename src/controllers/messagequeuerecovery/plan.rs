@@ -1,4 +1,4 @@
-//! Decides the next step of a recovery. Pure.
+//! Decides the next step in the forced recovery of a cluster that has lost quorum. Does no I/O.
 
 use super::status::StepReport;
 use crate::{

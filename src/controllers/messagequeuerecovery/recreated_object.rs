@@ -1,5 +1,5 @@
-//! Handles a recovery object that a tool such as Velero has recreated with its original's annotations. It only reports
-//! the original's outcome.
+//! Keeps a `MessageQueueRecovery` from running again when a tool such as Velero has recreated it. The copy only reports
+//! the original's outcome, taken from its annotations.
 
 use std::collections::BTreeMap;
 

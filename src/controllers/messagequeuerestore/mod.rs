@@ -1,6 +1,8 @@
-//! Reconciles a `MessageQueueRestore`. Jobs read the snapshots of a backup, or one Job reads an archive. They send one
-//! queue or virtual host to the running brokers. The brokers hide the data until it is complete. After a failure,
-//! partial data is removed.
+//! Reconciles a `MessageQueueRestore`: runs Jobs that copy one queue or virtual host from a backup into a running
+//! cluster.
+//!
+//! Jobs read the backup's snapshots, or one Job reads an archive. The brokers hide the data until it is complete. After
+//! a failure, partial data is removed.
 
 use std::sync::Arc;
 

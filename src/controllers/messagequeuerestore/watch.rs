@@ -1,5 +1,6 @@
-//! Triggers a reconcile pass when a restore or one of its Jobs changes. While a restore is under way, each pass also
-//! requests the next one, because pods and snapshots are not watched.
+//! Triggers a reconcile when a `MessageQueueRestore` or one of its Jobs changes.
+//!
+//! While a restore is under way, each reconcile also requests the next, because pods and snapshots are not watched.
 
 use std::sync::Arc;
 

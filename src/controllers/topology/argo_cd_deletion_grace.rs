@@ -1,5 +1,6 @@
-//! Extends the grace period before a deletion, for resources that Argo CD tracks. Argo CD prunes before it applies, so
-//! a renamed object has no successor for most of a sync.
+//! Extends the wait before a queue, exchange or the like is deleted from the broker, if Argo CD manages its resource.
+//!
+//! Argo CD prunes before it applies, so a renamed resource has no successor for most of a sync.
 
 use std::{collections::HashMap, time::Duration};
 

@@ -1,4 +1,5 @@
-//! Closes queues to publishers while they are counted and deleted, so that no confirmed message is deleted with them.
+//! Makes queues reject publishes while the operator counts their messages and deletes them, so that no newly confirmed
+//! message is lost.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
-//! Rewrites the connection Secrets of `User` objects that a tool has copied from another namespace. They stop pointing
-//! at the original whether or not the copy's cluster ever serves.
+//! Rewrites the Secret with a `User`'s connection details after a tool such as Velero has copied it from another
+//! namespace, so that applications do not connect to the original cluster.
+//!
+//! This happens whether or not the copied cluster ever serves clients.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, runtime::events::EventType};

@@ -1,5 +1,7 @@
-//! Declares, adopts and repairs the broker objects of one stage of a reconcile pass. A resource is Ready only once a
-//! listing shows its broker object.
+//! Creates, adopts and repairs the queues, exchanges, users and other broker objects that topology resources describe.
+//!
+//! Each call handles one stage of a reconcile. A resource is Ready only once the management API lists its broker
+//! object.
 
 use std::{
     collections::BTreeSet,

@@ -1,6 +1,8 @@
-//! Deletes broker objects that route or hold messages, after a grace period. Their resources wait a little, so that a
-//! successor can adopt them, and those of one virtual host are then decided together: what stays for its messages keeps
-//! those messages' route.
+//! Deletes queues, exchanges and other broker objects that route or store messages only after a grace period, in which
+//! a new Kubernetes resource can adopt them.
+//!
+//! The deletions in one virtual host are then decided together: if a queue is kept because it has messages, the objects
+//! that would route those messages are kept too.
 //!
 //! A tool that deletes in waves waits for each wave's finalizers. Tombstones carry the decision from wave to wave.
 

@@ -1,5 +1,7 @@
-//! Deletes the broker objects whose resources are being deleted, and then removes the finalizer. Users, permissions and
-//! links end at once; `delayed_deletion` decides on the rest.
+//! Deletes a queue, user or other broker object when its Kubernetes resource is deleted, and then removes the
+//! finalizer.
+//!
+//! Users, permissions, shovels and federation links are deleted at once; `delayed_deletion` decides on the rest.
 //!
 //! Whether a broker object holds messages is never taken from a listing. It is asked just before the deletion.
 

@@ -1,5 +1,7 @@
-//! Defines for each topology kind how its broker object is declared, compared and deleted through the management API,
-//! and what a team may not declare. Nothing here does I/O.
+//! Defines how each kind of topology resource, such as `Queue` or `User`, is declared, compared and deleted through the
+//! brokers' management API.
+//!
+//! Also defines what a team (another namespace that uses the cluster) may not declare. Nothing here does I/O.
 
 use std::fmt::Debug;
 

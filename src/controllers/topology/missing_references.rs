@@ -1,6 +1,8 @@
-//! Marks a resource as `Stalled` once something that it refers to has been missing for a minute. The name may be
-//! mistyped, and GitOps tools apply the correction only once the object is no longer in progress. Passes go on trying
-//! it.
+//! Marks a topology resource as `Stalled` once something that it refers to, such as a virtual host, has been missing
+//! for a minute.
+//!
+//! The name may be mistyped, and GitOps tools apply the correction only once the resource is no longer in progress. The
+//! operator keeps retrying.
 
 use std::time::Duration;
 

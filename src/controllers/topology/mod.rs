@@ -1,6 +1,7 @@
-//! Reconciles all topology resources, such as `Queue`, `Exchange` and `User`. A pass handles all objects of one
-//! cluster, so that one listing serves all objects of a kind. It goes through the kinds in stages: forwards to declare,
-//! then backwards to delete.
+//! Reconciles all topology resources, such as `Queue`, `Exchange` and `User`.
+//!
+//! One reconcile (a pass) handles all resources of one cluster, so that one list request serves all resources of a
+//! kind. It goes through the kinds in stages: forwards to declare, then backwards to delete.
 //!
 //! | file | job |
 //! |---|---|

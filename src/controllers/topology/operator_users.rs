@@ -1,4 +1,5 @@
-//! Manages the broker users as which the operator calls the management API, where its certificate will not do.
+//! Manages the operator's own user accounts in the brokers, for the management API calls that need a user and not just
+//! the operator's client certificate.
 //!
 //! The management API declares and deletes queues, exchanges and bindings in an AMQP session, which needs a user. And a
 //! link has the permissions of the user who sets it. So the operator keeps one user for the cluster's own namespace,

@@ -1,5 +1,5 @@
-//! Decides which resource owns a broker object: what a team's namespace may declare, who owns a user, and which of two
-//! conflicting resources wins.
+//! Decides which Kubernetes resource may manage a queue, user or other broker object: what each namespace may declare,
+//! who owns a user, and which of two conflicting resources wins.
 //!
 //! A team's user has the tag `namespace:NAME`. So the cluster itself knows whose it is, also after a restore or on a
 //! promoted standby, where the objects are new.

@@ -1,5 +1,7 @@
-//! Handles a permission whose user has changed: it counts as deleted for the former user, and as new for the present
-//! one. A tombstone carries the deletion, so it passes the same checks as any other.
+//! Handles a permission resource that now refers to another user: the permission is revoked from the former user and
+//! granted to the new one.
+//!
+//! A tombstone records the revocation, which therefore passes the same checks as any other deletion.
 
 use super::{
     AT_ONCE, Pass,

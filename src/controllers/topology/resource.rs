@@ -1,5 +1,5 @@
-//! The in-memory form of a topology resource of any kind. Only what passes need is kept, so that thousands fit into
-//! little memory.
+//! The compact in-memory form of a topology resource of any kind, such as `Queue` or `User`. Only the fields needed to
+//! reconcile are kept, so that thousands fit into little memory.
 
 use std::{fmt, sync::Mutex};
 

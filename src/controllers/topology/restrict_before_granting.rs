@@ -1,6 +1,8 @@
-//! Orders changes so that topic permissions and limits fail closed: a restriction that cannot be applied never leaves
-//! more access. A permission grants nothing new before the topic permissions and limits that concern it are in effect,
-//! and a topic permission goes after the access that it narrows.
+//! Applies topic permissions and limits before the permissions that they restrict, so that a failure never leaves a
+//! user with more access than intended.
+//!
+//! A permission grants nothing new until these restrictions are in effect, and a topic permission is deleted only after
+//! the access that it narrows.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,7 @@
-//! Finds the team namespaces that `spec.topology.selectedNamespaces` selects by label. For one pass, they join the
-//! listed teams.
+//! Finds the namespaces whose labels allow them to declare queues, users and the like in a cluster
+//! (`spec.topology.selectedNamespaces`).
+//!
+//! For one reconcile, they are treated like the team namespaces that the spec lists by name.
 //!
 //! Whoever creates such a namespace chooses its name, and so that of its virtual host. So the team has the virtual
 //! host only if that has the team's tag, which it gets when the team creates it.

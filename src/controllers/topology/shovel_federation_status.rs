@@ -1,4 +1,5 @@
-//! The condition `LinkRunning` of `Shovel` and `Federation` objects.
+//! Computes the status condition `LinkRunning`, which says whether the brokers are running the shovel or federation
+//! links of a `Shovel` or `Federation` resource.
 
 use serde::Deserialize;
 

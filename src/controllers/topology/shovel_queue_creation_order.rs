@@ -1,6 +1,8 @@
-//! Lets a `Shovel` and its `Queue` be applied in either order. A shovel declares a missing queue itself, with other
-//! arguments than the `Queue` may have. So a new shovel waits for such an object. If that comes too late, it replaces
-//! the shovel's queue, provided that nothing else uses it.
+//! Lets a `Shovel` resource and the `Queue` resource that it uses be applied in either order.
+//!
+//! A shovel declares a missing queue itself, possibly with other arguments than the `Queue` has. So a new shovel waits
+//! for the `Queue`. A `Queue` that comes too late replaces the shovel's queue, provided that nothing else uses that
+//! queue.
 
 use std::{collections::BTreeSet, time::Duration};
 

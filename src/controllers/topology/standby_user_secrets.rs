@@ -1,5 +1,7 @@
-//! Writes the connection Secret of a `User` with an imported password on a standby, so that its applications can start
-//! before the promotion. Nothing is declared, and no password is generated.
+//! Writes the Secret with a `User`'s connection details while the cluster is still a standby, so that applications can
+//! start before a failover.
+//!
+//! This covers only users with an imported password. Nothing is declared, and no password is generated.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;

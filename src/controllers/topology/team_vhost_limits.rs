@@ -1,5 +1,8 @@
-//! Applies the limits that `spec.topology` gives the virtual hosts of teams. A `Vhost` sets them as a part of its
-//! declaration. This step covers the virtual hosts without one, and removes limits that the spec no longer has.
+//! Applies the limits that a cluster's `spec.topology` sets on the virtual hosts of teams (other namespaces that use
+//! the cluster).
+//!
+//! A `Vhost` resource sets these limits when it is declared. This step covers the virtual hosts without such a
+//! resource, and removes limits that the spec no longer has.
 
 use std::collections::BTreeSet;
 

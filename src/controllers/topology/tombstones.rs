@@ -1,5 +1,8 @@
-//! Keeps tombstones for deleted resources that still matter after their finalizer is gone. A ConfigMap of the cluster
-//! holds them, so that they survive a restart of the operator. It exists only while there are any.
+//! Remembers a deleted topology resource, such as a `Queue`, while its object in the broker has yet to be deleted, or
+//! was kept with messages that may need other objects.
+//!
+//! These tombstones outlast the resource's finalizer. They are stored in a ConfigMap of the cluster, so that they
+//! survive a restart of the operator. The ConfigMap exists only while there are any.
 //!
 //! A pass sees a tombstone as an object that is being deleted. It has the finalizer while its deletion is pending.
 

@@ -1,5 +1,7 @@
-//! Adds the defaults of `spec.kafkaTopics` to the request that creates a topic. A new topic keeps its defaults for
-//! good, but brokers get that field seconds later, or with a restart if they are old.
+//! Adds the cluster's defaults for Kafka topics (`spec.kafkaTopics`) to the request that creates a topic.
+//!
+//! A topic keeps the defaults that it was created with, and the brokers' own copy may be stale: they get a change
+//! seconds later, or only with a restart if they are old.
 
 use serde_json::{Value, json};
 

@@ -1,6 +1,7 @@
-//! Watches the topology resources, and schedules reconcile passes: for a cluster whose spec or resources have changed,
-//! and when its last pass has asked for the next. kube's controller cannot do this, since objects may name a cluster
-//! that does not exist.
+//! Watches the topology resources, such as `Queue` and `User`, and schedules one reconcile for each affected cluster.
+//!
+//! A cluster is due when its spec or resources have changed, or when its last reconcile has asked for another. kube's
+//! controller cannot do this, since resources may name a cluster that does not exist.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,5 +1,5 @@
-//! Wraps the brokers' admin client for a reconcile pass: reuses health checks, and keeps a cached pass from making
-//! changes.
+//! Wraps the client of the brokers' admin API to reuse health checks, and to block changes while a reconcile is working
+//! from cached data.
 
 use std::{
     collections::HashMap,

@@ -1,5 +1,5 @@
-//! Watches and caches the Kubernetes Nodes. There may be thousands, so only what passes need is parsed, and all
-//! clusters share one copy.
+//! Watches and caches the Kubernetes Nodes. There may be thousands, so only the fields that the operator needs are
+//! parsed, and all clusters share one copy.
 
 use std::{
     collections::BTreeMap,

@@ -1,5 +1,6 @@
-//! Caches the API server's responses to reads. Watches only say which of them are outdated, so they need no whole
-//! objects.
+//! Caches the API server's responses to reads.
+//!
+//! Watches serve only to invalidate cached responses, so they need not fetch whole objects.
 
 use std::{
     collections::HashMap,

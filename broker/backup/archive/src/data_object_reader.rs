@@ -1,4 +1,6 @@
-//! Reads the records of a shipment (one member's upload), with one part in memory at a time.
+//! Reads log entries and snapshots back from the data objects that a member has uploaded to the backup archive.
+//!
+//! A reader covers one upload (*shipment*), and keeps one object (*part*) in memory at a time.
 
 use bytes::{Buf, Bytes};
 

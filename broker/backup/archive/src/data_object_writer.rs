@@ -1,4 +1,5 @@
-//! Packs log entries and snapshots into parts, the archive's compressed and optionally encrypted data objects.
+//! Writes log entries and snapshots into the backup archive's data objects (*parts*), which are compressed and
+//! optionally encrypted.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,6 @@
-//! Derives the encoding of pages. Fields and tags are the format: a change needs a new [`crate::FORMAT`].
+//! Derives the binary encoding of the backup archive's index pages.
+//!
+//! The fields and tags are the storage format: a change needs a new [`crate::FORMAT`].
 
 /// The fields, in the given order. One after `;` is of format 2, and is left to the end of the page.
 macro_rules! codec_struct {

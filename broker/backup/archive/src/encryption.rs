@@ -1,4 +1,6 @@
-//! Compresses, encrypts and checksums an object, and binds it to its name.
+//! Compresses, encrypts and checksums the objects of the backup archive, and reverses these steps for reading.
+//!
+//! Each object is bound to the name under which it is stored.
 
 use bytes::{Buf, BufMut, Bytes};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};

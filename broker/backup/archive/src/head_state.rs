@@ -1,4 +1,7 @@
-//! The head of an archive: its state after a page (a commit record), and how each page changes it.
+//! The current state (*head*) of a backup archive, such as its base backups and newest recovery point, and how each
+//! commit changes that state.
+//!
+//! A commit writes one index page.
 
 use std::collections::{BTreeMap, BTreeSet};
 

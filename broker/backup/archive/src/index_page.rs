@@ -1,4 +1,5 @@
-//! Pages: the commit records of the archive, which list its data and its recovery points.
+//! Defines the index pages of the backup archive: numbered commit records that list the uploaded data and the recovery
+//! points.
 
 use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
 

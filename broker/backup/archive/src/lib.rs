@@ -1,4 +1,7 @@
-//! The archive: a cluster's committed entries and consistent points in an object store (docs/archive-format.md).
+//! The format, writer and reader of the backup archive, which keeps a cluster's Raft log entries and snapshots in
+//! object storage for point-in-time recovery.
+//!
+//! The archive holds committed entries and consistent recovery points (docs/archive-format.md).
 //!
 //! This crate has no clock, socket, file or randomness of its own. It reaches objects through a [`Store`].
 //!

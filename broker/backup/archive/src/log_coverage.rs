@@ -1,4 +1,6 @@
-//! Tracks the log indexes at which one incarnation of a Raft group can be rebuilt from the archive.
+//! Tracks how much of a Raft group's log the backup archive covers: the indexes at which the group can be rebuilt.
+//!
+//! Each incarnation of a group (its history between forced recoveries) is tracked separately.
 
 use crate::encoding::{codec_enum, codec_struct};
 use crate::{Kind, Range};

@@ -1,5 +1,5 @@
-//! Drafts the archive's next page (its commit record), and decides which data the coordinator must request from
-//! replicas.
+//! Builds the next index page of the backup archive, which commits newly uploaded data, and finds the log ranges that
+//! replicas must still upload.
 
 use holdfast_machines::ids::{Incarnation, RaftGroupId};
 

@@ -1,4 +1,5 @@
-//! Reads and writes the objects of one archive.
+//! Reads and writes the objects of one backup archive, its data and its index pages, given an object store and the
+//! encryption keys.
 
 use std::sync::Arc;
 

@@ -1,5 +1,7 @@
-//! Stores a description of the writing cluster's settings, which a standby compares with its own. No restore depends on
-//! it.
+//! Stores a description of the primary cluster's settings in the backup archive, so that a standby cluster can compare
+//! them with its own.
+//!
+//! No restore depends on this description, which is called the *profile*.
 
 use bytes::Bytes;
 

@@ -1,4 +1,5 @@
-//! Recovery points: consistent cuts through the logs of all Raft groups.
+//! Defines recovery points, the moments to which a cluster can be restored. Each consists of mutually consistent log
+//! positions, one for each Raft group.
 
 use std::collections::{BTreeMap, BTreeSet};
 

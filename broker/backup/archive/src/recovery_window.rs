@@ -1,4 +1,5 @@
-//! Lists the time range in which point-in-time recovery is possible, for status and listings.
+//! Summarizes what a backup archive can restore, for status reports and listings: above all, the time range of
+//! point-in-time recovery.
 
 use crate::{Backup, Gap, Head, PointRef};
 

@@ -1,4 +1,5 @@
-//! Finds earlier recovery points when pages are damaged, missing, or encrypted with a lost key.
+//! Finds an earlier recovery point that is still readable when index pages of the backup archive are damaged, missing,
+//! or encrypted with a lost key.
 
 use crate::{Archive, Error, Head, PointRef, Target, object_names};
 

@@ -1,4 +1,7 @@
-//! Describes a shipment: the log ranges and snapshots that one member has uploaded for one request of the coordinator.
+//! Describes one upload (*shipment*) by a member to the backup archive: the Raft log ranges and snapshots that it
+//! contains.
+//!
+//! Each shipment answers one request of the metadata leader, which coordinates archiving.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! The ownership of an archive, which fences its writers: hand-over, takeover by a successor, and the former writer's
-//! final pages.
+//! Tracks which cluster may write to a backup archive, and fences the former primary when a standby takes over.
+//!
+//! This covers the hand-over, the takeover by a successor, and the former writer's final index pages.
 
 use crate::PointRef;
 use crate::encoding::{codec_enum, codec_struct};

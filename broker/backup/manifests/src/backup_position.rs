@@ -1,4 +1,4 @@
-//! The position at which a backup cuts the log of a Raft group.
+//! The position in a Raft group's log up to which a backup includes that group.
 
 use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_machines::ids::{Incarnation, RaftGroupId};

@@ -1,5 +1,7 @@
-//! The types with which disk inventories and forced recovery plans describe replicas, queues and losses, for a whole
-//! cluster and for single queues.
+//! Types that describe surviving replicas, queues and possible data loss, for a forced recovery after quorum is
+//! permanently lost.
+//!
+//! Disk inventories and recovery plans use them, for a whole cluster and for single queues.
 
 use holdfast_journal::RaftGroupKey;
 use holdfast_machines::ids::Incarnation;

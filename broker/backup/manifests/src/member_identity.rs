@@ -1,4 +1,6 @@
-//! A member's identity: its UUID, its cluster, and other facts that it must know before it may act.
+//! The identity that a member stores on its disk, including its UUID, its cluster and its Raft id.
+//!
+//! The member must know these facts before it may act.
 //!
 //! A member is identified by the UUID on its disk, not by its name: a blank disk is a new member (docs/internals/decisions.md,
 //! "Identity and incarnation"). A change of the identity is durable in the journal before the member acts on it.

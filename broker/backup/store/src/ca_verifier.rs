@@ -1,4 +1,5 @@
-//! Verifies a server's certificate against a CA file, for object storage and for links.
+//! Verifies a server's TLS certificate against a CA file, for the connections to object storage and those of shovels
+//! and federation.
 
 use std::sync::Arc;
 

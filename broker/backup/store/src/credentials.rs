@@ -1,4 +1,5 @@
-//! Reads keys for object storage. Clients do so for each request, so that a changed Secret needs no restart.
+//! Reads the access keys for object storage. They are read again for each request, so that a changed Kubernetes Secret
+//! needs no restart.
 
 use std::collections::BTreeMap;
 use std::path::Path;

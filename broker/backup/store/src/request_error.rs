@@ -1,5 +1,5 @@
-//! Classifies and describes failed requests to object storage or for credentials, with the service's own message and
-//! without secrets.
+//! Classifies and describes failed requests to object storage or to a credentials provider. A description includes the
+//! remote server's error message, with secrets removed.
 
 use http::StatusCode;
 

@@ -1,4 +1,4 @@
-//! Decodes text files that people edit, in the encodings that editors and shells write.
+//! Decodes hand-edited text files from UTF-8 or UTF-16, the encodings that editors and shells write.
 
 /// Why bytes cannot be decoded.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

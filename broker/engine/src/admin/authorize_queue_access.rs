@@ -1,4 +1,6 @@
-//! Finds the queue or stream that a user of the management API names, and hands it out only with a [`Permit`].
+//! Looks up the queue or stream that a management API request names, and checks that the user has permission for it.
+//!
+//! The result is handed out only with a [`Permit`].
 
 use holdfast_access::{Gate, Identity, Operation, Permit, Permitted, Resource};
 use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId, SessionId};

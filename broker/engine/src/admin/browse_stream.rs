@@ -1,4 +1,4 @@
-//! Validates and authorizes a management request to read a page of a stream's messages.
+//! Validates and authorizes a management API request to browse the messages of a stream.
 
 use holdfast_access::Operation;
 use holdfast_machines::queue::StreamStart;

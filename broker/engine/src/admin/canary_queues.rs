@@ -1,5 +1,6 @@
-//! Prepares what this member's canary probe publishes to: a replicated queue that the member leads, and likewise a
-//! stream for Kafka.
+//! Sets up the queue and the Kafka stream to which this member's health probe (its canary) publishes test messages.
+//!
+//! Both are replicated, and led by this member.
 //!
 //! A new queue is led by the member that declares it. So a member that has lost the leadership, a replica or the
 //! queue's quorum deletes the queue and declares it again.

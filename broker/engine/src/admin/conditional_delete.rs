@@ -1,5 +1,7 @@
-//! Deletes a queue for an administrator, if it is empty or unused. As for a client, the queue's own group checks the
-//! condition and deletes the queue in one step. Then the queue is removed from the metadata.
+//! Handles an administrator's request to delete a queue only if it is empty or unused.
+//!
+//! As for a client, the queue's Raft group checks the condition and deletes the queue in one step. Then the queue is
+//! removed from the metadata.
 
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::MetaCommand;

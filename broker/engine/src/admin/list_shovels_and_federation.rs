@@ -1,4 +1,4 @@
-//! Lists the parameters of shovels and federation.
+//! Lists the RabbitMQ-style runtime parameters that define shovels and federation.
 
 use holdfast_machines::meta::{Component, LinkParameter, MetaMachine, ParameterName};
 

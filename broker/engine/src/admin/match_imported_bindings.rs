@@ -1,5 +1,5 @@
-//! Matches a binding from imported definitions with an equivalent one that already exists. JSON preserves neither the
-//! types of numbers nor the order of fields.
+//! Finds the existing binding that is equivalent to one in an imported definitions file. An exact comparison would miss
+//! it, because JSON preserves neither number types nor field order.
 
 use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::Binding;

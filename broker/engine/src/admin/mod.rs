@@ -1,16 +1,18 @@
-//! Handles the requests of the admin API, whose types are in `api` and are exported here. `requests` carries them out;
-//! `reports` and `queue_reports` build the responses that describe the cluster. `management_requests` carries out the
-//! requests of the management API. `scatter_gather` asks the other members for data that only they have;
-//! `member_report` collects these data, and `stats_cache` keeps their stats for a while. `zone_risks` finds what would
-//! stop without a zone, and `zone_risk_text` puts this into words. `match_imported_bindings` recognises a binding that exists
-//! already, and `conditional_delete` deletes a queue if it is empty or unused. `access_reports` describes users,
-//! virtual hosts and permissions, and `list_shovels_and_federation` lists what defines shovels and federation. `request_cost` tells
-//! the driver which requests are much work, and `typed_request` which reply each request gets. `import_dry_run` makes changes
-//! in a copy of the metadata. `browse_stream` checks a request for the messages of a stream, `stream_trim_and_offsets` trims one
+//! Handles the requests of the admin API and of the RabbitMQ-compatible management API.
+//!
+//! The request types are in `api` and are exported here. `requests` carries them out; `reports` and `queue_reports`
+//! build the responses that describe the cluster. `management_requests` carries out the requests of the management API.
+//! `scatter_gather` asks the other members for data that only they have; `member_report` collects these data, and
+//! `stats_cache` keeps their stats for a while. `zone_risks` finds what would stop without a zone, and `zone_risk_text`
+//! puts this into words. `match_imported_bindings` recognises a binding that exists already, and `conditional_delete`
+//! deletes a queue if it is empty or unused. `access_reports` describes users, virtual hosts and permissions, and
+//! `list_shovels_and_federation` lists what defines shovels and federation. `request_cost` tells the driver which
+//! requests are much work, and `typed_request` which reply each request gets. `import_dry_run` makes changes in a copy
+//! of the metadata. `browse_stream` checks a request for the messages of a stream, `stream_trim_and_offsets` trims one
 //! or moves a stored offset, and `stream_monitor` finds the lags of streams and the disk space that they take.
 //! `super_streams` checks the requests that create and delete super streams. `canary_queues` prepares the queue of this
-//! member's canary. `memory_usage` reports memory by owner, and frees it. `pause_and_inspect_queue` pauses and inspects a
-//! queue. `password_hash_checks` checks what is stored of a password.
+//! member's canary. `memory_usage` reports memory by owner, and frees it. `pause_and_inspect_queue` pauses and inspects
+//! a queue. `password_hash_checks` checks what is stored of a password.
 
 mod access_reports;
 mod authorize_queue_access;

@@ -1,5 +1,7 @@
-//! Classifies admin requests by how long they block the member's core thread. The driver must not hand over many long
-//! requests in one round: the member would send no heartbeats until it has done them all.
+//! Classifies admin requests by how long they block the member's event loop.
+//!
+//! The driver must not hand over many long requests in one iteration: the member would send no heartbeats until it has
+//! done them all.
 
 use crate::admin::{AdminAction, ManagementAction, NameSelector};
 

@@ -1,5 +1,6 @@
-//! Checks the requests that create and delete super streams. A user needs the permissions with which a client could
-//! declare, bind or delete each part.
+//! Checks the requests that create and delete super streams (RabbitMQ's partitioned streams).
+//!
+//! A user needs the permissions with which a client could declare, bind or delete the exchange and each partition.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
-//! Typed admin requests: each request type declares the type of its reply. The member takes every request as an
-//! [`AdminAction`] and answers with an [`AdminReply`]; only this file knows which reply belongs to which action. What a
-//! request does is described at its action.
+//! Pairs each admin request type with the type of its reply, so that callers get a typed result.
+//!
+//! The member takes every request as an [`AdminAction`] and answers with an [`AdminReply`]; only this file knows which
+//! reply belongs to which action. What a request does is described at its action.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! AMQP message handling that gateways and queue leaders share, since both publish messages.
+//! AMQP message handling that is shared by the two places that publish messages: the member that a client is connected
+//! to, and the leader of a queue.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,6 @@
-//! The resource alarms of a member, such as those for memory and disk. `cluster/alarms.rs` raises and ends them.
+//! The types that describe a member's resource alarms, such as those for memory and disk.
+//!
+//! `cluster/alarms.rs` raises and ends them.
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Alarms {

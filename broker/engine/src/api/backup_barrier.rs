@@ -1,4 +1,5 @@
-//! The admin API's types for a backup barrier, which takes a consistent cut through all Raft groups.
+//! The admin API's types for a backup barrier: a short pause in which the members agree on a consistent log position
+//! for every Raft group.
 
 use crate::peer_protocol::backup_barrier::RaftGroupCut;
 pub use holdfast_admin_types::BarrierRequest;

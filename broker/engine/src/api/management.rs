@@ -1,4 +1,6 @@
-//! The request and reply types of the management API. The node maps them to RabbitMQ's paths and JSON.
+//! The request and reply types of the RabbitMQ-compatible management API.
+//!
+//! The HTTP layer maps them to RabbitMQ's paths and JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,7 @@
-//! The request, reply and error types of the admin API, which the node maps to HTTP and JSON. To add a request, begin
-//! with an [`AdminAction`] here. `admin` carries the requests out, and exports the types.
+//! The request, reply and error types of the admin API.
+//!
+//! The HTTP layer maps them to paths and JSON. To add a request, begin with an [`AdminAction`] here. `admin` carries
+//! the requests out, and exports the types.
 //!
 //! | file | holds |
 //! |---|---|

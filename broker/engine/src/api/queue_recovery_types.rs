@@ -1,5 +1,7 @@
-//! The plan for a forced recovery of queues, which `backup_recovery/queue_recovery` makes. The plan for a whole cluster
-//! describes queues, copies and losses with the same types.
+//! The admin API's types that describe a plan to recover queues that have permanently lost quorum.
+//!
+//! `backup_recovery/queue_recovery` makes the plan. The plan for a whole cluster describes queues, copies and losses
+//! with the same types.
 
 use holdfast_manifests::forced_recovery_types::is_zero;
 pub(crate) use holdfast_manifests::forced_recovery_types::{Outcome, Position, QueueInventory};

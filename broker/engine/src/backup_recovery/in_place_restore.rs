@@ -1,5 +1,7 @@
-//! Executes the steps of a restore into a running cluster. The program that reads the backup sends them. Each step is
-//! answered once it is durable on a majority.
+//! Restores backed-up data into a running cluster, by executing the steps that the restore tool sends as it reads the
+//! backup.
+//!
+//! Each step is answered once it is durable on a majority.
 //!
 //! A step can be repeated at any member if its answer was lost. The group accepts a message only at the next free
 //! position, and clients cannot use the queue before the restore is complete.

@@ -1,4 +1,5 @@
-//! Executes the steps of an in-place restore that concern a whole topic, or all streams of a virtual host.
+//! Executes those steps of a restore into a running cluster that concern a whole Kafka topic, or all streams of a
+//! virtual host.
 
 use std::collections::BTreeMap;
 

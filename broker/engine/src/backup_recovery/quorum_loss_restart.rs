@@ -1,5 +1,6 @@
-//! Restarts a Raft group that has permanently lost quorum, as a new incarnation
-//! (`holdfast_machines::meta::NextIncarnation`). This is each member's part:
+//! Restarts a Raft group that has permanently lost quorum, from one surviving replica if there is any.
+//!
+//! The restarted group is a new *incarnation* (`holdfast_machines::meta::NextIncarnation`). The members act as follows:
 //!
 //! - The member that is named in the metadata turns its copy into the first replica of the new incarnation
 //!   ([`holdfast_replica::NextIncarnation`]). If there is no copy, the queue starts again empty.

@@ -1,5 +1,7 @@
-//! Serves the clients of this member: their sessions, the commands that these send to Raft groups, and the responses
-//! for which they wait. Each type in [`Clients`] has a folder, and its methods get the other types that they touch.
+//! Serves the clients that are connected to this member: runs their sessions, sends their commands to Raft groups, and
+//! returns the responses.
+//!
+//! Each type in [`Clients`] has a folder, and its methods get the other types that they touch.
 //!
 //! | folder | holds | its methods may get |
 //! |---|---|---|

@@ -1,5 +1,6 @@
-//! Finds the virtual hosts that have caused a member's alarm. Only their publishers wait, while a reserve lasts for the
-//! others.
+//! Finds the virtual hosts that have caused a member's resource alarm, so that only their publishers are blocked.
+//!
+//! The other virtual hosts go on publishing as long as a reserve lasts.
 
 use std::collections::BTreeSet;
 

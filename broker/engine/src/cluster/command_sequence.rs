@@ -1,5 +1,7 @@
-//! Numbers and resends the commands from this gateway to one Raft group, so that each is applied once and in order
-//! (docs/internals/decisions.md, "Numbered commands from the gateway").
+//! Numbers and resends the commands, such as publishes and acknowledgements, that this member sends to one Raft group,
+//! so that each is applied once and in order.
+//!
+//! See docs/internals/decisions.md, "Numbered commands from the gateway".
 //!
 //! Each boot numbers its commands to each group 1, 2, 3 … and keeps them until the group has them. The group accepts
 //! each number once and in order. Commands may therefore be sent again at any time, also to another leader.

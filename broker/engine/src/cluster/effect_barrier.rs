@@ -1,6 +1,7 @@
-//! The effect barrier, which pauses confirms and deliveries for a consistent backup. While it is closed, this member
-//! holds back the effects of the Raft groups that it leads. A backup's barrier can then record a position in each
-//! group's log.
+//! Pauses the confirms and deliveries of the Raft groups that this member leads, so that a backup can record a
+//! consistent position in each group's log.
+//!
+//! Confirms and deliveries are *effects*, and are held back while this *effect barrier* is closed.
 //!
 //! A point of the archive closes the effect barrier too, for a short *pause*. Pauses and backups know nothing of each
 //! other: the effect barrier is open while neither closes it.

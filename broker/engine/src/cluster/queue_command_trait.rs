@@ -1,5 +1,7 @@
-//! The trait through which other parts of the engine send commands to queues. A member has one sequence of commands for
-//! each queue's Raft group, and `clients` keeps it. With this trait, the other parts need not know `clients`.
+//! The trait through which the engine's modules send commands to queues, without depending on the module that serves
+//! clients.
+//!
+//! A member has one sequence of commands for each queue's Raft group, and `clients` keeps it.
 
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::RaftGroupId;

@@ -1,5 +1,8 @@
-//! Decides whether this member may serve clients. It does not once the cluster's archive is handed over or claimed by a
-//! successor, nor after a start while it is unknown whether that has happened meanwhile.
+//! Decides whether this member may serve clients, or must refuse them because another cluster, such as a promoted
+//! standby, takes over.
+//!
+//! Serving stops once the cluster's backup archive is handed over to such a successor, or claimed by it. After a start,
+//! clients also wait while it is unknown whether that has happened meanwhile.
 
 use holdfast_machines::meta::{ArchiveRecord, MetaMachine};
 use holdfast_machines::time::{Duration, Instant};

@@ -1,5 +1,7 @@
-//! Collects the members' reports on their disk usage and replica sizes. Every member keeps all of them, since it may
-//! lead a group that moves, or be asked to remove a member. `placement` acts on them.
+//! Collects all members' reports on their disk usage and replica sizes, for decisions about where replicas fit.
+//!
+//! Every member keeps all reports, since it may lead a Raft group that moves, or be asked to remove a member.
+//! `placement` acts on them.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

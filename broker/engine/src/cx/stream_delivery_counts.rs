@@ -1,4 +1,5 @@
-//! Counts the messages that this member has delivered from each stream. A stream's leader does not see its deliveries.
+//! Counts the messages that this member has delivered from each stream. Each member counts for itself, because
+//! deliveries do not pass through the stream's leader.
 
 use holdfast_machines::queue::Meter;
 

@@ -1,4 +1,6 @@
-//! The object storage jobs of the archive's coordinator, which load, commit and prune pages.
+//! Background jobs that load, commit and prune the index of the backup archive in object storage.
+//!
+//! The index is a series of *pages*. The member that coordinates the archive issues these jobs.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
-//! The archive's I/O jobs, which the driver runs on other threads, and their results.
+//! The background I/O jobs of the backup archive in object storage, and their results.
+//!
+//! The driver (the server or the simulator) runs them on other threads.
 
 use holdfast_archive::{Archive, Error, Salt};
 use holdfast_journal::EntryReader;

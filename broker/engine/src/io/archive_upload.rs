@@ -1,4 +1,7 @@
-//! Reads entries and states from the journal, packs them into the archive's parts, and uploads these.
+//! Reads Raft log entries and snapshots from the local disk, bundles them into objects, and uploads these to the backup
+//! archive.
+//!
+//! The archive calls such an object a *part*, and a snapshot a *state*.
 //!
 //! A shipment takes many jobs, each of a few MiB. Its [`ShipmentBuilder`] goes back and forth with them, so the driver keeps
 //! nothing between two jobs.

@@ -1,4 +1,7 @@
-//! The commands that make the driver pin (*hold*) and release journal files for a backup, and their results.
+//! The commands that pin the files of the write-ahead log while a backup copies them and release them afterwards, with
+//! their results.
+//!
+//! A set of pinned files is a *hold*. The driver executes the commands.
 
 use bytes::Bytes;
 

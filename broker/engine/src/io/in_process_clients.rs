@@ -1,4 +1,5 @@
-//! Clients in the member's own process: the management API and the canary. They speak AMQP 0-9-1 without a socket.
+//! Clients that run in the broker's own process and speak AMQP 0-9-1 without a socket: the management API, and the
+//! health probe that sends test messages (the canary).
 
 use holdfast_access::Identity;
 

@@ -1,4 +1,4 @@
-//! Kafka jobs that take too long for the core thread, and so run on other threads.
+//! The jobs for Kafka clients and topics that would hold up the member's event loop, and so run on background threads.
 
 use std::sync::{Arc, Weak};
 

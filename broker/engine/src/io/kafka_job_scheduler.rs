@@ -1,5 +1,6 @@
-//! Schedules the jobs that Kafka clients wait for fairly over threads. Virtual hosts are served in round robin, and so
-//! are the users of each, with one step of one job at a time.
+//! Shares background threads fairly among the expensive jobs that Kafka clients wait for.
+//!
+//! Virtual hosts are served in round robin, and so are the users of each, with one step of one job at a time.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,7 @@
-//! Requests for the driver to read payloads from the journal, so that the member need not wait for the disk.
+//! Requests to read message payloads from the write-ahead log in the background, so that the member's event loop need
+//! not wait for the disk.
+//!
+//! The driver executes them.
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location, ReadError};

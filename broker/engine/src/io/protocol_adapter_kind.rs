@@ -1,4 +1,4 @@
-//! Names the protocols that run as adapters on top of the AMQP session.
+//! An enum of the client protocols that the broker serves by translating them to its AMQP 0-9-1 session.
 
 pub(crate) use holdfast_session::adapter::ListenerSettings;
 

@@ -1,5 +1,6 @@
-//! The commands and events of connections to other brokers, for shovels and federation. The driver resolves names,
-//! applies the guard, and does TLS.
+//! The commands and events of outgoing connections to other brokers, for shovels and federation.
+//!
+//! The driver (the server or the simulator) resolves names, checks that the destination is allowed, and does TLS.
 //!
 //! The driver answers each [`RemoteCommand::Dial`] in bounded time, with [`RemoteEvent::Connected`] or
 //! [`RemoteEvent::Closed`]. The member ignores news of a connection that it has closed.

@@ -1,4 +1,4 @@
-//! The CPU and disk usage that the driver measures and reports to the member.
+//! Measurements of CPU and disk usage, which the server passes as input to the broker's deterministic core.
 
 /// What the process has used since the last report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

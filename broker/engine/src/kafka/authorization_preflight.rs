@@ -1,6 +1,7 @@
-//! Runs the permission checks of a Kafka request without executing it, to find what the HTTP authorization back end
-//! must be asked. A check that is missing here is denied to the users of that back end, which their row in the table of
-//! guards shows.
+//! Dry-runs the permission checks of a Kafka request, to find what the external HTTP authorization server must be asked
+//! before the request can run.
+//!
+//! A check that is missing here is denied to the users of that server, as their row in the table of guards shows.
 
 use holdfast_access::Gate;
 use holdfast_kafka::groups::{Access, groups_of};

@@ -1,5 +1,7 @@
-//! Tracks the memory of each user's producers and consumer groups across the cluster. A gateway may have no replica of
-//! a partition, and any member may come to run all coordinators, so members tell each other.
+//! Tracks the memory that each user's Kafka producers and consumer groups take across the cluster.
+//!
+//! Members report it to each other, because a client's member may have no replica of a partition, and any member may
+//! come to run all group coordinators.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! The request pipeline of one Kafka connection. Its Produce requests all start at once, so that they share syncs. Any
-//! other request waits for those before it, and those after it wait too. Responses leave in order.
+//! The request pipeline of one Kafka connection: starts its requests, and sends the responses in order.
+//!
+//! Produce requests all start at once, so that they share disk syncs. Any other request waits for those before it, and
+//! those after it wait too.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,5 +1,6 @@
-//! Closes Kafka connections whose buffered requests or unread responses take too much memory, since neither can be
-//! refused in advance.
+//! Closes Kafka connections whose buffered requests or unread responses take too much memory.
+//!
+//! This use of memory cannot be refused in advance.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! Tracks the lag of Kafka consumer groups. A coordinator tells each partition's leader the offsets in it, without
-//! replicating that. The leader lists them beside the stream's named consumers.
+//! Tracks the lag of Kafka consumer groups: the group coordinator reports their committed offsets to each partition's
+//! leader.
+//!
+//! The reports are not replicated. The leader lists the groups beside the stream's named consumers.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,8 @@
-//! Runs the coordinator of Kafka consumer groups and transactions for one Raft term. It first claims the stored
-//! records, which fences the commands of its predecessors, and then loads them. A response waits for all changes before
-//! it.
+//! Runs the coordinator of Kafka consumer groups and transactions, while this member leads the Raft group that stores
+//! their state.
+//!
+//! A coordinator lasts one Raft term. It first claims the stored records, which fences the commands of its
+//! predecessors, and then loads them. A response waits for all changes before it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -1,4 +1,6 @@
-//! Forwards a request to the coordinator, which is the leader of the virtual host's internal queue of consumer groups.
+//! Forwards a Kafka request about a consumer group or transaction to the member that coordinates it.
+//!
+//! That member is the leader of the virtual host's internal queue of consumer groups.
 
 use std::task::Poll;
 

@@ -1,5 +1,8 @@
-//! Queues the requests that wait for a coordinator. A small request can have a response of many megabytes, which must
-//! fit into the peer connection and the gateway. So such requests wait while their user has got too much lately.
+//! Queues the requests for the Kafka group and transaction coordinator, and delays those of users who have lately
+//! received too many response bytes.
+//!
+//! Only requests that can have a large response are delayed. A small request can have one of many megabytes, which must
+//! fit into the peer connection and the memory of the client's member.
 
 use std::collections::{BTreeMap, VecDeque};
 

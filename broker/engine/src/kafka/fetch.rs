@@ -1,5 +1,7 @@
-//! Handles Fetch requests. A connection keeps its place in each partition, so only a seek asks the leader whether the
-//! offset is in range. A gap asks too: retention leaves one that is out of range, and a recovery one that is skipped.
+//! Handles Kafka Fetch requests.
+//!
+//! A connection keeps its place in each partition, so the leader is asked whether an offset is in range only after a
+//! seek, or at a gap in the offsets. A gap left by retention is out of range, and one left by a recovery is skipped.
 
 use std::collections::BTreeMap;
 use std::task::Poll;

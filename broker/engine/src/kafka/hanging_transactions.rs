@@ -1,6 +1,8 @@
-//! Detects hanging transactions. The leaders of partitions tell coordinators which transactions stay open. A
-//! coordinator aborts those that it does not know, because its state was lost or set back. They would stop all readers
-//! of committed records for good.
+//! Detects and aborts Kafka transactions that are open in a partition but unknown to their transaction coordinator.
+//! They would block `read_committed` consumers forever.
+//!
+//! Partition leaders tell the coordinators which transactions stay open. A coordinator may not know one because its
+//! state was lost or set back.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,7 @@
-//! Keeps the batches of a connection's idempotent producers in order when some are refused. Later ones are refused too
-//! until these return: a stream accepts an unknown producer at any sequence, so its second batch would overtake the first.
+//! Keeps an idempotent Kafka producer's batches in order: once one is refused, the later ones on its connection are
+//! refused too, until the first is retried.
+//!
+//! A stream accepts an unknown producer at any sequence number, so the second batch would otherwise overtake the first.
 
 use std::collections::BTreeMap;
 

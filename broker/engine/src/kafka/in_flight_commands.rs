@@ -1,5 +1,5 @@
-//! Tracks the commands that are in flight to Raft groups for Kafka clients and coordinators. One is done when it has
-//! its reply and enough disks have it.
+//! Tracks the commands sent to Raft groups for Kafka clients and their group and transaction coordinators, until each
+//! is answered and stored on enough disks.
 
 use std::collections::BTreeMap;
 

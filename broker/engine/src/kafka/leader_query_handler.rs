@@ -1,5 +1,8 @@
-//! Responds to the queries of gateways, as a partition's leader or as a coordinator. The responses leave as effects do:
-//! under a proven lease, and not while the effect barrier is closed.
+//! Answers the queries that members make for their Kafka clients, when this member is the partition's leader or the
+//! group and transaction coordinator.
+//!
+//! Like confirms and deliveries, responses leave only under a proven lease, and not while a backup has closed the
+//! effect barrier.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! Handles ListOffsets requests. The timestamps of records are in no order, so the leader names only the first chunk
-//! that reaches a time, and the gateway reads on to the record.
+//! Handles Kafka ListOffsets requests, including the lookup of an offset by timestamp.
+//!
+//! The timestamps of records are in no order. So the leader names only the first chunk of the stream that reaches the
+//! time, and the client's member reads on to the record.
 
 use std::task::Poll;
 

@@ -1,5 +1,7 @@
-//! Serves Kafka clients. The protocol itself is in `holdfast-kafka`; this part connects it with streams and other
-//! members. A client's connections may reach different members, so they share nothing here.
+//! Serves Kafka clients, by connecting the protocol code in `holdfast-kafka` with the broker's streams and with other
+//! members.
+//!
+//! A client's connections may reach different members, so they share nothing here.
 //!
 //! | file | holds |
 //! |---|---|

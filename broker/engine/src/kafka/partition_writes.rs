@@ -1,5 +1,5 @@
-//! Handles Produce and DeleteRecords requests, with one command for each partition. Every `acks` waits for a synced
-//! majority.
+//! Handles Kafka Produce and DeleteRecords requests, with one Raft command for each partition. Whatever `acks` says, a
+//! write waits until a majority of replicas has synced it to disk.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,8 @@
-//! Tracks this gateway's queries to partition leaders and coordinators. A query about a partition is repeated until it
-//! has a response. A request for a coordinator is sent once, and its sender retries.
+//! Tracks this member's unanswered queries to the leaders of Kafka partitions, and to group and transaction
+//! coordinators.
+//!
+//! A query about a partition is repeated until it has a response. A request for a coordinator is sent once, and its
+//! sender retries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll;

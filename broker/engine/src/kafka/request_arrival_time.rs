@@ -1,5 +1,7 @@
-//! Estimates when Kafka requests have reached this member. They wait in their socket while the process stands still, or
-//! the connection is not read. The coordinator needs their true age, since their clients may have gone on elsewhere.
+//! Estimates when a Kafka request really arrived, including the time that it waited unread in its socket.
+//!
+//! Requests wait there while the process stands still, or the connection is not read. The coordinator of consumer
+//! groups and transactions needs their true age, since their clients may have moved to another member.
 
 use holdfast_machines::time::{Duration, Instant};
 

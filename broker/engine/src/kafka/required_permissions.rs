@@ -1,4 +1,6 @@
-//! Says which permission a Kafka request needs on its partitions, for both its handler and its preflight.
+//! Says which permission each kind of Kafka request needs on its partitions.
+//!
+//! Both the request's handler and the dry run of its permission checks (its preflight) use this.
 
 use holdfast_access::Operation;
 use holdfast_kafka::messages::{

@@ -1,5 +1,7 @@
-//! Accounts for memory that can overshoot its limit: a response is measured after it is made, and other members report
-//! late.
+//! Counts the memory of each user's Kafka clients against a limit that can be overshot, because some usage is known
+//! only afterwards.
+//!
+//! A response is measured after it is made, and other members report late.
 
 use holdfast_machines::memory_accounts::{MemoryAccounts, Owner, Shares};
 

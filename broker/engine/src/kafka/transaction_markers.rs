@@ -1,5 +1,6 @@
-//! Writes a coordinator's transaction markers (commit or abort) to their partitions. Neither an alarm nor a quota stops
-//! them, since readers and compaction wait for them.
+//! Writes the commit or abort markers of Kafka transactions to their partitions, for the transaction coordinator.
+//!
+//! Markers are exempt from alarms and quotas, since readers and compaction wait for them.
 
 use std::collections::{BTreeMap, VecDeque};
 

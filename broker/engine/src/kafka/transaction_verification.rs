@@ -1,5 +1,8 @@
-//! Verifies a transactional Produce request with its coordinator (KIP-890). A connection's requests are verified at the
-//! same time. That costs no write, unless one adds a partition to its transaction.
+//! Checks with the transaction coordinator that a transactional Produce request belongs to an open transaction
+//! (KIP-890).
+//!
+//! A connection's requests are verified at the same time. That costs no write, unless one adds a partition to its
+//! transaction.
 
 use std::task::Poll;
 

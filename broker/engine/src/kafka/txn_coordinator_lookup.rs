@@ -1,4 +1,5 @@
-//! Registers a connection with an open transaction when it looks up that transaction's coordinator (FindCoordinator).
+//! Delays the response to FindCoordinator for a transactional id until the open transaction knows the client's
+//! connection. A producer that has reconnected can then end its transaction at the first try.
 //!
 //! The coordinator doubts the first EndTxn of a connection that is new to a transaction, and KafkaJS sends no second one.
 //! But it looks the coordinator up first. That response waits until the transaction knows the connection, so an EndTxn

@@ -1,4 +1,5 @@
-//! Wakes a stalled transactional producer: one that has announced offsets for its transaction, but does not send them.
+//! Detects a transactional Kafka producer that has sent AddOffsetsToTxn but no TxnOffsetCommit in time. Closing its
+//! connection then gets a stalled librdkafka going again.
 //!
 //! Clients see one broker, so librdkafka bootstraps again whenever its member fails. Version 2.16 then keeps the closed
 //! handle as its group's coordinator, and looks for another only when some connection opens or closes, at least a second

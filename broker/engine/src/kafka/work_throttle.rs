@@ -1,5 +1,7 @@
-//! Throttles each user's work whose cost is known only afterwards, by counting it as debt. Each tick pays off
-//! `PER_TICK` for all users together, in equal shares, and a user who owes more than that waits.
+//! Throttles Kafka users whose requests have caused too much work. The cost is known only afterwards, so it is counted
+//! as a debt that is paid off over time.
+//!
+//! Each tick pays off `PER_TICK` for all users together, in equal shares, and a user who owes more than that waits.
 
 use std::collections::BTreeMap;
 

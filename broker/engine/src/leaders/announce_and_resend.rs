@@ -1,5 +1,5 @@
-//! Announces to gateways which Raft groups this member leads, and resends the confirms, replies and deliveries that
-//! they have missed.
+//! Announces which Raft groups this member leads to the members that serve clients (gateways), and resends the
+//! confirms, replies and deliveries that those members have missed.
 
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
 use holdfast_machines::queue::{Delivery, Outstanding};

@@ -1,5 +1,5 @@
-//! Attaches the message contents to the deliveries and other effects that a queue's leader sends to gateways. The
-//! messages come from the log, or from the memory of transient queues.
+//! Attaches the message contents to the deliveries and replies that a queue's leader sends to the clients' members. The
+//! contents come from the Raft log, or from memory for transient queues.
 
 use holdfast_machines::codec::{Message, message_at};
 use holdfast_machines::ids::{MessageRef, RaftGroupId};

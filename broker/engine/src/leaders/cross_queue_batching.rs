@@ -1,5 +1,6 @@
-//! Detects publishes that are scattered over many quiet queues, in order to batch their writes. Each would cost all
-//! replicas a write of its own, so they wait for each other, as long as that saves writes.
+//! Detects publishes that are scattered over many quiet queues, and delays them briefly so that they share disk writes.
+//!
+//! Each would otherwise cost all replicas a write of its own. They wait only as long as that saves writes.
 
 use holdfast_machines::time::{Duration, Instant};
 

@@ -1,5 +1,7 @@
-//! Notifies the Raft groups led here that a gateway's boot (one run of its process) has ended. Thousands of idle groups
-//! may know that boot, so only some are woken at a time.
+//! Tells the Raft groups that this member leads when a member's process has ended, so that they can clean up after its
+//! clients.
+//!
+//! Thousands of idle groups may know that run of the process (its *boot*), so only some are woken at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Sends a reference instead of the message in a delivery, if the gateway has the message in its own replica.
+//! Saves traffic when a consumer's member has its own replica of the queue: the leader sends a reference to the message
+//! instead of the message itself.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Limits the message bytes that this member's queue leaders push to each other member in one round.
+//! Limits the bytes of deliveries that this member's queue leaders send to each other member in one iteration of the
+//! event loop (a *round*).
 
 use holdfast_machines::ids::MemberId;
 

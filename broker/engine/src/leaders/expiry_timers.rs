@@ -1,5 +1,5 @@
-//! Triggers the expiry of messages and queues in idle Raft groups. A group's machine takes the time from its entries,
-//! so the leader proposes an entry when the next deadline has come.
+//! Triggers the expiry of messages and queues in idle Raft groups. A state machine learns the time only from log
+//! entries, so the leader proposes an entry when the next deadline has come.
 
 use std::collections::BTreeMap;
 

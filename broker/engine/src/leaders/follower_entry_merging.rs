@@ -1,6 +1,8 @@
-//! Lets a stream's followers build the same pack as their leader from their own logs, to save replication traffic. The
-//! pack's entry then travels without its messages ([`crate::cluster::network::frame_compression`]). A follower that is
-//! late, or whose pack differs, gets all of it.
+//! Lets a stream's followers merge small log entries into the same large entry as their leader, so that the messages
+//! need not be replicated a second time.
+//!
+//! The merged entry (a *pack*) then travels without its messages ([`crate::cluster::network::frame_compression`]). A
+//! follower that is late, or whose pack differs, gets all of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

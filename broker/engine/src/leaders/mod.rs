@@ -1,5 +1,7 @@
-//! The work of queue leaders: they turn commands into Raft entries, send the effects to the gateways, and publish dead
-//! letters. This member also leads its own transient queues, which do without Raft.
+//! The work of queue leaders: they turn clients' commands into Raft entries, send confirms and deliveries to the
+//! clients' members, and publish dead letters.
+//!
+//! This member also leads its own transient queues, which do without Raft.
 //!
 //! | file | holds |
 //! |---|---|

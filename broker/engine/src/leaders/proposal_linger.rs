@@ -1,4 +1,5 @@
-//! Delays a Raft proposal to batch more commands into it, where that gains more time than it costs.
+//! Delays a Raft proposal briefly to batch more commands into one entry, like Kafka's `linger.ms`, but only when
+//! batching saves more time than the delay costs.
 //!
 //! Each entry costs all replicas a write and a round, however small it is. See docs/internals/decisions.md, "Entries that wait".
 

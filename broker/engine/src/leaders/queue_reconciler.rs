@@ -1,4 +1,5 @@
-//! Reconciles the queues and the machine versions of the Raft groups led here with the metadata.
+//! Keeps the Raft groups that this member leads in line with the cluster's metadata: their queues, the queues'
+//! settings, and their state machine version.
 
 use std::collections::BTreeMap;
 

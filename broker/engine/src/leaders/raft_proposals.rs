@@ -1,4 +1,5 @@
-//! Proposes the commands that gateways send to the Raft groups led here, and returns the effects to the gateways.
+//! Proposes the commands of clients to the Raft groups that this member leads, and returns the results to the members
+//! that the clients are connected to.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

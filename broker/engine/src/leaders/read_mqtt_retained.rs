@@ -1,5 +1,5 @@
-//! Reads a page of MQTT's retained messages. The request has passed through the log, so the page shows every message
-//! that was confirmed before it.
+//! Reads MQTT retained messages, a limited number at a time. Each request passes through the Raft log, so its result
+//! reflects every message confirmed before the request.
 
 use bytes::Bytes;
 use holdfast_machines::codec::{Codec, Message};

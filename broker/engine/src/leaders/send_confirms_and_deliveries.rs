@@ -1,4 +1,7 @@
-//! Sends the effects of applied entries, such as confirms and deliveries, from a Raft group's leader to the gateways.
+//! Sends the results of applied Raft entries, such as confirms and deliveries, from the leader to the members that the
+//! clients are connected to.
+//!
+//! These results are called *effects*, and those members *gateways*.
 
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::queue::{Delivery, QueueEffect};

@@ -1,5 +1,8 @@
-//! Sends gateways a stream's end offset (its high watermark), and the start offsets of new readers. Readers see nothing
-//! beyond that end, so it leaves like an effect: only under a proven lease, and not while the effect barrier is closed.
+//! Sends a stream's end offset (its high watermark), and the start offsets of new readers, from the leader to the
+//! members that serve the readers.
+//!
+//! Readers see nothing beyond that end. So, like a delivery, it is sent only under a proven lease, and not while a
+//! backup has closed the effect barrier.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,5 +1,7 @@
-//! Packs the many small entries of each stream chunk into one, and gives the streams led here their rules from the
-//! metadata.
+//! Merges the many small Raft log entries of a stream into large ones. Also applies the settings in the cluster's
+//! metadata to the streams that this member leads.
+//!
+//! A merged entry is a *pack*, and has all messages of one *chunk*, a range of consecutive offsets.
 
 use std::collections::{BTreeMap, VecDeque};
 

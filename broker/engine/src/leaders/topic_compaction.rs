@@ -1,4 +1,6 @@
-//! Compacts the Kafka topics that are led here, one stream at a time. Another thread reads and rewrites the chunks.
+//! Runs Kafka log compaction for the partitions that this member leads, one at a time.
+//!
+//! Each partition is a stream, whose chunks another thread reads and rewrites.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
-//! Runs transient queues, which are kept in the memory of the member that declared them (docs/internals/decisions.md, "Transient
-//! queues without Raft"). They share one queue machine. To the rest of the member, they look like a group that is
-//! always led here, but commands are applied at once.
+//! Runs transient queues, which live only in the memory of the member that declared them, without Raft.
+//!
+//! They share one queue state machine. To the rest of the member, they look like a Raft group that is always led here,
+//! but commands are applied at once. See docs/internals/decisions.md, "Transient queues without Raft".
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Dispatches the peer messages for deliveries by reference, which a gateway reads from its own replica, to the
-//! leader's side or the gateway's.
+//! Dispatches the peer messages for deliveries by reference, in which a queue's leader only names a message, and the
+//! consumer's member reads it from its own replica.
 
 use holdfast_machines::ids::MemberId;
 

@@ -1,4 +1,6 @@
-//! Limits how much client input the driver passes to the member in one round.
+//! Limits how much client input the member takes in during one iteration of its event loop (a *round*).
+//!
+//! The driver applies the limit.
 
 use crate::io::Input;
 

@@ -1,4 +1,4 @@
-//! Coordinates the engine's parts when this member gains, holds or loses the leadership of a Raft group.
+//! Updates the engine's modules when this member gains, keeps or loses the leadership of a Raft group.
 
 use bytes::Bytes;
 use holdfast_machines::AnyEffect;

@@ -1,5 +1,7 @@
-//! Exposes leases to the simulator's checks: the peer messages that prove or use one, and the leases that a member
-//! believes it has. The member itself uses nothing of this.
+//! Lets the test simulator inspect leases: the peer messages that prove or use a lease, and the leases that a member
+//! believes it has.
+//!
+//! The member itself uses none of this.
 
 use bytes::Bytes;
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};

@@ -1,4 +1,4 @@
-//! Dispatches the connections of the Kafka, MQTT and STOMP listeners to the parts that serve them.
+//! Dispatches the connections of the Kafka, MQTT and STOMP listeners to the modules that serve these protocols.
 
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::origin::Caller;

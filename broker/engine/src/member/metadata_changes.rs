@@ -1,4 +1,4 @@
-//! Passes changes of the metadata to the parts that must act on them.
+//! Passes changes of the cluster's metadata to the engine's modules that must act on them.
 
 use std::collections::BTreeSet;
 

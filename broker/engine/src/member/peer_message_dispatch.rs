@@ -1,4 +1,4 @@
-//! Passes messages of other members, and of this member to itself, to the parts that handle them.
+//! Passes each message from another member, or from this member to itself, to the module that handles it.
 
 use bytes::Bytes;
 use holdfast_machines::ids::MemberId;

@@ -1,4 +1,5 @@
-//! Passes the outputs of the replicas to the parts that handle them.
+//! Passes the outputs of this member's Raft replicas, such as batches to write to disk, to the modules that handle
+//! them.
 
 use holdfast_journal::{Batch, Op};
 use holdfast_machines::AnyEffect;

@@ -1,4 +1,6 @@
-//! Reconciles this member's replicas with the metadata. A group's new incarnation comes before all else.
+//! Creates, destroys and replaces this member's Raft replicas to match the cluster's metadata.
+//!
+//! If a forced recovery has given a Raft group a new incarnation, that is handled first.
 
 use holdfast_machines::ids::RaftGroupId;
 

@@ -1,4 +1,4 @@
-//! Dispatches the responses of Raft groups, and changes of their leaders, to the parts that wait for them.
+//! Dispatches the responses of Raft groups, and changes of their leaders, to the engine's modules that wait for them.
 
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::meta::MetaReply;

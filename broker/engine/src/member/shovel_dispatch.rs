@@ -1,4 +1,4 @@
-//! Drives this member's shovels and federation links, with the other parts that they need.
+//! Drives this member's shovels and federation links, and gives them access to the rest of the engine.
 
 use crate::member::Member;
 use crate::stats::OwnLink;

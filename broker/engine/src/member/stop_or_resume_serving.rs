@@ -1,4 +1,7 @@
-//! Updates the engine's parts when the cluster stops or resumes serving clients ([`crate::cluster::serving_state`]).
+//! Updates the engine's modules when the cluster stops or resumes serving clients, for example in a handover to a
+//! standby cluster.
+//!
+//! [`crate::cluster::serving_state`] decides when.
 
 use crate::cluster::serving_state;
 use crate::member::Member;

@@ -1,4 +1,5 @@
-//! Dispatches the peer messages and disk reads for stream readers to the leader's side or the gateway's.
+//! Dispatches the peer messages and finished disk reads that concern stream readers, either to the code that leads the
+//! stream or to the code that serves its clients.
 
 use holdfast_machines::ids::MemberId;
 

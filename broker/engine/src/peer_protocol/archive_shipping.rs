@@ -1,5 +1,7 @@
-//! The peer messages for log shipping to the archive: the coordinator's orders, the members' reports, and updates of
-//! what is archived. They need [`holdfast_machines::MachineVersion::ARCHIVE`].
+//! The peer messages that organize the upload of Raft logs to the backup archive: the metadata leader's orders, the
+//! members' reports, and updates of what is archived.
+//!
+//! They need [`holdfast_machines::MachineVersion::ARCHIVE`].
 
 use holdfast_archive::{Error, MissingRange, Shipment, StoreError};
 use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};

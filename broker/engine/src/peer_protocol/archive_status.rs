@@ -1,5 +1,7 @@
-//! The status broadcasts of the archive's coordinator, and the members' acknowledgements. They need
-//! [`holdfast_machines::MachineVersion::ARCHIVE`].
+//! The peer messages with which the metadata leader broadcasts the status of the backup archive, and the members
+//! acknowledge it.
+//!
+//! That leader is the archive's *coordinator*. The messages need [`holdfast_machines::MachineVersion::ARCHIVE`].
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,7 @@
-//! The peer messages of a backup barrier, which takes a consistent cut through all Raft groups.
+//! The peer messages with which members pause briefly and agree on one position in each Raft group's log, so that a
+//! backup is consistent.
+//!
+//! The procedure is a *barrier*, and the positions are a *cut*.
 
 use bytes::Bytes;
 use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};

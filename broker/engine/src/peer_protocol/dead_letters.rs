@@ -1,4 +1,5 @@
-//! The peer messages about dead letters, between queue leaders and to gateways.
+//! The peer messages about dead letters: a request for capacity in a full target queue, and the answer that tells how
+//! many dead letters a queue must still send before it is deleted.
 
 use bytes::Bytes;
 use holdfast_machines::codec::{Codec, DecodeError, Message, Reader, Writer};

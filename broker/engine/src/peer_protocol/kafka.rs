@@ -1,5 +1,6 @@
-//! The peer messages that members exchange to serve Kafka clients. All messages need
-//! [`holdfast_machines::MachineVersion::KAFKA`].
+//! The peer messages that members exchange to serve Kafka clients.
+//!
+//! All need [`holdfast_machines::MachineVersion::KAFKA`].
 
 use std::collections::BTreeMap;
 

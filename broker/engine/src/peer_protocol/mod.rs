@@ -1,5 +1,7 @@
-//! The protocol between members: the contents of the messages in `cluster/network/peer_message.rs` that a part writes
-//! and reads, and the ids and numbers that all members must understand alike.
+//! The protocol between members: the contents of their messages, by subject, and the ids and numbers that all members
+//! must understand alike.
+//!
+//! The messages that carry these contents are in `cluster/network/peer_message.rs`.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,6 @@
-//! The page of messages that a queue's leader sends for a browsing client, with
-//! [`holdfast_machines::queue::QueueReply::Page`].
+//! The batch of messages that a queue's leader returns for a client that browses the queue without consuming.
+//!
+//! It is sent with [`holdfast_machines::queue::QueueReply::Page`].
 
 use holdfast_machines::codec::{Codec, DecodeError, Message};
 use holdfast_machines::codec_struct;

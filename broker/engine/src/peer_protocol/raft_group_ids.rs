@@ -1,4 +1,5 @@
-//! Derives the ids and incarnations of Raft groups.
+//! Derives the id of a queue's Raft group, and the group's *incarnation*, which changes with each forced recovery from
+//! a loss of quorum.
 
 use holdfast_journal::RaftGroupKey;
 use holdfast_machines::ids::{BootId, Incarnation, QueueId, RaftGroupId};

@@ -1,4 +1,7 @@
-//! The peer messages that create the archive's recovery points. All need [`holdfast_machines::MachineVersion::ARCHIVE`].
+//! The peer messages with which members record a consistent position in all Raft logs, to which the backup archive can
+//! later restore the cluster (a *recovery point*).
+//!
+//! All need [`holdfast_machines::MachineVersion::ARCHIVE`].
 
 use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_machines::ids::{MemberId, RaftGroupId};

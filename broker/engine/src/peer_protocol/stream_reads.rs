@@ -1,5 +1,6 @@
-//! The peer messages with which gateways read a stream from its leader and its replicas. All messages need
-//! [`holdfast_machines::MachineVersion::STREAMS`]. Each may be lost or arrive twice.
+//! The peer messages with which a member reads a stream for its clients, from the stream's leader and replicas.
+//!
+//! All need [`holdfast_machines::MachineVersion::STREAMS`]. Each may be lost or arrive twice.
 
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};

@@ -1,5 +1,7 @@
-//! Keeps the placement of replicas within the members' disk capacity. The coordinator marks full members and redirects
-//! replicas that do not fit. Any member rejects a removal whose replicas would fit nowhere.
+//! Keeps the placement of replicas within the members' disk capacity.
+//!
+//! The metadata leader marks full members and redirects replicas that do not fit. Any member rejects the removal of a
+//! member whose replicas would fit nowhere.
 
 use holdfast_admin_types::SpaceShortage;
 use holdfast_machines::ids::MemberId;

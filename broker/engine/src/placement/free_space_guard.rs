@@ -1,5 +1,6 @@
-//! Stops a Raft group's leader from copying a replica to a volume without enough free space
-//! ([`holdfast_machines::meta::MetaMachine::plan_copies`]).
+//! Stops a Raft group's leader from copying a replica to a volume without enough free space.
+//!
+//! See [`holdfast_machines::meta::MetaMachine::plan_copies`].
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Transfers this member's leaderships to others while it is slow. It does not need the coordinator for that, which may
-//! be slow itself.
+//! Transfers this member's Raft leaderships to other members while this member is slow.
+//!
+//! This does not need the rebalancing coordinator on the metadata leader, which may be slow itself.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

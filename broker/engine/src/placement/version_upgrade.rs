@@ -1,4 +1,5 @@
-//! Decides when the whole cluster changes to a new machine version: once all members have supported it for a while.
+//! Decides when the whole cluster switches to a new version of its Raft state machines: once all members have supported
+//! that version for a while.
 
 use holdfast_machines::meta::{MemberLifecycle, MetaCommand};
 use holdfast_machines::time::{Duration, Instant};

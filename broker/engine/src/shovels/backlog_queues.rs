@@ -1,6 +1,7 @@
-//! Manages the queues that buffer messages for shovels whose source is an exchange of this cluster. They outlive runs,
-//! so a run cannot clean up after itself: the member that owns the shovel removes bindings that are no longer wanted,
-//! and the metadata leader deletes the queues of deleted shovels.
+//! Manages the queues that buffer messages for shovels whose source is an exchange of this cluster.
+//!
+//! The queues outlive each run of a shovel, so a run cannot clean up after itself. The member that owns the shovel
+//! removes bindings that are no longer wanted, and the metadata leader deletes the queues of deleted shovels.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
-//! Limits the bytes of messages that all shovels and federation links of a member hold. While this budget is used up,
-//! the links that hold more than an equal share of it are *over budget*, and read nothing from their sources. The
-//! others go on, whatever blocks those.
+//! Limits the message bytes that a member's shovels and federation links buffer together. At the limit, those with more
+//! than an equal share stop reading from their sources.
+//!
+//! These links are *over budget*. The other links go on, however long these are blocked.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,8 @@
-//! The source and destination connections of a running shovel or federation link. A local end is an inner session, for
-//! which this file does what a driver does for a client's socket. A remote end is a connection that the driver makes.
+//! The source and destination connections of a running shovel or federation link: in-process sessions for this cluster,
+//! and network connections for other brokers.
+//!
+//! For an in-process session, this file does what the driver does for a client's socket. The driver makes the network
+//! connections.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,6 @@
-//! The permissions of a shovel or federation link. It has the present permissions of its author, and restarts when they
-//! change: a consumer that has begun would otherwise outlive the permission to read.
+//! Gives a shovel or federation link the current permissions of the user who defined it.
+//!
+//! The link restarts when they change: a consumer that has begun would otherwise outlive the permission to read.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
-//! Rate-limited logging for shovels and federation links. Each line names its link. Neither a link that fails again and
-//! again, nor a thousand links that fail together, fill the log: the status of a link always has its last error.
+//! Rate-limited logging for shovels and federation links, so that repeated or widespread failures do not flood the log.
+//!
+//! Each line names its link. The status of a link always has its last error.
 
 use std::collections::VecDeque;
 

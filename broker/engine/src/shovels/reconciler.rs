@@ -1,5 +1,6 @@
-//! Starts and stops shovels and federation links, so that this member runs those that it owns. It compares all links,
-//! but only after the metadata or its leaderships have changed.
+//! Starts and stops shovels and federation links, so that this member runs exactly those assigned to it.
+//!
+//! All links are compared, but only after the metadata or this member's leaderships have changed.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};

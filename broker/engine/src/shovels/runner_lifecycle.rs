@@ -1,5 +1,7 @@
-//! Starts, polls and stops the runners of shovels and federation links. A *run* is one runner on this member, from its
-//! start to its stop. It is polled only after an event, or at its deadline.
+//! Starts, polls and stops the state machine (*runner*) that executes each shovel or federation link.
+//!
+//! A *run* is one runner on this member, from its start to its stop. A runner is polled only after an event, or at its
+//! deadline.
 
 use holdfast_machines::AnyMachine;
 use holdfast_machines::ids::RaftGroupId;

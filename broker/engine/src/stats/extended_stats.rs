@@ -1,6 +1,8 @@
-//! Additional stats of queues, connections and members, which machine version 8 does not have. A member sends them only
-//! once the cluster has [`holdfast_machines::MachineVersion::DETAILED_REPORTS`]. Until then, they are known only of the
-//! member that is asked.
+//! Additional stats of queues, connections and members, such as consumer capacity and TLS details. Members exchange
+//! them only once the whole cluster is new enough.
+//!
+//! That takes [`holdfast_machines::MachineVersion::DETAILED_REPORTS`]; machine version 8 does not have them. Until
+//! then, they are known only of the member that is asked.
 
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::ConsumerId;

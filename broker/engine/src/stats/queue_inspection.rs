@@ -1,5 +1,6 @@
-//! The queries for a queue's unacknowledged messages and message groups, and their results. Needs
-//! [`holdfast_machines::MachineVersion::MESSAGE_OPERATIONS`].
+//! The queries that list a queue's unacknowledged messages and its message groups, and their results.
+//!
+//! They need [`holdfast_machines::MachineVersion::MESSAGE_OPERATIONS`].
 
 use holdfast_machines::codec_enum;
 use holdfast_machines::queue::{MessageGroupsReport, UnackedPage, UnackedPlace};

@@ -1,5 +1,7 @@
-//! The stats of streams besides their leaders' summaries: readers, lag, disk usage and Kafka producers. Only gateways
-//! know the readers.
+//! The stats of streams: readers, lag, disk usage and Kafka producers.
+//!
+//! They add to the summary that a stream's leader reports. Only the member that a reader is connected to knows that
+//! reader.
 
 use std::ops::AddAssign;
 

@@ -1,5 +1,7 @@
-//! Holds keep the files of the journal for a backup, even if the journal removes them later. A hold has hard links to
-//! all files that make up the journal at one moment. A [`HeldView`] shows the files as they were then.
+//! Pins the journal's files with hard links, so that a backup can copy them even if the journal removes them meanwhile.
+//!
+//! A *hold* has hard links to all files that make up the journal at one moment. A [`HeldView`] shows the files as they
+//! were then.
 //!
 //! Nothing needs to be copied for a hold. Segments are only appended to, and checkpoints and identities are replaced by
 //! new files. A segment that was in a hold is never used again. So a backup can copy the files slowly while the

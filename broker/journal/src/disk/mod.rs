@@ -1,4 +1,5 @@
-//! The journal's access to its volume: files, free space, backup holds and the member's identity.
+//! The journal's access to its volume: files, free space, the pinning of files for backups, and the member's stored
+//! identity.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! The footer of a sealed segment. It lists the records and their places, so that a start need not read the segment. It
-//! also has a checksum of the segment's contents, with which the segment can be verified without parsing it.
+//! The footer of a finished (sealed) segment file. The footer lists the records and their positions, so that the
+//! journal can start without reading the whole segment.
+//!
+//! It also has a checksum of the segment's contents, with which the segment can be verified without parsing it.
 //!
 //! ```text
 //! footer   magic8 crc4 version2 pad2 number4 content4 bytes4 content_crc4 epoch8 first8 proven8 records8 │ record × records

@@ -1,4 +1,5 @@
-//! A map keyed by Raft index. It is compact and fast for long runs of neighbours that are added in ascending order.
+//! A map keyed by Raft log index and stored in blocks, which is compact and fast when consecutive indexes are added in
+//! ascending order.
 
 use crate::indexes::large_map::LargeMap;
 use crate::indexes::range_set::RangeSet;

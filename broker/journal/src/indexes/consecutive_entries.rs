@@ -1,4 +1,5 @@
-//! Consecutive entries, handled together for speed: a start may have to go through ten million entries.
+//! A run of consecutive log entries of one Raft group, with their locations on disk. Handling them together speeds up
+//! startup, which may go through ten million entries.
 
 use crate::format::record::{Kind, Record};
 use crate::types::{Location, RaftGroupKey};

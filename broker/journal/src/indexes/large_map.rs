@@ -1,4 +1,5 @@
-//! The type of maps that grow with the stored data. No sync, batch or tick may walk one.
+//! A `BTreeMap` alias that marks maps which grow with the stored data. Frequent operations (syncs, writes of batches,
+//! timer ticks) must never iterate over such a map.
 //!
 //! It is a `BTreeMap`. In this crate's tests it also counts steps: one for each lookup, and one for each visited item.
 

@@ -1,4 +1,5 @@
-//! The live indexes of a group, and the approximate size of each record.
+//! A compact set of the log indexes whose records a Raft group still needs (its *live* records), with the approximate
+//! size of each record.
 
 use crate::format::record::RECORD_HEADER_BYTES;
 use crate::indexes::large_map::LargeMap;

@@ -1,4 +1,5 @@
-//! Tracks the bodies (payloads of live messages) that remain after a compaction of the log.
+//! Tracks which message payloads (*bodies*) must stay on disk when a Raft log is compacted, because their messages are
+//! still in use.
 //!
 //! In an [`Op::Compact`], the caller lists only the live indexes above the previous prefix. So the list is short even
 //! for a long queue. The record on disk lists all remaining bodies, so that a replay can tell which are missing.

@@ -1,4 +1,5 @@
-//! Stores checkpoints, reads them back and removes files in the background, so that commits do not wait.
+//! Writes checkpoint files (snapshots of a Raft group's state), reads them back, and deletes obsolete files. This runs
+//! in the background, so that journal writes do not wait.
 //!
 //! Creating and syncing a checkpoint file takes as long as hundreds of commits, so a task
 //! ([`crate::maintenance::task`]) does it in the background. Afterwards the journal writes a `CheckpointMark` record,

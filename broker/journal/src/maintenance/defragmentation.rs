@@ -1,4 +1,5 @@
-//! Sorts long-lived messages by group, so that a partition is read with few large reads.
+//! Chooses journal segments to rewrite with their long-lived messages sorted by Raft group, so that a stream or Kafka
+//! partition can be read with a few large reads.
 //!
 //! Groups that are written at the same time interleave in the log. A segment in which they do so in small pieces is
 //! *scattered*. If it stays live for a while, a [pass](crate::maintenance::gc_planning) writes it once more, group by group. The same

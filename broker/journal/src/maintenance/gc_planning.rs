@@ -1,4 +1,5 @@
-//! Plans a garbage collection pass: chooses the segments to empty, and where their live bodies go.
+//! Plans one run (a *pass*) of the journal's garbage collection: which segments to empty, and where to copy the message
+//! bodies that are still needed.
 //!
 //! Bodies that trickle into the open segment lie among short-lived messages, and are soon moved again. So a *pass* copies
 //! the bodies of several segments, oldest first, into one [cold segment](crate::maintenance::cold_segment). Bodies go to the open

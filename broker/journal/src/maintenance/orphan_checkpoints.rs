@@ -1,4 +1,5 @@
-//! Finds the orphan checkpoint files, to which no record refers, that damaged Raft groups may still need.
+//! Finds the checkpoint files (Raft snapshots) that no journal record refers to, but that a Raft group with damaged
+//! records may still need.
 //!
 //! Usually they are not needed: a newer checkpoint has replaced them, or their record never became durable. But if
 //! records of a group are lost, one of the lost records may have named the group's newest checkpoint. A damaged group

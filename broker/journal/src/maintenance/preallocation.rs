@@ -1,4 +1,6 @@
-//! Preallocates the next segment's file (the *spare*), and fills it with zeros while the open segment fills.
+//! Creates the file for the journal's next segment in advance and fills it with zeros, which makes later syncs faster.
+//!
+//! This file is the *spare*. It is prepared while the open segment fills.
 //!
 //! A sync is more than twice as fast if its blocks were written before, because the file system then changes no
 //! metadata of its own. Reserving the blocks is not enough. The zeros are left out while batches are large, since they

@@ -1,4 +1,5 @@
-//! Moves live message bodies out of old segments, so that the segments can be removed.
+//! The copying step of garbage collection: moves message bodies that are still needed out of old journal segments, so
+//! that those segments can be deleted.
 //!
 //! One segment, the *source*, is emptied at a time. Its footer lists the records, and the accounting says which are live.
 //! During a [pass](crate::maintenance::gc_planning), tasks copy the live bodies to a cold segment. Otherwise they only read

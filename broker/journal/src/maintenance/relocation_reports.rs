@@ -1,4 +1,5 @@
-//! Reports the new locations of relocated bodies. Their old segments stay until the caller has confirmed the reports.
+//! Tells the journal's caller the new disk locations of message bodies that garbage collection has moved. The old
+//! segments are kept until the caller confirms these reports.
 
 use crate::disk::filesystem::FileSystem;
 use crate::types::{MovedBody, Moves};

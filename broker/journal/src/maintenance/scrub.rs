@@ -1,5 +1,7 @@
-//! Reads sealed segments again in the background, to find damage while other replicas can still repair it. Checkpoint
-//! files are read after the segments ([`crate::maintenance::scrub_checkpoints`]).
+//! Rereads the journal's completed segments in the background, to detect disk corruption while other replicas can still
+//! repair it.
+//!
+//! Checkpoint files are read after the segments ([`crate::maintenance::scrub_checkpoints`]).
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::footer::Footer;

@@ -1,5 +1,7 @@
-//! Reads checkpoint files again in the background, as [`crate::maintenance::scrub`] does with segments. While a replica runs, its
-//! state is in memory, so a damaged checkpoint can be replaced. The next start would find the damage too late.
+//! Rereads checkpoint files (Raft snapshots) in the background to detect disk corruption early.
+//!
+//! While a replica runs, its state is in memory, so a damaged checkpoint can be replaced. The next start would find the
+//! damage too late. [`crate::maintenance::scrub`] does the same for segments.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::checkpoint::{CHECKPOINT_CRC_AT, checkpoint_name};

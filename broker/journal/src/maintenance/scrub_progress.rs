@@ -1,5 +1,7 @@
-//! The progress of a [scrub](crate::maintenance::scrub). A file keeps this across restarts, since a terabyte takes 37
-//! hours.
+//! Saves the position of the background scan for disk corruption (the [scrub](crate::maintenance::scrub)) in a file, so
+//! that the scan resumes after a restart.
+//!
+//! Scanning a terabyte takes 37 hours.
 //!
 //! ```text
 //! scrub-progress   next_segment4 end_segment4 next_group8 crc4

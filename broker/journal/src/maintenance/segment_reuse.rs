@@ -1,5 +1,7 @@
-//! Recycles the files of dead segments. Their blocks were written before and are often in the page cache, so they need
-//! neither zeros ([`crate::maintenance::preallocation`]) nor fresh memory.
+//! Reuses the files of obsolete journal segments for new segments, which is cheaper than creating files.
+//!
+//! Their blocks were written before, so they need not be filled with zeros ([`crate::maintenance::preallocation`]).
+//! They are also often in the page cache, and then need no fresh memory.
 //!
 //! ```text
 //! segment-7.log ──rename, sync──▶ spare-7.tmp ──new header, sync──▶ ──rename, sync──▶ segment-12.log ──▶ batches

@@ -1,4 +1,5 @@
-//! Frees the spare segment files that a steady load does not need, such as those of a drained backlog.
+//! Gradually deletes old segment files that were kept for reuse, when there are more than a steady load needs, for
+//! example after a backlog has drained.
 //!
 //! On a volume that discards freed blocks, every sync waits while space is freed. So a journal that is being written
 //! frees one small piece for each [`Journal::grant`]. Until its turn, a file can still become a segment.

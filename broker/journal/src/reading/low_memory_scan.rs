@@ -1,5 +1,7 @@
-//! Scans a segment without a footer, and keeps the result small. A segment can have 600,000 records, which take 96 bytes
-//! each as a list, and about 10 in the encoding of a footer.
+//! Lists the records of a journal segment that has no index (footer), in a compact encoding that saves memory.
+//!
+//! A segment can have 600,000 records, which take 96 bytes each as a plain list, and about 10 in the encoding of a
+//! footer.
 
 use crate::format::footer::{FooterBuilder, is_elsewhere};
 use crate::format::record::Record;

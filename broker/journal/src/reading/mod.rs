@@ -1,4 +1,4 @@
-//! Reads payloads and segments.
+//! The journal's read path: reads the payloads of single records, and scans whole segment files.
 //!
 //! | file | holds |
 //! |---|---|

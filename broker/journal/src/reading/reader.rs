@@ -1,4 +1,4 @@
-//! Reads payloads on any thread, while the writer continues.
+//! Reads the payloads of journal records from any thread, concurrently with the thread that writes the journal.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::record::{RECORD_HEADER_BYTES, RecordHeader};

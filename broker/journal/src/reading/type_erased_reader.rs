@@ -1,4 +1,5 @@
-//! A type-erased [`EntryReader`]. Code that uses it is compiled once, not once for each kind of disk.
+//! A type-erased reader of journal entries ([`EntryReader`]), so that its callers are compiled once rather than for
+//! each file system implementation.
 
 use bytes::Bytes;
 

@@ -1,5 +1,7 @@
-//! Finds and replays the newest segment at startup. Only this segment may end in a torn write, and no newer header says
-//! how long it is.
+//! Finds and replays the journal's newest segment at startup.
+//!
+//! This segment is a special case: only it may end in a torn write, and there is no later segment whose header records
+//! its length.
 
 use super::Recovery;
 use crate::disk::filesystem::{FileSystem, StoredFile};

@@ -1,5 +1,7 @@
-//! Reconstructs information from older segments: the list of segments if the newest header is damaged, and the last
-//! batches that have no copy in the next segment.
+//! Reads the journal's older segments at startup, to recover information that newer segments should repeat but lack.
+//!
+//! It rebuilds the list of segments if the newest header is damaged, and finds each segment's last batch if the next
+//! segment has no copy of that batch.
 
 use super::Recovery;
 use super::newest_segment::{NewestSegment, removals};

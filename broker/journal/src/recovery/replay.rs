@@ -1,4 +1,4 @@
-//! Replays records in log order, to find what each group has on disk.
+//! Replays the journal's records in order at startup, to find out what each Raft group has on disk.
 
 use crate::disk::filesystem::FileSystem;
 use crate::format::checkpoint;

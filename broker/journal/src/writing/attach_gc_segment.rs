@@ -1,4 +1,5 @@
-//! Attaches a finished [cold segment](crate::maintenance::cold_segment) to the end of the log.
+//! Appends a segment file that garbage collection has built separately (a [cold
+//! segment](crate::maintenance::cold_segment)) to the end of the journal.
 //!
 //! The file gets its headers, is synced, and only then gets a segment's name. From then on it is an ordinary segment, as if
 //! the journal had just written all of its batches. So a crash leaves the whole segment or none of it.

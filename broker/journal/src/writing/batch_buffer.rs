@@ -1,4 +1,5 @@
-//! Buffers the batch that is being written. Long payloads are written from where they are, and summed only once.
+//! Encodes a batch of journal records into a buffer for writing. Large payloads are not copied into the buffer, and are
+//! checksummed only once.
 
 use crate::disk::filesystem::{DIRECT_ALIGNMENT, StoredFile};
 use crate::format::checksum::Summed;

@@ -1,5 +1,5 @@
-//! Records that the journal writes for itself: bodies moved out of old segments, marks of checkpoints, and records that
-//! must be repeated before their segment is removed.
+//! Writes the journal's own housekeeping records: message bodies moved by garbage collection, references to new
+//! checkpoint files, and records that must be rewritten before their segment is deleted.
 //!
 //! These records are written with the next batch, or alone if none comes. If the disk has no space for them, they wait.
 //! Waiting does no harm, except that the journal uses more of the disk than it needs.

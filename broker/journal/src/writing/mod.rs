@@ -1,4 +1,4 @@
-//! The path of a commit: one batch, one write, one sync.
+//! The journal's write path, which makes each batch of records durable with one write and one sync.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Writes batches, each with one write and one sync.
+//! The journal's writer: appends batches of records to the log, each with one write and one sync.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::disk::free_space::SpaceMonitor;

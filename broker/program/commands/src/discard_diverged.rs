@@ -1,4 +1,5 @@
-//! `holdfast-broker discard-diverged`: lets the local member replace its diverged replicas by copies from the others.
+//! `holdfast-broker discard-diverged`: tells the local member to discard the replicas whose history conflicts with that
+//! of the other members, and to copy them again from those members.
 
 use std::time::Duration;
 

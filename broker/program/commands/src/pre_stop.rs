@@ -1,5 +1,7 @@
-//! `holdfast-broker pre-stop`: before its pod ends, a member transfers its leaderships, and continues to accept
-//! connections until the Service does not include it any more. This has a time limit, and never prevents the pod's end.
+//! `holdfast-broker pre-stop`, the pod's preStop hook: transfers the member's Raft leaderships, and keeps the member
+//! serving while Kubernetes removes the pod from its Services.
+//!
+//! The hook has a time limit, and never prevents the pod from terminating.
 
 use std::time::{Duration, Instant};
 

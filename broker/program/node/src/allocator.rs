@@ -1,4 +1,5 @@
-//! The allocator, and how it returns memory to the system.
+//! Selects the broker's memory allocator (jemalloc), and configures how freed memory is returned to the operating
+//! system.
 
 #![allow(unsafe_code, reason = "allocators are configured through C")]
 

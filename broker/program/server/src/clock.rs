@@ -1,4 +1,5 @@
-//! The only place where this process reads clocks and gets random numbers for the deterministic core.
+//! Reads the system's clocks and random numbers. The broker's engine is deterministic, and gets time and randomness
+//! only from here.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -1,4 +1,5 @@
-//! The running member: sockets, TLS, timers, files, admin HTTP and metrics around [`holdfast_engine::Member`].
+//! The broker's server process. It surrounds the deterministic engine ([`holdfast_engine::Member`]) with real I/O:
+//! sockets, TLS, timers, files, the admin HTTP API and metrics.
 //!
 //! ```text
 //!   AMQP sockets ──┐                        ┌── bytes ──► sockets, links

@@ -1,4 +1,6 @@
-//! Every call of the admin API. `docs/admin-api.md` says what they do.
+//! Defines every call of the brokers' admin HTTP API, with its method, path, body and reply.
+//!
+//! `docs/admin-api.md` says what the calls do.
 
 use bytes::Bytes;
 use http::Method;

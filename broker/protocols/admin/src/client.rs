@@ -1,4 +1,4 @@
-//! The HTTP client: JSON over mutual TLS, with a new connection for each request.
+//! The HTTP client of the brokers' admin API. It sends JSON over mutual TLS, with a new connection for each request.
 
 use std::net::SocketAddr;
 use std::pin::pin;

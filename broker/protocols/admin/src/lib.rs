@@ -1,6 +1,8 @@
-//! The brokers' admin API, as the operator, the commands and the brokers themselves use it. [`calls`] lists every call
-//! with its method, path, body and reply, and [`AdminClient`] sends them. The bodies and replies are those of
-//! [`holdfast_admin_types`].
+//! The definition and the client of the brokers' admin HTTP API, shared by the operator, the command-line tools and the
+//! brokers themselves.
+//!
+//! [`calls`] lists every call with its method, path, body and reply, and [`AdminClient`] sends them. The bodies and
+//! replies are those of [`holdfast_admin_types`].
 
 pub mod authentication_config;
 mod call_trait;

@@ -1,4 +1,5 @@
-//! Parses the addresses of links: RabbitMQ's formats v1 and v2, and the plain names of JMS.
+//! Parses the addresses that AMQP 1.0 clients publish to and consume from: RabbitMQ's formats v1 and v2, and the plain
+//! names of JMS.
 
 use holdfast_amqp_codec::ShortStr;
 use holdfast_session::Refusal;

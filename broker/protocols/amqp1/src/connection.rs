@@ -1,5 +1,7 @@
-//! An AMQP 1.0 connection: dispatches the client's frames and the session's events to its links. Links work
-//! independently, so a queue without a leader holds up only its own.
+//! The state of one AMQP 1.0 connection. It dispatches the client's frames and the broker's events to the connection's
+//! sender and receiver links.
+//!
+//! Links work independently, so a queue without a leader holds up only the links that use that queue.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The source of a consumer's link (§3.5): its queue, its subscription to a topic, and its filters.
+//! Works out what an AMQP 1.0 consumer reads, from the `source` that it names when attaching (§3.5): a queue or a topic
+//! subscription, and any filters.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
 use holdfast_session::adapter::Session;

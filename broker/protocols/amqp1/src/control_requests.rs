@@ -1,5 +1,7 @@
-//! Queues the requests on a management link or a transaction coordinator's link, and executes them one by one on its
-//! channel.
+//! Queues an AMQP 1.0 client's management requests (such as declaring a queue) and transaction requests (such as a
+//! commit), and executes them in order.
+//!
+//! Each management link or transaction coordinator link runs one request at a time, on that link's channel.
 
 use std::collections::VecDeque;
 

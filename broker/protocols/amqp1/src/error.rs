@@ -1,4 +1,4 @@
-//! Errors, with the conditions of AMQP 1.0.
+//! The errors reported to AMQP 1.0 clients, with their standard error conditions.
 
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_session::Refusal;

@@ -1,4 +1,5 @@
-//! Links on which the client sends: their credit, transfers, and the outcomes of publishes.
+//! Handles the AMQP 1.0 links on which a client publishes: grants credit, receives messages, and reports the outcome of
+//! each.
 //!
 //! ```text
 //!  transfer ─► Delivery ─┬─► Publication ─┬─► engine ─► resolved ─► disposition

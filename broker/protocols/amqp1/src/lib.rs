@@ -1,5 +1,7 @@
-//! The protocol adapter for AMQP 1.0, with RabbitMQ's addresses and the conventions of Qpid JMS. Each link is a channel
-//! of the session. Section numbers are those of the OASIS standard.
+//! Serves AMQP 1.0 clients by translating their protocol to the broker's AMQP 0-9-1 operations. It supports RabbitMQ's
+//! addresses and the conventions of Qpid JMS.
+//!
+//! Each AMQP 1.0 link is a channel of the broker's session. Section numbers are those of the OASIS standard.
 //!
 //! # State machines
 //!

@@ -1,6 +1,7 @@
-//! The life cycle of a link, from `attach` to `detach` (§2.6). The response to `attach` waits for the calls that
-//! prepare the link. The broker's `detach` waits until the channel has closed, and so proves that earlier outcomes are
-//! durable.
+//! Opens and closes AMQP 1.0 links by handling `attach` and `detach` frames (§2.6).
+//!
+//! The response to `attach` waits for the calls that prepare the link. The broker's `detach` waits until the link's
+//! channel has closed, and so proves that earlier outcomes are durable.
 
 use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 use holdfast_session::adapter::Session;

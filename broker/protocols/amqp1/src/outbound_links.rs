@@ -1,4 +1,7 @@
-//! Links on which the client receives: credit and drains (§2.6.7), transfers, and the client's outcomes (§3.4).
+//! Handles the AMQP 1.0 links on which a client consumes: delivers messages as its credit allows, and processes its
+//! acknowledgements.
+//!
+//! See §2.6.7 of the standard for credit and drains, and §3.4 for outcomes.
 //!
 //! ```text
 //!  engine ─► Parked ─link credit─► Leaving ─the lane's window, frame by frame─► Unsettled ─disposition─► engine

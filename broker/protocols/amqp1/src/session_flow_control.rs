@@ -1,5 +1,7 @@
-//! Keeps the state and flow control of AMQP 1.0 sessions (§2.5), called lanes here to tell them from the broker's
-//! session, and writes outgoing frames. The broker uses the client's numbers for sessions and handles.
+//! Keeps the state and flow control of AMQP 1.0 sessions (§2.5), and writes their outgoing frames.
+//!
+//! The code calls these sessions lanes, because "session" already means the broker's state of a whole connection. The
+//! broker uses the client's numbers for sessions and handles.
 
 use std::collections::{BTreeMap, VecDeque};
 

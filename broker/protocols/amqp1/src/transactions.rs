@@ -1,5 +1,9 @@
-//! Local transactions (part 4). A commit publishes through the coordinator's channel in `tx` mode. Once that is durable,
-//! it settles on the consumers' channels, and once that is durable too, the client is told.
+//! Implements AMQP 1.0 local transactions, in which a client commits or rolls back a set of publishes and
+//! acknowledgements.
+//!
+//! See part 4 of the standard. A commit first publishes in `tx` mode, on the channel of the transaction coordinator's
+//! link. Once the messages are durable, it settles deliveries on the consumers' channels. Once that is durable too, the
+//! client is told.
 //!
 //! ```text
 //!  declare ─► open ─discharge─► publishing ─► settling ─► accepted

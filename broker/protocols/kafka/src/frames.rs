@@ -1,4 +1,6 @@
-//! Cuts the bytes of a connection into frames. Memory follows the bytes that have arrived, not the size that is claimed.
+//! Splits the bytes of a Kafka connection into length-prefixed frames.
+//!
+//! Memory is allocated as bytes arrive, whatever size a frame announces.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,7 @@
-//! Kafka's protocol, without sockets, files, clocks or randomness.
+//! Implements the broker's side of the Kafka protocol: messages, record batches, topics, consumer groups and
+//! transactions.
+//!
+//! The code uses no sockets, files, clocks or randomness.
 //!
 //! # State machines
 //!

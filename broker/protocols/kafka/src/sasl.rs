@@ -1,4 +1,5 @@
-//! The SASL mechanisms, and the client's message in PLAIN (RFC 4616) and OAUTHBEARER (RFC 7628).
+//! Lists the SASL mechanisms for Kafka clients, and parses the credentials sent with PLAIN (RFC 4616) and OAUTHBEARER
+//! (RFC 7628).
 
 use bytes::Bytes;
 use holdfast_access::scram::Algorithm;

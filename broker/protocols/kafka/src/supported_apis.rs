@@ -1,4 +1,4 @@
-//! The requests that Holdfast knows, their versions, and their headers.
+//! Lists the Kafka requests and versions that the broker supports, and handles request and response headers.
 //!
 //! ```text
 //! request:   │ size (4) │ API key (2) │ version (2) │ correlation id (4) │ client id │ tags │ body │

@@ -1,7 +1,9 @@
-//! Selects the packets that are still read from a client whose publishes are blocked. A device publishes and subscribes
-//! on one connection, so what frees memory and disk must still be read. Its publishes stay in the input. An
-//! acknowledgement must not overtake them, since they may be the results of what it acknowledges. So it takes them
-//! along, up to a limit, and otherwise waits too.
+//! Selects the packets that are still processed while an MQTT client is blocked from publishing, such as
+//! acknowledgements that free memory and disk space.
+//!
+//! A device publishes and subscribes on one connection, so reading cannot simply stop. Its publishes stay in the input.
+//! An acknowledgement must not overtake them, since they may result from the acknowledged message. So earlier publishes
+//! are let through with the acknowledgement, up to a limit; beyond that, the acknowledgement waits too.
 
 use bytes::BytesMut;
 

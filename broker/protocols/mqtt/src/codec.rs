@@ -1,5 +1,7 @@
-//! Reads and writes packets. Those of versions 3.1 and 3.1.1 are converted, so that the rest knows only version 5.
-//! Sizes are checked first, since the library reserves whatever a packet announces.
+//! Encodes and decodes MQTT packets. Packets of versions 3.1 and 3.1.1 are converted, so that other modules deal only
+//! with version 5.
+//!
+//! Sizes are checked first, because the decoding library allocates whatever size a packet announces.
 //!
 //! ```text
 //! │ type (4 bits), flags (4 bits) │ remaining length (1 to 4 bytes) │ variable header │ payload │

@@ -1,5 +1,7 @@
-//! An MQTT connection. A packet that needs the engine becomes a list of tasks, and the next packet is read once they are
-//! done. Publishes, deliveries and the reading of retained messages go on meanwhile.
+//! The state machine of one MQTT client connection, which handles the client's packets in order.
+//!
+//! A packet that needs the engine becomes a list of tasks, and the next packet is read once they are done. Publishes,
+//! deliveries and the reading of retained messages go on meanwhile.
 
 use std::collections::VecDeque;
 use std::num::NonZeroU16;

@@ -1,5 +1,7 @@
-//! Delivers messages to the client. Each is matched against the session's filters, since bindings match too much. Live
-//! messages wait while retained ones are read, so the last value that a client gets is the newest.
+//! Delivers live and retained messages to an MQTT subscriber.
+//!
+//! Each message is checked against the session's topic filters, because the queue's bindings match more topics than the
+//! filters do. Live messages wait while retained ones are read, so the last value that a client gets is the newest.
 //!
 //! With QoS 2, a persistent session stores the packet id before `PUBLISH`, and removes the message from its queue before
 //! `PUBREL`. After a reconnect, an id whose message is still in the queue repeats the former, and any other the latter.

@@ -1,5 +1,6 @@
-//! Holds back packets to the client, in order, until all session state that was recorded before them is durable. A
-//! persistent session stores the packet ids of QoS 2 in its queue, a batch at a time.
+//! Delays packets to an MQTT client until all earlier changes to its session state are durable.
+//!
+//! The packets keep their order. A persistent session stores the packet ids of QoS 2 in its queue, a batch at a time.
 
 use std::collections::VecDeque;
 

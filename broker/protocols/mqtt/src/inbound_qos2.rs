@@ -1,5 +1,9 @@
-//! The open QoS 2 exchanges of messages from the client. A persistent session stores an exchange before its message goes
-//! to any queue. So a later connection repeats the message under the same [`ExchangeId`], which the queues recognise.
+//! Tracks an MQTT client's unfinished QoS 2 (exactly once) publishes, so that a message that is sent again is not
+//! enqueued twice.
+//!
+//! The handshake for one such message is called an exchange. A persistent session stores the exchange before the
+//! message goes to any queue. So a later connection repeats the message under the same [`ExchangeId`], which the queues
+//! recognise.
 //!
 //! ```text
 //!  PUBLISH ─► store Opened ─► publish ─► confirm ─► store Received ─► PUBREC

@@ -1,4 +1,5 @@
-//! Converts a `PUBLISH` to a stored message, and back. What AMQP has no property for goes into headers.
+//! Converts between an MQTT `PUBLISH` packet and the AMQP 0-9-1 message that the broker stores. MQTT fields without a
+//! matching AMQP property become headers.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;

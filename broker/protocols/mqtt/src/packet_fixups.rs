@@ -1,4 +1,5 @@
-//! Valid packets of version 5 that the library rejects are rewritten before it decodes them.
+//! Works around the third-party MQTT decoder, which rejects some valid MQTT 5 packets, by rewriting those packets
+//! before they are decoded.
 
 use crate::codec::{after_string, varint};
 

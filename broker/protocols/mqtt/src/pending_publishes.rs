@@ -1,6 +1,8 @@
-//! Queues the client's publishes, in order, until they can be routed. One with QoS 2 waits until its exchange is
-//! stored. A retained one waits until it is retained, or a client that subscribes in between would keep the old value.
-//! Both happen for many messages at a time.
+//! Buffers an MQTT client's publishes, in order, until they can be routed. QoS 2 state and retained messages must be
+//! stored first.
+//!
+//! If a retained message were routed before it is stored, a client that subscribes in between would keep the old value.
+//! Both kinds of state are stored for many messages at a time.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,5 @@
-//! Handles the client's `PUBLISH` packets. `PUBACK` and `PUBREC` follow the confirms, in the order of the publishes.
+//! Handles an MQTT client's `PUBLISH` packets. `PUBACK` or `PUBREC` is sent once the broker has confirmed the message,
+//! in the order of the publishes.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;

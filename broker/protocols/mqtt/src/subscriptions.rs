@@ -1,5 +1,7 @@
-//! Handles `SUBSCRIBE` and `UNSUBSCRIBE`. Each subscription is a binding of the session's queue, with its options as
-//! arguments. A shared one consumes from the queue of its group; a persistent session remembers it by a binding too.
+//! Handles MQTT's `SUBSCRIBE` and `UNSUBSCRIBE`, by adding and removing bindings of the client's queue.
+//!
+//! A subscription's options are the binding's arguments. A shared subscription consumes from the queue of its group,
+//! and a persistent session records that subscription as a binding too.
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU16, NonZeroU32};

@@ -1,6 +1,7 @@
-//! The header that preserves the parts of an AMQP 1.0 message which its stored form would lose. Only AMQP 1.0 consumers
-//! get it, and those that pass messages on: shovels, federation and the console's moves. Any publisher can set it, so
-//! its reader must check it.
+//! The message header that preserves what an AMQP 1.0 message would lose by being stored in AMQP 0-9-1 form.
+//!
+//! The header is delivered only to AMQP 1.0 consumers and to consumers that pass messages on: shovels, federation, and
+//! moves in the web console. Any publisher can set the header, so readers must validate it.
 
 use bytes::Bytes;
 pub use holdfast_amqp_codec::ORIGIN_HEADER;

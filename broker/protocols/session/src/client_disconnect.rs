@@ -1,4 +1,5 @@
-//! Handles a client that has closed its socket. What it sent before may still wait in the session.
+//! Handles a client that has closed its socket: deliveries stop, but the publishes and acknowledgements already
+//! received are still processed.
 
 use holdfast_amqp_codec::Method;
 

@@ -1,4 +1,5 @@
-//! The requests that a session sends to the engine, and the engine's replies and deliveries.
+//! The requests that a client connection sends to the broker's engine, which runs the queues and exchanges, and the
+//! replies and deliveries that come back.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Properties, ReplyCode, ShortStr};

@@ -1,4 +1,7 @@
-//! The calls and replies between the MQTT adapter and the engine, beyond the methods of AMQP.
+//! The requests and replies for MQTT operations that AMQP has no method for, such as claiming a client id or storing a
+//! retained message.
+//!
+//! They travel between the MQTT adapter and the engine.
 
 use holdfast_amqp_codec::{FieldTable, ShortStr};
 

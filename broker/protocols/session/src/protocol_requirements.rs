@@ -1,5 +1,5 @@
-//! The features that a protocol requires of the session and the engine. They ask for these, and never which protocol it
-//! is.
+//! Flags for the broker behaviour that differs between client protocols, such as consumer credit instead of prefetch.
+//! Shared code checks these flags, and never which protocol a client speaks.
 
 /// The default is that of AMQP 0-9-1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,4 +1,6 @@
-//! Deduplicates the messages that a link moves between two Holdfast clusters (docs/internals/decisions.md, "No duplicates").
+//! Prevents duplicates when a shovel or federation link moves messages between two Holdfast clusters.
+//!
+//! See "No duplicates" in docs/internals/decisions.md.
 //!
 //! The source puts a [`Mark`] on each delivery, and the destination's queues remember it. The runner only carries the
 //! mark, and says whether it has published the message on an earlier channel.

@@ -1,4 +1,5 @@
-//! Restricts the addresses to which a user's link may connect, and the files that its URI may name.
+//! Restricts the network addresses that a user's shovel or federation link may connect to, and the local files that its
+//! URI may name.
 //!
 //! Policymakers may name local ends and what `shovels.allow` lists. Administrators may also name any ordinary address.
 //! What is not ordinary (see [`Kind`]), and the ports at which members serve something other than AMQP, are allowed only

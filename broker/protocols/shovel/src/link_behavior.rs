@@ -1,5 +1,6 @@
-//! The trait [`Route`], for the behaviour that differs between a shovel, a federated exchange and a federated queue.
-//! The runner does the rest: connections, confirms, acknowledgements, and trying again.
+//! The trait for the behaviour that differs between a shovel, a federated exchange and a federated queue.
+//!
+//! Each implements [`Route`]. The runner does the rest: connections, confirms, acknowledgements and retries.
 
 use holdfast_amqp_codec::{FieldTable, Method, Properties, ShortStr};
 

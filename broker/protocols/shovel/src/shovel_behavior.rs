@@ -1,4 +1,7 @@
-//! Implements [`Route`] for shovels: declares their queues and bindings, and rewrites the messages that they forward.
+//! The behaviour that shovels do not share with federation: declaring their queues and bindings, and rewriting the
+//! messages that they forward.
+//!
+//! Implements [`Route`].
 
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Method, Properties, ShortStr};
 

@@ -1,5 +1,6 @@
-//! A STOMP connection. Frames are carried out in order: one that needs a response of the engine keeps the next waiting.
-//! Only publishes overlap.
+//! The broker's side of one STOMP connection, which executes the client's frames in order.
+//!
+//! A frame that needs a response from the engine keeps the next one waiting. Only publishes overlap.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! RabbitMQ's destinations, and the queues that they stand for.
+//! Parses STOMP destinations in RabbitMQ's syntax, such as `/queue/NAME`, and maps them to queues.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -1,5 +1,6 @@
-//! Handles `SEND` frames and transactions. A commit publishes through a channel in `tx` mode, and settles once that is
-//! durable.
+//! Handles STOMP `SEND` frames and transactions.
+//!
+//! A commit publishes through a channel in `tx` mode, and settles once that is durable.
 
 use std::collections::BTreeMap;
 

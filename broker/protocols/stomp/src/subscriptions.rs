@@ -1,4 +1,4 @@
-//! Subscriptions, their messages, and acknowledgements.
+//! Handles STOMP subscriptions: subscribing, delivering messages, and the client's acknowledgements.
 
 use std::collections::BTreeSet;
 

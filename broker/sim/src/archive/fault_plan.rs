@@ -1,4 +1,4 @@
-//! Generates the scenario and the fault schedule of an archive run from its seed.
+//! Generates, from a seed, the scenario and fault schedule of a simulation that tests the backup archive.
 
 use holdfast_archive::Promotion;
 use holdfast_engine::{ArchiveSettings, MaxBacklog};

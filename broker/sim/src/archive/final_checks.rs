@@ -1,4 +1,5 @@
-//! Checks the archive after the faults have ended: it must catch up, be restorable, and let a standby take over.
+//! Checks the backup archive after the simulated faults have ended: the archive must catch up, be restorable, and let a
+//! standby cluster take over.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! The simulator's profile `archive`: members write to object storage that hangs, fails and loses responses, while
-//! standbys follow the archive, and take over in some runs.
+//! Simulates continuous backup to an archive in object storage that hangs, fails and loses responses.
+//!
+//! This is the profile `archive`. Standby clusters follow the archive, and take over in some runs.
 //!
 //! | module | holds |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! Simulates the operator for an archive: retries requests for backups and hand-overs, drives the standbys, and checks
-//! what the members report and keep.
+//! Plays the Kubernetes operator in simulations of the backup archive: requests backups and switchovers, and drives the
+//! standby clusters.
+//!
+//! It retries its requests, and checks what the members report and keep.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,7 @@
-//! Checks each archive point by rebuilding it as soon as its page is stored. Each group must equal its source at the
-//! same index, and the messages must be those of the point's time.
+//! Checks each restore point of the backup archive by rebuilding the cluster's state from it.
+//!
+//! This happens as soon as the index page that lists the point is stored. Each Raft group must equal its source at the
+//! same log index, and the messages must be those of the point's time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

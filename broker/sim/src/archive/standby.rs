@@ -1,5 +1,7 @@
-//! A simulated standby, which runs the production archive reader on a disk of its own. It follows the archive through
-//! the store's faults, loses its power in the middle of its work, and claims the archive when it is told to.
+//! A simulated disaster-recovery standby, which replays the backup archive onto its own disk with the production code.
+//!
+//! It follows the archive through the store's faults, loses its power in the middle of its work, and claims the archive
+//! when it is told to.
 
 use holdfast_archive::{Error, FencingRecord, Promotion};
 use holdfast_journal::JournalConfig;

@@ -1,5 +1,8 @@
-//! A producer and a consumer that speak AMQP 1.0. The ledger judges `accepted`. The consumer is the only one of its
-//! queue, and itself judges credit, the session's window, and drains.
+//! A simulated AMQP 1.0 producer and consumer, which check that accepted messages arrive and that the broker obeys flow
+//! control.
+//!
+//! The ledger judges `accepted`. The consumer is the only one of its queue, and itself judges credit, the session's
+//! window, and drains.
 
 use std::collections::{BTreeMap, BTreeSet};
 

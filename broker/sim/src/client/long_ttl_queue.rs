@@ -1,4 +1,5 @@
-//! Defines a queue whose queue TTL and message TTL are far longer than any run, so nothing in it may expire.
+//! Defines a queue whose queue TTL and message TTL are far longer than any simulation, to detect early expiry caused by
+//! wrong clocks.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue};
 

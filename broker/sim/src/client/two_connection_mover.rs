@@ -1,6 +1,7 @@
-//! A program that moves messages over two connections, often to two members: one client takes each message, and
-//! acknowledges it once the other has the confirm of a successor in another queue. No member can see that the two belong
-//! together.
+//! A pair of simulated clients that move messages between queues over two connections: one consumes, and acknowledges
+//! once the other's publish is confirmed.
+//!
+//! They often use two members, and no member can see that they belong together.
 
 use holdfast_amqp_codec::Method;
 

@@ -1,5 +1,6 @@
-//! Implements backup holds, which pin files until they are copied, on a simulated disk. Each is a directory with hard
-//! links to files of the journal, and is synced by itself.
+//! Keeps files on a simulated disk until a backup has copied them, by hard-linking them into a directory.
+//!
+//! Each such directory, a *hold*, links to files of the journal and is synced by itself.
 
 use std::io;
 

@@ -1,5 +1,6 @@
-//! Generates clock skew and clock jumps, for runs with queues that expire. No two wrong clocks agree, so nothing may
-//! happen early.
+//! Generates clock skew and clock jumps, to check that queues and messages never expire early.
+//!
+//! No two wrong clocks agree, so a wrong time never has a majority.
 
 use super::{Draft, LEADER, client_faults, down, times};
 use crate::client::{Role, TTL_QUEUE};

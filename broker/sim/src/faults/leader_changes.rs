@@ -1,5 +1,6 @@
-//! Generates faults for runs with model clients: leaders change, and the metadata on some members become stale. No disk
-//! is damaged.
+//! Generates faults that change Raft leaders and leave some members with stale metadata, but damage no disk.
+//!
+//! They are for runs whose clients check the broker against a model.
 
 use crate::fault_injection::{Fault, FaultTarget, TimedFault};
 use crate::model_clients::AWAY;

@@ -1,4 +1,5 @@
-//! Generates a fault storm: any fault of the list at any time, so that each meets the consequences of earlier ones.
+//! Generates a fault storm: faults of any kind at any time, so that they hit a cluster that is still recovering from
+//! earlier ones.
 
 use crate::disk::Damage;
 use crate::fault_injection::{Fault, FaultTarget, TimedFault, TransferHit};

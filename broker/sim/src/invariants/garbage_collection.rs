@@ -1,5 +1,6 @@
-//! Checks that the journal's garbage collection frees the space of unneeded records. An idle member's journal is not
-//! much larger than its messages, the last checkpoints, and the logs after them.
+//! Checks that garbage collection of each member's write-ahead log (journal) frees the space of unneeded records.
+//!
+//! An idle member's journal is not much larger than its messages, the last checkpoints, and the logs after them.
 
 use holdfast_machines::Machine;
 use holdfast_machines::queue::QueueMachine;

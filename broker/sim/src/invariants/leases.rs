@@ -1,5 +1,8 @@
-//! Checks that no lease outlasts the responses that it rests on, and that nothing that needs a lease is done without
-//! one (docs/internals/decisions.md, "Leases instead of reads through Raft").
+//! Checks the time-limited leases that let members trust their leadership or metadata without a Raft read: no lease may
+//! last too long, and no member may act without a lease that it needs.
+//!
+//! A lease must not outlast the responses that prove it (docs/internals/decisions.md, "Leases instead of reads through
+//! Raft").
 //!
 //! The simulator reads the frames on all links, and works out by itself which leases a member can have. The durations
 //! here are the promised ones. They are not taken from the broker, so that a wrong duration there is noticed.

@@ -1,5 +1,8 @@
-//! Checks that every member with a fresh lease has applied a declare, bind or delete once the client has its response.
-//! Members without a fresh lease route no messages (docs/internals/decisions.md, "Leases instead of reads through Raft").
+//! Checks that once a client's declare, bind or delete is answered, every member that may route messages has applied
+//! the change.
+//!
+//! Only members with a fresh lease route messages (docs/internals/decisions.md, "Leases instead of reads through
+//! Raft").
 
 use holdfast_machines::Publication;
 use holdfast_machines::field_table::Arguments;

@@ -1,5 +1,5 @@
-//! Checks that the state machines of each Raft group are equal byte by byte once the cluster is idle. Members only have
-//! groups that the metadata know.
+//! Checks that all replicas of each Raft group have byte-identical state once the cluster is idle, and that no member
+//! keeps a group missing from the cluster's metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 

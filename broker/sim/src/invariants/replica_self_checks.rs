@@ -1,4 +1,6 @@
-//! Checks each replica's internal consistency with its state machine's own `check_invariants`.
+//! Runs the self-check of each replica's state machine, which verifies that its data structures agree with each other.
+//!
+//! The check is `check_invariants`.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Checks that the payloads of each replica match its streams' checksums, so packing, moving and copying have changed
-//! nothing.
+//! Checks that the messages stored by each stream replica match their checksums, so that merging, moving and copying
+//! log entries has corrupted nothing.
 
 use holdfast_machines::queue::QueueMachine;
 

@@ -1,6 +1,7 @@
-//! The simulator's profiles `kafka` and `transactions`, which run Kafka clients. They suffer the faults of
-//! [`crate::streams`]. In some runs, another cluster then begins from a backup, an archive or a forced recovery, and
-//! readers go on where they were.
+//! Simulates Kafka clients, with and without transactions, against a cluster with injected faults.
+//!
+//! These are the profiles `kafka` and `transactions`. They suffer the faults of [`crate::streams`]. In some runs,
+//! another cluster then begins from a backup, an archive or a forced recovery, and readers go on where they were.
 //!
 //! `history_checker` and `transaction_checker` have the promises. The clients are in [`crate::model_clients::kafka`].
 

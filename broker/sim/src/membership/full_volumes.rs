@@ -1,5 +1,7 @@
-//! A scenario in which three members have backlogs, and a fourth joins with a volume that is too small for them. Then
-//! one of the three fills up, and its replicas leave while members die. A write that finds no space fails the run.
+//! A scenario that checks that replica placement never lets a member's volume run out of space.
+//!
+//! Three members have backlogs, and a fourth joins with a volume that is too small for them. Then one of the three
+//! fills up, and its replicas leave while members die. A write that finds no space fails the run.
 
 use holdfast_engine::admin::AdminAction;
 

@@ -1,6 +1,8 @@
-//! The client's side of one AMQP connection: it sorts frames by channel. It also checks what holds for every client:
-//! delivery tags ascend by one, each publish is confirmed once, a consumer receives nothing before it was started or
-//! after it was cancelled, and each body is complete.
+//! A simulated client's AMQP connection, which dispatches frames to channels and checks that the broker obeys the
+//! protocol.
+//!
+//! Delivery tags must ascend by one, each publish is confirmed once, a consumer receives nothing before it was started
+//! or after it was cancelled, and each body is complete.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

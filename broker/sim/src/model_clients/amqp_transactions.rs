@@ -1,7 +1,8 @@
-//! A client that checks AMQP transactions by publishing and acknowledging on several queues of its own. Each queue must
-//! have all messages that a commit publishes to it, or none of them, even if the connection is lost before the answer.
-//! Nothing of a transaction that was not committed may be there. If a commit has acknowledged a message, all queues
-//! must have what the same commit publishes.
+//! A client that checks AMQP transactions by publishing and acknowledging on several queues of its own.
+//!
+//! Each queue must have all messages that a commit publishes to it, or none of them, even if the connection is lost
+//! before the answer. Nothing of a transaction that was not committed may be there. If a commit has acknowledged a
+//! message, all queues must have what the same commit publishes.
 
 use holdfast_amqp_codec::{FieldTable, Method};
 

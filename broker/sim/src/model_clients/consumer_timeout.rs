@@ -1,6 +1,7 @@
-//! Checks the acknowledgement timeout (`x-consumer-timeout`) with two consumers of one queue. The first one never
-//! acknowledges: its channel must be closed, and its messages go to the second one. The second one always acknowledges
-//! in time, so its channel must stay open.
+//! Checks the acknowledgement timeout (`x-consumer-timeout`) with two consumers of one queue.
+//!
+//! The first one never acknowledges: its channel must be closed, and its messages go to the second one. The second one
+//! always acknowledges in time, so its channel must stay open.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,4 +1,5 @@
 //! A client that checks dead-lettering: it rejects messages of a queue whose dead-letter exchange has several queues.
+//!
 //! Each of these must receive each message exactly once, even if one of them is unavailable for long and the leader of
 //! the source queue dies meanwhile. Each dead-letter queue is read on a channel of its own, so that messages are
 //! rejected even while one of these queues does not answer. One of them is often full, and refuses dead letters then.

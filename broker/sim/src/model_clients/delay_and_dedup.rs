@@ -1,6 +1,7 @@
-//! A client that checks delays and deduplication on queues of its own. They are of three kinds: some get their messages
-//! from an exchange that delays them, some delay messages that the client returns, and some drop duplicates. No message
-//! may be delivered too early, and each must be delivered once.
+//! A simulated client that checks delayed delivery and deduplication: each message must arrive once, and never early.
+//!
+//! It has three kinds of queues of its own: some get their messages from an exchange that delays them, some delay
+//! messages that the client returns, and some drop duplicates.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

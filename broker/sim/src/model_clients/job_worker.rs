@@ -1,5 +1,7 @@
-//! A worker without confirms: it takes a job, publishes results, and acknowledges the job. However quotas hold it up and
-//! its connections end, each job has all its results in the end, or is still in its queue.
+//! A simulated client that consumes a job, publishes its results without confirms, and acknowledges the job.
+//!
+//! Even if quotas throttle the client and its connections break, each job must have all its results in the end, or
+//! still be in its queue.
 
 use std::collections::BTreeSet;
 

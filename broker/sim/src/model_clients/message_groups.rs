@@ -1,4 +1,5 @@
-//! A client that checks message groups on a queue whose consumers come and go.
+//! A simulated client that checks message groups (ordered delivery of messages with the same key) on a queue whose
+//! consumers come and go.
 //!
 //! - **Order**: a message comes only when all earlier ones of its group have come. With one message of a group out at
 //!   a time, they must also be settled, and not requeued.

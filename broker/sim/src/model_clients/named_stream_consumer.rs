@@ -1,5 +1,6 @@
-//! One of several consumers of a stream that have the same name. It settles in any order, and leaves with unsettled
-//! messages.
+//! A simulated stream consumer that shares its name, and thus its stored offset, with other consumers.
+//!
+//! It acknowledges in any order, and leaves with unacknowledged messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,7 @@
-//! A client that checks routing by publishing along routes that other clients create and remove. While a route leads to
-//! a queue, published messages are stored. While it leads to no queue, they are returned. Only for messages under way
-//! during a change are both outcomes allowed.
+//! A simulated client that checks routing by publishing while other clients create and remove queues and bindings.
+//!
+//! A route is an exchange and a routing key. While a route leads to a queue, published messages are stored. While it
+//! leads to no queue, they are returned. Only for messages under way during a change are both outcomes allowed.
 //!
 //! The client goes on publishing while its member is paused. When the member resumes, it must not route the waiting
 //! messages by an outdated view of the metadata.

@@ -1,6 +1,7 @@
-//! An RPC client that checks direct reply-to (`amq.rabbitmq.reply-to`). Each answer must reach the channel that asked,
-//! and no other one, at most once, and after all answers that its sender has sent before. While members or links fail,
-//! answers may be lost. Afterwards, each answer must arrive.
+//! An RPC client that checks direct reply-to (`amq.rabbitmq.reply-to`).
+//!
+//! Each answer must reach the channel that asked, and no other one, at most once, and after all answers that its sender
+//! has sent before. While members or links fail, answers may be lost. Afterwards, each answer must arrive.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! The model that all clients share: the queue that each route leads to, the messages that each queue must have as a
-//! result, and the RPC responses that were sent.
+//! The model of routing that all simulated clients share: which queue each exchange and routing key leads to, which
+//! messages each queue must therefore have, and which RPC responses were sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,7 @@
-//! A scenario in which members with little CPU get far more work than they can do. Once the load falls, the cluster
-//! must recover: all devices are back with their sessions, their groups quiesce, and other clients are served as
+//! A scenario in which MQTT devices overload members that have little CPU, and the cluster must recover once the load
+//! falls.
+//!
+//! All devices must be back with their sessions, their Raft groups must quiesce, and other clients must be served as
 //! before.
 
 mod mqtt_devices;

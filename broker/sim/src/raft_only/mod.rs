@@ -1,5 +1,6 @@
-//! Simulates Raft replication alone: three replica hosts with production journals, and a state machine that remembers
-//! its whole history. These runs are fast enough for thousands of seeds.
+//! Simulates Raft replication without the rest of the broker, fast enough for thousands of random runs.
+//!
+//! There are three replica hosts with production journals, and a state machine that remembers its whole history.
 
 mod node;
 mod safety_checker;

@@ -1,4 +1,4 @@
-//! One replica host with its journal and disk.
+//! One node of the Raft-only simulation: its Raft replicas, write-ahead log and simulated disk.
 
 use std::collections::{BTreeMap, VecDeque};
 

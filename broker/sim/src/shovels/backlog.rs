@@ -1,6 +1,7 @@
-//! A scenario in which a shovel from a local exchange is paused, changed and restarted, and its member is killed, while
-//! its destination refuses messages. Afterwards it must deliver all that was confirmed, except what was published
-//! during a pause.
+//! A scenario that checks that a shovel from a local exchange keeps its backlog while its destination refuses messages.
+//!
+//! Meanwhile the shovel is paused, changed and restarted, and its member is killed. Afterwards it must deliver all that
+//! was confirmed, except what was published during a pause.
 
 use holdfast_shovel::status::State;
 

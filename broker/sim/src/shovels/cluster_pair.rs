@@ -1,4 +1,4 @@
-//! Runs both clusters, and the WAN between them, in one virtual time.
+//! Runs two simulated clusters and the WAN between them on one virtual clock, to test shovels and federation.
 
 use std::collections::BTreeMap;
 

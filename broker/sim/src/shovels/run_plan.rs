@@ -1,5 +1,6 @@
-//! Generates the message flows and the faults of a seed. The seed's last digit selects one flow, and chance adds up to
-//! two others.
+//! Generates, from a seed, the shovel and federation topologies (flows) and the faults of a two-cluster simulation.
+//!
+//! The seed's last digit selects one flow, and chance adds up to two others.
 
 use super::link_faults::{LinkFault, LinkRole, MemberFault, NO_LIMIT};
 use super::message_flows::{FLOWS, Flow, Link, Region};

@@ -1,5 +1,7 @@
-//! Simulates the TCP connections between the two clusters. Each direction is a stream that may be delayed for any time,
-//! and may lose its end. What a process has sent can arrive long after the process has ended.
+//! Simulates the wide-area TCP connections that shovels and federation use between two clusters.
+//!
+//! Each direction is a stream that may be delayed for any time, and may lose its end. What a process has sent can
+//! arrive long after the process has ended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;

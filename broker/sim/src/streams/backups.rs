@@ -1,5 +1,7 @@
-//! Takes backups of streams under load, and checks them. Each must have what clients were told before it was asked for.
-//! If it has a reader's result or a stored offset, it must have the message too.
+//! Simulates backups of streams under load, and checks that each contains everything that clients had been told before
+//! the backup was requested.
+//!
+//! If a backup has a reader's result or a stored offset, it must have the message too.
 
 use std::collections::BTreeSet;
 

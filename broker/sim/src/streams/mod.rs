@@ -1,4 +1,6 @@
-//! The simulator's profile `streams`. Publishers, readers and named consumers keep one history of the message at each
+//! Simulates publishers and consumers of streams under faults, and checks that all see the same message at each offset.
+//!
+//! This is the profile `streams`. Publishers, readers and named consumers keep one history of the message at each
 //! offset. In some runs, other clusters then begin from a backup, an archive or a forced recovery, and are checked
 //! against the same history.
 //!

@@ -1,4 +1,6 @@
-//! Runs the members' archive I/O jobs as the threads of a real member do: one at a time in each lane.
+//! Simulates the background threads with which members write to the backup archive in object storage.
+//!
+//! As in a real member, the jobs of each lane (log entries, snapshots, index pages) run one at a time.
 
 use holdfast_engine::{ArchiveJob, ArchiveJobResult, ArchiveLane, Input};
 

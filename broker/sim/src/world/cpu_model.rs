@@ -1,5 +1,6 @@
-//! Models the CPU time of a member's work. Inputs wait while a round lasts, and its outputs leave at its end, so a
-//! member with much work is late for its timers and its peers.
+//! Models the CPU time of a member's work, so that a busy member is late for its timers and its peers.
+//!
+//! Inputs wait during an iteration of the member's event loop, and outputs leave at its end.
 
 use std::collections::{BTreeMap, VecDeque};
 

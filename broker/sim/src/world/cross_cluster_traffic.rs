@@ -1,4 +1,6 @@
-//! Collects the traffic that a simulated cluster sends to another one. [`crate::shovels`] carries it there.
+//! Collects the shovel and federation traffic that one simulated cluster sends to another.
+//!
+//! [`crate::shovels`] carries it there.
 
 use holdfast_engine::admin::{AdminReply, ManagementReply};
 use holdfast_engine::{Input, Output};

@@ -1,4 +1,6 @@
-//! Creates and removes backup holds on simulated disks for the members, as the server does with real files.
+//! Carries out simulated members' requests to pin files until a backup has copied them, and to release them.
+//!
+//! The server does the same with real files. A set of pinned files is a *hold*.
 
 use holdfast_engine::Input;
 use holdfast_engine::backup::{HoldCommand, HoldResult, RaftGroupCut};

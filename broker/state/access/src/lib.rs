@@ -1,5 +1,7 @@
-//! Authentication and authorization of clients. Every login, over any protocol, ends in an [`Identity`] or a
-//! [`LoginRefusal`]. Every operation then passes the [`Gate`].
+//! Authentication and authorization of clients, for all protocols.
+//!
+//! Every login, over any protocol, ends in an [`Identity`] or a [`LoginRefusal`]. Every operation then passes the
+//! [`Gate`].
 
 mod canary_permissions;
 mod external_users;

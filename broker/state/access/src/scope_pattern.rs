@@ -1,5 +1,6 @@
-//! Matches names against one wildcard pattern of a permission scope. Only a `*` in the scope itself is a wildcard:
-//! `%2A` and the value of a `{variable}` are text.
+//! Matches resource names against a wildcard pattern from an OAuth 2 permission scope in RabbitMQ's syntax.
+//!
+//! Only a `*` in the scope itself is a wildcard: `%2A` and the value of a `{variable}` are text.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -1,5 +1,5 @@
-//! Exactly-once delivery of commands from gateways to groups: a command that arrives several times is applied once, in
-//! order, and always gets the same answer.
+//! Deduplicates the commands that members send to a Raft group, by sequence number. A command that arrives several
+//! times is applied once, in order, and always gets the same response.
 //!
 //! **Rule.** All commands of a gateway to a group form one sequence, numbered 1, 2, 3 … for each pair of boot and
 //! group. The group's state contains the last applied number of each boot. The next number is applied. An older one is

@@ -1,5 +1,7 @@
-//! Accounts for memory usage by virtual host and user. Whatever clients make a member keep is charged to an [`Owner`]
-//! in [`MemoryAccounts`], and one rule says who is refused when a limit is reached: those who have filled it.
+//! Accounts for memory usage by virtual host and user, so that when a limit is reached, those who used the memory are
+//! refused.
+//!
+//! Whatever clients make a member keep is charged to an [`Owner`] in [`MemoryAccounts`].
 //!
 //! ```text
 //! 0                                          limit          + 1/4          + 1/2

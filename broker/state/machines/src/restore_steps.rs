@@ -1,5 +1,6 @@
-//! The steps of an in-place restore, which restores a queue or virtual host into a running cluster. The process that
-//! reads the backup sends them to a member of the running cluster.
+//! The requests that restore a queue or virtual host into a running cluster, step by step.
+//!
+//! The process that reads the backup sends them to a member of that cluster. This is called an in-place restore.
 //!
 //! Each step can be repeated, at any member. Messages are numbered from 0, and those that were already restored are
 //! skipped.

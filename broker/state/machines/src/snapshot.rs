@@ -1,4 +1,4 @@
-//! The format of snapshots: version, content, checksum.
+//! The binary format of state machine snapshots: a version, the content and a checksum.
 
 use crate::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The types that callers exchange with a replica host ([`crate::Host`]).
+//! The input and output types of [`crate::Host`], which runs a member's replicas of many Raft groups.
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, Incarnation as JournalIncarnation, Location, RaftGroupKey, ReadError};

@@ -1,4 +1,4 @@
-//! The limits and timeouts of a replica host.
+//! The limits and timeouts with which a member runs its Raft replicas.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Hosts many Raft groups over one journal.
+//! Runs a member's replicas of many Raft groups, which share one write-ahead log (the journal).
 //!
 //! [`Host`] owns one raft-rs `RawNode` and one [`holdfast_machines::Machine`] for each group of a member. Its only I/O is
 //! to read payloads from disk. Callers pass in envelopes, reports of written batches and ticks, and carry out the

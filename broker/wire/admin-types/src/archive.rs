@@ -1,5 +1,6 @@
-//! Admin API types for the archive that a cluster writes (`/v1/archive`). Times are milliseconds since 1970. Members
-//! tell each other its status in the same JSON.
+//! Admin API types for a cluster's continuous backup, the archive (`/v1/archive`).
+//!
+//! Times are milliseconds since 1970. Members send each other the archive's status in the same JSON.
 
 use serde::{Deserialize, Serialize};
 

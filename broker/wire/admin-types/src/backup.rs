@@ -1,5 +1,5 @@
-//! Admin API types for backups (`/v1/backup/barriers`): the barrier that makes one consistent, and the holds on its
-//! files.
+//! Admin API types for backups (`/v1/backup/barriers`). Members agree on a consistent position in all queues (a
+//! barrier), and keep the files for that position until they are copied (a hold).
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! The results of a member's canary, as part of its health.
+//! Admin API types for the results of a member's canary, a probe that regularly publishes and consumes a test message.
+//! They appear in the member's health report.
 
 use serde::{Deserialize, Serialize};
 

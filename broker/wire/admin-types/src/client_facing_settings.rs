@@ -1,4 +1,5 @@
-//! The settings that clients depend on, and that a standby does not inherit from its primary.
+//! Admin API types for comparing a standby cluster with its primary in the settings that clients depend on, such as
+//! listeners and the CA. A standby does not inherit these settings.
 
 use std::collections::BTreeSet;
 

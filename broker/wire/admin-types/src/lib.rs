@@ -1,5 +1,7 @@
-//! The bodies and replies of the brokers' admin API, by topic. The engine fills some of them itself, so this crate has
-//! no I/O. `holdfast-admin` has the calls and the client, and exports all of these types.
+//! The request and response types of the brokers' admin API.
+//!
+//! The broker's engine fills some of them itself, so this crate has no I/O. `holdfast-admin` has the calls and the
+//! client, and exports all of these types.
 //!
 //! Callers and brokers of different releases talk to each other:
 //!

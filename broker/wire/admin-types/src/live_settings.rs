@@ -1,4 +1,5 @@
-//! Settings that change while a member runs.
+//! Types for the settings that can change without a restart. The operator writes them to a file that each member
+//! watches.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Queues with their policies (`/v1/queues`).
+//! Admin API types that describe queues and the policies that apply to them (`/v1/queues`).
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Admin API types for planning and applying a forced recovery (`/v1/recovery/…`).
+//! Admin API types for planning and applying a forced recovery after a permanent loss of quorum (`/v1/recovery/…`).
 
 use std::{collections::BTreeMap, fmt};
 

@@ -1,4 +1,5 @@
-//! Restores: into a blank member (`/v1/restore`), and into a running cluster (`/v1/restore-in-place`).
+//! Admin API types for restoring a backup into a member with an empty disk (`/v1/restore`), or into a running cluster
+//! (`/v1/restore-in-place`).
 
 use serde::{Deserialize, Serialize};
 

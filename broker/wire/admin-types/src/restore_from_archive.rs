@@ -1,4 +1,5 @@
-//! Admin API types for the archive that a blank member reads (`/v1/source`): to restore a cluster, or as a standby.
+//! Admin API types (`/v1/source`) that make a member with an empty disk read a continuous backup (an archive), to
+//! restore a cluster or to follow one as a standby.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! Members that are much slower than their peers, and have given up their leaderships.
+//! Admin API types that report members which are much slower than their peers, and have therefore given up leading Raft
+//! groups.
 
 use serde::{Deserialize, Serialize};
 

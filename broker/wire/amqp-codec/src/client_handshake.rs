@@ -1,4 +1,6 @@
-//! A client's side of the handshake, for clients that know their broker: tests, load generators and probes.
+//! A minimal client side of the AMQP 0-9-1 connection handshake, for tests, load generators and probes.
+//!
+//! These clients know in advance which broker they talk to.
 
 use crate::{FieldTable, LongStr, Method, ShortStr};
 

@@ -1,4 +1,6 @@
-//! Writes the rendered objects. One that Kubernetes rejects stops only those that depend on it:
+//! Writes a cluster's Kubernetes objects to the API server.
+//!
+//! A rejected object stops only the objects that depend on it:
 //!
 //! | object | needs |
 //! |---|---|

@@ -1,5 +1,8 @@
-//! Builds the list of CAs that the connection Secret has after the cluster's own: those of `listeners.clientTLS`, and
-//! the former ones until every member serves the present certificate.
+//! Builds the list of CA certificates that clients should trust besides the cluster's own CA, for the Secret with which
+//! applications connect.
+//!
+//! The list has the CAs of `listeners.clientTLS`, and keeps the former ones until every member serves the present
+//! certificate.
 
 use std::time::Duration;
 

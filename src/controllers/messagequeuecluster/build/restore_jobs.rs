@@ -1,4 +1,7 @@
-//! Renders the Jobs (loaders) that send the contents of snapshots to the first member of a new cluster.
+//! Renders the Jobs that restore a backup by sending the contents of its volume snapshots to the first member of a new
+//! cluster.
+//!
+//! These Jobs are called loaders.
 
 use super::{
     super::{

@@ -1,5 +1,6 @@
-//! Renders the annotations and owner references of the volume claims. They are written before any broker gets the
-//! cluster's id.
+//! Renders the annotations and owner references of a cluster's PersistentVolumeClaims.
+//!
+//! They are written before any broker gets the cluster's id.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde_json::{Map, json};

@@ -1,5 +1,6 @@
-//! Checks that a demotion is safe, by a Job that runs `archive check-demotion` with the image and the Secrets that the
-//! standby will have.
+//! Runs a Job that checks whether a former primary cluster can safely discard its data and become a standby.
+//!
+//! The Job runs `archive check-demotion` with the image and the Secrets that the standby will have.
 //!
 //! Its name depends on the object's UID and generation, so a result counts for one spec only. Kubernetes deletes it two
 //! minutes after its success, so an operator that was down for longer checks again.

@@ -1,5 +1,7 @@
-//! Applies a deferred change at once to a member that cannot run: it has no clients, and the change may be its fix. The
-//! others go on waiting.
+//! Updates a member that cannot run without waiting for the maintenance window, since that member has no clients and
+//! the pending change may fix it.
+//!
+//! The other members go on waiting.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! Plans the point-in-time recovery of a new cluster from an archive. The bootstrap member reads it by itself, so there
-//! are no Jobs.
+//! Plans the point-in-time recovery of a new cluster from a backup archive.
+//!
+//! The cluster's first member reads the archive itself, so there are no Jobs.
 
 use super::{
     super::{observe::ObservedCluster, validate::ValidatedCluster},

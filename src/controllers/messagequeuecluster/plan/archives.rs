@@ -1,4 +1,5 @@
-//! Plans all steps that involve archives: the source that a new cluster reads, and the hand-over of a bootstrapped one.
+//! Combines the plans that involve a backup archive: restoring a new cluster from one, following one as a standby, and
+//! switching a primary cluster over to its standby.
 
 use super::{
     super::{

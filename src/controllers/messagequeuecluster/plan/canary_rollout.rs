@@ -1,4 +1,5 @@
-//! Gates a rolling update by the canary, and decides when it is rolled back.
+//! Decides whether a rolling update continues or is rolled back, from the results of the canary (test messages that
+//! each updated broker sends).
 //!
 //! Each decision is in the status before it has an effect: the update before its first restart, a failure before the
 //! rollback, and the new last good template before the machine version is released.

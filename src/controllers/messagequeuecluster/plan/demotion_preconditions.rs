@@ -1,5 +1,7 @@
-//! Checks those preconditions for demoting a primary to a standby (`spec.demote`) that need no archive. If they pass, a
-//! Job checks the archives.
+//! Checks whether a former primary cluster may be turned into a standby (`spec.demote`), as far as the operator can
+//! tell without reading backup archives.
+//!
+//! If these checks pass, a Job checks the archives.
 //!
 //! The field acts only if the operator has seen this object, with this cluster id, without a pending demotion. So an
 //! object that is created with it drops nothing, even with a copied status.

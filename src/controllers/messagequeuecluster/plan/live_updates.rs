@@ -1,5 +1,6 @@
-//! Plans the updates that running members get without a restart. All get an update at once, and no window or canary
-//! holds it back.
+//! Plans the updates that running members get without a restart.
+//!
+//! All members get such an update at once, without waiting for a maintenance window or for canary probes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,7 @@
-//! Plans the removal of members, one at a time. If the spec asks for fewer members, `choose_member_to_remove` chooses the one that
-//! leaves. If a member is replaced (`member_replacement`), its successor joins first.
+//! Plans the removal of members, one at a time, when a cluster is scaled down or a member is replaced.
+//!
+//! If the spec asks for fewer members, `choose_member_to_remove` picks the one that leaves. If a member is replaced
+//! (`member_replacement`), its successor joins first.
 //!
 //! ```text
 //! Note ──► Ask ──► Watch ──► NoteLeft ──► Delete ──► Forget

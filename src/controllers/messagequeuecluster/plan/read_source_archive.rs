@@ -1,4 +1,5 @@
-//! Plans how one blank member reads a source archive, both for a restore and for a standby.
+//! Plans how the first, still empty member of a new cluster reads a backup archive, either to restore from it or to
+//! follow it as a standby.
 
 use super::super::{
     archive_settings::{BootstrapMode, knows_archives},

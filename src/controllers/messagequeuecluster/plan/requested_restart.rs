@@ -1,5 +1,6 @@
-//! Chooses the next pod to restart at a user's request. Its template stays, so a change that waits for a maintenance
-//! window or for the canary goes on waiting.
+//! Chooses the next pod to restart at a user's request.
+//!
+//! The pod keeps its template, so a change that waits for a maintenance window or for canary probes goes on waiting.
 
 use jiff::Timestamp;
 

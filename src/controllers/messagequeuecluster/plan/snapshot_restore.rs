@@ -1,5 +1,7 @@
-//! Plans the restore of a backup into a new cluster. Jobs, the loaders, send the contents of the snapshots to the
-//! bootstrap member, whose disk is blank. That member then bootstraps the cluster with this data.
+//! Plans the restore of a backup's volume snapshots into a new cluster. Jobs send the data to the first, still empty
+//! member, which then bootstraps the cluster.
+//!
+//! These Jobs are called loaders.
 
 use super::super::{
     observe::{ObservedCluster, restore::RestoreFacts},

@@ -1,4 +1,7 @@
-//! Plans a standby. Its members are blank, and the first one follows the source. It gets an id only to be promoted.
+//! Plans how a standby cluster follows the backup archive of its primary, and when the standby is promoted.
+//!
+//! Its members are not bootstrapped, and only the first one reads the archive. The standby gets a cluster id only to be
+//! promoted.
 //!
 //! `promote` acts only if the operator has seen it at `Never` while the standby had a point. The status records that
 //! for this object, this store and this disk. So a manifest that comes with `promote` set promotes nothing, and neither

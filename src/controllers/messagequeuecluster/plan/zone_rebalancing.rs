@@ -1,5 +1,6 @@
-//! Plans the move of a member to a zone that has too few, by a replacement. Nothing is wrong with that member, so after
-//! a failure it stays, and its successor leaves.
+//! Plans how to even out the availability zones, by replacing a member with a new one in a zone that has too few.
+//!
+//! The old member is healthy, so if the move fails, the old one stays and the new one leaves.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
-//! Computes `status.archive`, `status.standby`, and `status.restore` of a restore from an archive, with their Events.
+//! Computes the status fields and Events that report how a cluster writes a backup archive, follows one as a standby,
+//! or is restored from one.
+//!
+//! The fields are `status.archive`, `status.standby` and `status.restore`.
 
 use jiff::Timestamp;
 use kube::runtime::events::{Event, EventType};

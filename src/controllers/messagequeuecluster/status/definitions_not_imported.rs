@@ -1,4 +1,4 @@
-//! Reports why the file of `spec.definitions` has not been imported.
+//! Reports why the RabbitMQ definitions file that `spec.definitions` names has not been imported.
 
 use super::super::{apply::ApplyOutcome, observe::ObservedCluster, validate::ValidatedCluster};
 use crate::api::v1alpha1::{MessageQueueClusterStatus, Reason};

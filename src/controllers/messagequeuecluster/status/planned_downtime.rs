@@ -1,5 +1,5 @@
-//! Identifies members that are not ready only because the operator adds, restarts or removes them. Nobody has to act on
-//! that.
+//! Identifies members that are unready only because the operator is adding, restarting or removing them. Such downtime
+//! needs no attention from a person.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,5 +1,8 @@
-//! The warning that existing volumes have overridden `bootstrap.recovery`. The cluster is still `Ready`, since the field
-//! may stay in Git, where it meets retained volumes that are newer than its backup.
+//! Warns that a cluster was not restored from the backup in `bootstrap.recovery`, because it has started from existing
+//! volumes instead.
+//!
+//! The cluster is still `Ready`: the field may simply have stayed in Git, while the retained volumes are newer than the
+//! backup.
 
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Reason},

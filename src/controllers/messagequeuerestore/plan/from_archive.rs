@@ -1,5 +1,7 @@
-//! Plans a restore from an archive: one Job, which is created again until it has succeeded or cannot succeed. The lost
-//! messages of a failover take two: the first lists them, and the second appends them.
+//! Plans the Job that restores data from a backup archive into a running cluster, and retries the Job until it succeeds
+//! or cannot succeed.
+//!
+//! Restoring the messages lost in a failover takes two Jobs: the first lists the messages, and the second appends them.
 
 use serde::Deserialize;
 

@@ -1,5 +1,6 @@
-//! Declares, compares and deletes the binding of a `Binding` resource. All its fields identify it, so it either exists
-//! or is missing.
+//! Declares, compares and deletes the binding of a `Binding` resource.
+//!
+//! A binding is identified by all its fields, so it can be missing, but never differ from its spec.
 
 use http::Method;
 use serde_json::{Value, json};

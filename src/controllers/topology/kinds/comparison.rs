@@ -1,4 +1,4 @@
-//! Describes how a broker object differs from its spec.
+//! Describes how a queue, user or other object in the broker differs from the spec of its Kubernetes resource.
 
 use serde_json::{Map, Value};
 

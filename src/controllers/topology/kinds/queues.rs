@@ -1,5 +1,5 @@
-//! Declares, compares and deletes a queue or stream, with the check that keeps messages from being deleted with a
-//! resource.
+//! Declares, compares and deletes the queue or stream of a `Queue` resource. Includes the check that protects stored
+//! messages when the resource is deleted.
 
 use serde_json::{Value, json};
 

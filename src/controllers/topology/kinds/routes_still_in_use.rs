@@ -1,5 +1,8 @@
-//! Finds the queues of a virtual host that hold messages, and the routes that those messages may still take: when their
-//! delay ends, or as dead letters. The messages' routing keys are not known, so every binding of an exchange counts.
+//! Finds the non-empty queues of a virtual host, and the exchanges and bindings through which their messages may still
+//! be routed, so that these are not deleted.
+//!
+//! A message is routed again when its delay ends, or as a dead letter. The routing keys are not known, so every binding
+//! of an exchange counts.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,5 +1,6 @@
-//! Declares, compares and deletes a super stream. Its parts are declared one by one, so that it can grow, and a part
-//! that is missing comes back.
+//! Declares, compares and deletes a super stream (a partitioned stream).
+//!
+//! Its exchange, partitions and bindings are declared one by one, so that it can grow, and a missing one is recreated.
 //!
 //! It adopts a topic that a Kafka client has created, whose streams have other names.
 

@@ -1,6 +1,7 @@
-//! Declares, compares and deletes a Kafka topic. It is created and grown in one step each, so that no producer sees
-//! only some of its new partitions. In all else it is a super stream with Kafka's layout, or with that of a super
-//! stream that it has adopted.
+//! Declares, compares and deletes the Kafka topic of a `Topic` resource.
+//!
+//! A topic is created and grown in one step each, so that no producer sees only some of its new partitions. In all else
+//! it is a super stream, with Kafka's layout or with that of a super stream that it has adopted.
 
 use serde_json::{Value, json};
 

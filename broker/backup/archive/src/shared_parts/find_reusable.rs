@@ -1,4 +1,5 @@
-//! Finds the already stored parts that a new snapshot can reuse.
+//! Finds the data objects of an earlier backup that a new snapshot of a stream can reuse instead of uploading them
+//! again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,5 +1,7 @@
-//! Fingerprints that identify a shared part: a hash of its content, or of its stream's index, which needs no read of
-//! the content.
+//! Computes the fingerprints by which a backup recognizes stream data that an earlier backup has already uploaded.
+//!
+//! A fingerprint identifies a shared data object (*part*) by a hash of the content, or by a hash of the stream's index,
+//! which needs no read of the content.
 
 use holdfast_machines::queue::{Payload, QueueMachine};
 use holdfast_machines::{Machine, MachineVersion};

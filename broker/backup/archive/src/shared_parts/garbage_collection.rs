@@ -1,4 +1,4 @@
-//! Deletes the shared parts that no kept page lists.
+//! Deletes the data objects that backups share, once no retained index page of the backup archive refers to them.
 
 use std::collections::BTreeSet;
 

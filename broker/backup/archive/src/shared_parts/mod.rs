@@ -1,5 +1,7 @@
-//! Deduplication between base backups (format 2): full snapshots of a stream keep their payloads in *shared parts*,
-//! which several bases may list.
+//! Deduplicates stream data between full (base) backups. Snapshots of a stream keep their messages in data objects,
+//! called *shared parts*, to which several backups may refer.
+//!
+//! This needs format 2 of the archive.
 //!
 //! A state may refer only to the parts of its group's latest state, while that is in the window. So a part that no kept
 //! page lists is never listed again, and may be deleted however late.

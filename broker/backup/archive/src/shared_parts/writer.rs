@@ -1,4 +1,5 @@
-//! Splits the payloads of a snapshot into shared parts, and seals those that are not in object storage yet.
+//! Splits the messages of a stream's snapshot into data objects that several backups can share, and prepares for upload
+//! those that are not stored yet.
 //!
 //! It cuts where the earlier state was cut, so a record that is dropped or rewritten changes only its own part.
 

@@ -1,4 +1,4 @@
-//! Carries out one disk's part of a recovery plan: builds the member's new journal from the old one.
+//! Builds a member's new journal (its on-disk Raft log store) from the old one, as a forced recovery plan prescribes.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The errors of reading a backup hold, or a Raft group in it.
+//! The errors of reading the journal files that a member has pinned for a backup (a *hold*), or a Raft group's data in
+//! those files.
 
 use std::io;
 

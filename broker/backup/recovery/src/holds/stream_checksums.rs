@@ -1,5 +1,7 @@
-//! Lists and verifies the streams in a backup. A stream's machine has a checksum of each chunk, so a backup lists it
-//! without reading a message. A verification or a restore reads all messages and computes these checksums again.
+//! Records the checksums of streams for a backup, and verifies the backed-up messages against them.
+//!
+//! A stream's state machine has a checksum of each chunk of messages, so a backup lists the stream without reading a
+//! message. A verification or a restore reads all messages and computes these checksums again.
 
 use std::collections::BTreeMap;
 

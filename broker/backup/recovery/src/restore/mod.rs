@@ -1,5 +1,7 @@
-//! Restores a new cluster from a backup (docs/internals/decisions.md, "A restored cluster is built, not cloned"): builds the
-//! journal of its bootstrap member from the copies of the old members' holds.
+//! Restores a backup as a new cluster: builds the first member's journal from the files that the backup has copied from
+//! the old members.
+//!
+//! See docs/internals/decisions.md, "A restored cluster is built, not cloned".
 //!
 //! | module | holds |
 //! |---|---|

@@ -1,4 +1,6 @@
-//! Writes the cluster's archive (docs/archive-format.md). Without an archive in the configuration it does nothing.
+//! Continuous backup: uploads the cluster's Raft log entries and snapshots to the backup archive, if one is configured.
+//!
+//! See docs/archive-format.md.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,6 @@
-//! The coordinator's state machine for one attempt at a consistent cut through all Raft groups. This is pure state;
-//! `now` is an argument.
+//! The state machine for one attempt to agree on consistent log positions of all Raft groups (a *cut*) for a backup.
+//!
+//! It runs on the member that coordinates the backup. This is pure state; `now` is an argument.
 //!
 //! The coordinator asks the members in rounds. An answer lists the groups that the member leads, their commit indexes,
 //! and whether a majority has proven the leadership. At first, the effect barrier is open, and rounds are repeated

@@ -1,5 +1,8 @@
-//! Coordinates a backup's barrier, on the member that got the request. It makes attempts until one gives a cut. All
-//! members then *seal* the cut: they hold its files. Finally, every disk stores the manifest.
+//! Coordinates a cluster-wide backup, on the member that got the request. The members agree on consistent Raft log
+//! positions, pin the files that contain them, and store the manifest.
+//!
+//! Attempts at the barrier are repeated until one gives such positions (a *cut*). Pinning the files is called *sealing*
+//! the cut. Every disk stores the manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
 

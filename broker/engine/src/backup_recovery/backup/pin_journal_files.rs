@@ -1,5 +1,7 @@
-//! Pins this member's journal files in a hold after a backup's cut, so that the backup can copy them. This is called
-//! sealing the cut.
+//! Pins this member's journal files so that a backup can copy them.
+//!
+//! This follows the agreement on the backup's log positions (its *cut*), and is called sealing the cut. The pinned
+//! files are a *hold*.
 //!
 //! The member first waits until its replicas have applied their entries up to the cut. These entries are then in the
 //! journal. Checkpoints and compaction continue only after the files are held.

@@ -1,5 +1,6 @@
-//! Carries out a plan for the recovery of queues. The leader of the metadata gets the plan, and checks the queues again
-//! before it decides (`decision`).
+//! Carries out a plan to recover queues that have permanently lost quorum.
+//!
+//! The leader of the metadata gets the plan, and checks the queues again before it decides (`decision`).
 //!
 //! The plan has no number, unlike other commands to the metadata, and may be lost. It is sent to the next leader only
 //! while a request still waits for the answer.

@@ -1,5 +1,5 @@
-//! Checks whether the remaining voters of a Raft group have quorum, and whether they have everything that was
-//! confirmed.
+//! Checks whether the remaining voters of a Raft group have quorum, and whether they have every message that was
+//! confirmed to a publisher.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,7 @@
-//! Deduplicates the messages that shovels and federation links forward between Holdfast clusters (docs/internals/decisions.md,
-//! "No duplicates"). As the source of a link, a gateway puts a [`Mark`] on each delivery. As its destination, it takes
-//! the mark off and gives it to the target queues.
+//! Deduplicates the messages that shovels and federation links forward between Holdfast clusters.
+//!
+//! The member that serves the source puts a [`Mark`] on each delivery. The member that serves the destination takes the
+//! mark off and gives it to the target queues (docs/internals/decisions.md, "No duplicates").
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,9 @@
-//! Throttles the commands for which no client waits. Their sequences only attach again, or notify an idle Raft group
-//! that sessions have ended. Each wakes its group, and there are thousands when a fleet disconnects or a peer
-//! connection breaks. They then wait for a slot. Any other command to the group sends them at once.
+//! Throttles the commands to Raft groups for which no client waits, so that a mass disconnect does not wake thousands
+//! of idle groups at once.
+//!
+//! These commands only attach a command sequence again, or notify an idle group that sessions have ended. There are
+//! thousands when a fleet disconnects or a peer connection breaks, and they then wait for a slot. Any other command to
+//! the group sends them at once.
 
 use std::collections::BTreeSet;
 

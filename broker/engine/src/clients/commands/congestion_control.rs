@@ -1,5 +1,7 @@
-//! Applies backpressure to publishers that are faster than their queues. The byte budgets alone allow a backlog of many
-//! seconds on members with little CPU. Timeouts would then repeat work, and the backlog would outlast the load.
+//! Applies backpressure to publishers that are faster than their queues.
+//!
+//! The byte budgets alone allow a backlog of many seconds on members with little CPU. Timeouts would then repeat work,
+//! and the backlog would outlast the load.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;

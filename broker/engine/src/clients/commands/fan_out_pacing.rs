@@ -1,6 +1,7 @@
-//! Paces the fan-out of a message to several queues, with a budget for the copies in flight. While they wait in their
-//! sequences, they share one body. Each copy that leaves is encoded, proposed and replicated, and then takes several
-//! times its size on this member and on others.
+//! Paces the fan-out of a message to several queues, to limit the memory of the copies in flight.
+//!
+//! Copies that wait to be sent share one body. Each copy that leaves is encoded, proposed and replicated, and then
+//! takes several times its size on this member and on others.
 //!
 //! Sequences take turns, a batch at a time. Later commands to a group wait behind its copy, so the order is kept.
 

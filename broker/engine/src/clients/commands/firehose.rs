@@ -1,5 +1,7 @@
-//! Message tracing (RabbitMQ's firehose). The gateway publishes a copy of each message of a traced virtual host to
-//! [`TRACE_EXCHANGE`].
+//! Message tracing (RabbitMQ's firehose): publishes a copy of each message of a traced virtual host to the trace
+//! exchange.
+//!
+//! The member that the client is connected to publishes the copy, to [`TRACE_EXCHANGE`].
 //!
 //! Copies are not confirmed to anybody. They are dropped if their queues cannot take them, so that tracing never slows
 //! down the traced clients.

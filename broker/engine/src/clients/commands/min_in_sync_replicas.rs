@@ -1,4 +1,5 @@
-//! Enforces `min-in-sync-replicas` at the gateway: refuses publishes that too few replicas would store.
+//! Enforces `min-in-sync-replicas`: the member that a publisher is connected to refuses messages that too few replicas
+//! would store.
 
 use holdfast_machines::ids::{QueueId, RaftGroupId, ReplicaId};
 use holdfast_machines::meta::MetaMachine;

@@ -1,5 +1,7 @@
-//! Drops the unsent commands that ended sessions have left for Raft groups without a leader. Clients may reconnect
-//! again and again while a queue is unavailable, and each session leaves publishes and consumers behind.
+//! Drops the unsent commands of disconnected clients when the target Raft group has had no leader for a while.
+//!
+//! Clients may reconnect again and again while a queue is unavailable, and each session leaves publishes and consumers
+//! behind.
 //!
 //! No client was told that these commands were accepted. They are still kept for a while, so that none is lost during a
 //! usual election. Acknowledgements are always kept, and so are commands that may have reached a leader.

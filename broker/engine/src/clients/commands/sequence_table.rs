@@ -1,5 +1,6 @@
-//! The table of this member's outgoing command sequences, one for each queue's Raft group. There may be thousands of
-//! groups, so time limits are checked only for sequences that are not idle.
+//! Keeps this member's outgoing commands in one numbered sequence for each queue's Raft group.
+//!
+//! There may be thousands of groups, so time limits are checked only for sequences that are not idle.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! A queue of keys ordered by deadline, so that a tick visits only those that are due.
+//! A queue of keys ordered by deadline, so that a periodic timeout check visits only the keys that are due.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,7 @@
-//! Flow control by byte budgets that all connections of a member share (docs/internals/decisions.md, "Budgets"). When a budget is
-//! used up, the member stops reading from publishers, or leaves deliveries in the journal until clients have read
-//! earlier ones.
+//! Limits the bytes in flight over all client connections of a member. At a limit, the member stops reading from
+//! publishers, or delays deliveries until consumers have read earlier ones.
+//!
+//! Delayed deliveries stay in the journal. See docs/internals/decisions.md, "Budgets".
 //!
 //! The bytes are added up at each tick, every 50 ms, and only estimated in between. A budget may therefore be exceeded
 //! by the bytes that arrive between two ticks.

@@ -1,5 +1,5 @@
-//! Tracks the publishes and settlements of a channel that are in flight. Some responses wait until all of them have
-//! ended.
+//! Tracks a channel's unfinished publishes, acknowledgements and rejections, so that a response can wait until all
+//! earlier ones have completed.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,5 +1,7 @@
-//! In-process (*inner*) sessions, which have no socket: the local ends of shovels and federation links. They count for
-//! no limit of connections. What a driver would get for them waits here, until the part `shovels` takes it.
+//! Client sessions that run inside the broker and have no socket: the local ends of shovels and federation links.
+//!
+//! These *inner* sessions count towards no connection limit. Their output waits here until the `shovels` module takes
+//! it.
 
 use std::sync::Arc;
 

@@ -1,5 +1,7 @@
-//! Charges the memory of each connection to its user and virtual host. The limits of one connection multiply by the
-//! number of connections, so all of them together have a limit too: half of the memory watermark.
+//! Charges the memory of each connection to its user and virtual host, and limits the total of all connections.
+//!
+//! The limits of one connection multiply by the number of connections, so all of them together have a limit too: half
+//! of the memory watermark.
 //!
 //! It applies only while memory is short, and to those who hold most. They get no new connections, and lose their largest
 //! ones if they still grow.

@@ -1,4 +1,6 @@
-//! All client connections of a member. The methods here serve those with and without an AMQP session alike.
+//! Keeps track of all client connections of a member, whatever their protocol.
+//!
+//! The methods here serve connections with and without an AMQP session alike.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,6 +1,7 @@
-//! Tracks connections whose protocol, such as Kafka's, does not use the AMQP session. The part that speaks the protocol
-//! gets their bytes, logs them in through [`crate::clients::Logins`], and reads [`RawConnectionEvent`]s. Limits, lists
-//! and closing treat them like all others.
+//! Tracks the client connections whose protocol, such as Kafka's, is not built on the broker's AMQP session.
+//!
+//! The protocol's own module gets their bytes, logs them in through [`crate::clients::Logins`], and reads
+//! [`RawConnectionEvent`]s. Limits, lists and closing treat them like all others.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,5 +1,7 @@
-//! Classifies a connection by its origin (network, in-process or link), which decides whether it is listed and limited.
-//! What its protocol needs is [`holdfast_session::Needs`].
+//! Classifies a connection by its origin: a network client, the broker's own process, or a shovel or federation link.
+//! The origin decides whether the connection is listed and counts towards limits.
+//!
+//! [`holdfast_session::Needs`] describes what its protocol needs.
 
 use crate::io::ConnId;
 use crate::io::in_process_clients::{Move, Purpose};

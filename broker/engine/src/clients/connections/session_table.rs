@@ -1,5 +1,7 @@
-//! The table of a member's sessions. A member may have tens of thousands of idle ones, which ticks do not visit.
-//! Whatever can change a session wakes it, and so does its next deadline.
+//! The table of a member's client sessions, which tracks the active ones so that periodic work can skip idle ones.
+//!
+//! A member may have tens of thousands of idle sessions. Whatever can change a session wakes it, and so does its next
+//! deadline.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

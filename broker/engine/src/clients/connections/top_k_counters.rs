@@ -1,5 +1,6 @@
-//! Counters for the most used keys, for reports. Their number is limited, so that a client that uses many keys cannot
-//! fill the memory.
+//! A bounded map of counters that keeps only the most frequently used keys, for traffic reports.
+//!
+//! The bound keeps a client that uses many keys from filling the memory.
 
 /// Maximum number of keys that are counted.
 const MAX_KEYS: usize = 32;

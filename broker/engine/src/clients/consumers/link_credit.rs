@@ -1,5 +1,6 @@
-//! Tracks the link credit that an AMQP 1.0 client grants, and handles its drain requests. A grant counts the deliveries
-//! that reached the session, so delivery numbers that were skipped use up nothing.
+//! Tracks the link credit that an AMQP 1.0 client grants, and handles its drain requests.
+//!
+//! A grant counts the deliveries that reached the session, so delivery numbers that were skipped use up nothing.
 //!
 //! A drain goes through the queue's log, so it sees every message that was confirmed before it. The response names the
 //! last delivery, because it may overtake deliveries, for example after a change of leader.

@@ -1,5 +1,7 @@
-//! Reads the messages of deliveries from this member's own replica, to save network traffic. The leader has sent only a
-//! [`Reference`].
+//! Reads the messages for consumers from this member's own replica of the queue, so that the queue's leader need not
+//! send them over the network.
+//!
+//! The leader has sent only a [`Reference`].
 //!
 //! Nothing here waits for the replica or its disk. After a miss, the delivery counts as one that was lost on its way:
 //! later ones are dropped, and the leader is asked for all of them in order.

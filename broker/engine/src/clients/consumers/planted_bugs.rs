@@ -1,4 +1,4 @@
-//! Implements the bugs that are planted in deliveries for the simulator to find.
+//! Deliberate bugs in message delivery, which tests switch on to check that the simulator detects them.
 
 use holdfast_machines::codec::{Message, message_at};
 

@@ -1,6 +1,7 @@
-//! Fetches pages of messages for clients that browse a queue without consuming. Each is requested as a `basic.get` is,
-//! and under the same limits. The client's session has the place, so neither the gateway nor the queue keeps anything
-//! between two pages.
+//! Fetches batches of messages for clients that browse a queue without consuming.
+//!
+//! Each batch (*page*) is requested as a `basic.get` is, and under the same limits. Only the client's session remembers
+//! the position between two pages.
 
 use holdfast_amqp_codec::{Properties, ReplyCode, ShortStr};
 use holdfast_machines::codec::Message;

@@ -1,5 +1,6 @@
-//! Counts the deliveries of a channel that are not settled yet. Unlike the session's records, they include those whose
-//! acknowledgements wait for a quota.
+//! Counts the unacknowledged deliveries of a channel.
+//!
+//! Unlike the session's records, the count includes deliveries whose acknowledgements wait for a quota.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,5 +1,7 @@
-//! Finishes the work of clients that close their socket without waiting for a response. Their sessions stay until the
-//! publishes, settlements and commits that have arrived are carried out, together with the calls before them.
+//! Finishes the requests of clients that close their socket without waiting for a response.
+//!
+//! Their sessions stay until the publishes, settlements and commits that have arrived are carried out, together with
+//! the calls before them.
 
 use std::collections::BTreeMap;
 

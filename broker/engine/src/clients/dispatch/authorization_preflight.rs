@@ -1,5 +1,7 @@
-//! Runs the permission checks of a session's request without executing it, to find what the HTTP authorization back end
-//! must be asked. It names no permission itself: it calls the same functions as the request's handler.
+//! Dry-runs the permission checks of a client's request, to find which decisions must first be fetched from the
+//! external HTTP authorization server.
+//!
+//! This module names no permission itself: it calls the same functions as the request's handler.
 
 use holdfast_access::Gate;
 use holdfast_session::{Call, ChannelId, Publish, Request};

@@ -1,5 +1,6 @@
-//! Dispatches client requests and the responses of Raft groups to the types that handle them. These are the methods of
-//! [`super::Clients`] itself.
+//! Dispatches client requests and the responses of Raft groups to their handlers.
+//!
+//! These are the methods of [`super::Clients`] itself.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Continues client work that is spread over several rounds of the event loop, such as fan-outs and commits.
+//! Continues client work that is spread over several iterations of the event loop, such as fanning a message out to
+//! many queues or committing a transaction.
 
 use crate::clients::Clients;
 use crate::clients::connections::session_state::Client;

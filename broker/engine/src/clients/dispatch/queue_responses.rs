@@ -1,5 +1,7 @@
-//! Dispatches the effects that Raft groups send to this gateway (confirms, deliveries and replies) to those who wait
-//! for them.
+//! Passes the confirms, deliveries and replies that arrive from the queues' Raft groups to the clients and requests
+//! that wait for them on this member.
+//!
+//! These outputs of a state machine are called *effects*.
 
 use std::collections::BTreeSet;
 

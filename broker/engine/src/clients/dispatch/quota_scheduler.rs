@@ -1,4 +1,4 @@
-//! Serves the connections that wait for a quota in round robin at each tick, one request at a time.
+//! Periodically resumes the connections that a quota has throttled, in round robin and one request at a time.
 
 use holdfast_machines::queue::QueueMachine;
 

@@ -1,4 +1,6 @@
-//! Records client actions in the audit log. Only the gateway records them, so replicas and restarts repeat nothing.
+//! Records client actions in the audit log.
+//!
+//! Only the member that the client is connected to records them, so replicas and restarts repeat nothing.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

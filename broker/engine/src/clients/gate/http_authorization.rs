@@ -1,5 +1,6 @@
-//! Queries the HTTP authorization back end for the decisions that the gate will need for a request. See
-//! [`holdfast_access::Delegation`].
+//! Asks the external HTTP authorization server for the permission decisions that a client's request needs.
+//!
+//! See [`holdfast_access::Delegation`].
 
 use std::sync::Arc;
 

@@ -1,5 +1,7 @@
-//! Authorizes a session's requests through the [`Gate`]. Queues and routes are looked up only here, and only with a
-//! [`Permit`].
+//! Authorizes client requests. Queues and routes are looked up only here, so that no request reaches them without a
+//! permission check.
+//!
+//! The [`Gate`] makes the check, and each lookup needs its [`Permit`].
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,6 @@
-//! Derives which permissions a session's call needs, for both its handler and its preflight.
+//! Maps each kind of client request to the permission check that it needs.
+//!
+//! Both the request's handler and the dry run of its checks (the preflight) use this mapping.
 //!
 //! The match has no catch-all arm, so a new call does not compile until it is listed here.
 

@@ -1,4 +1,6 @@
-//! Admits new connections of all protocols as fast as their logins finish (docs/internals/decisions.md, "Overload").
+//! Protects a member from connection storms by admitting new connections only as fast as earlier logins finish.
+//!
+//! This applies to all protocols (docs/internals/decisions.md, "Overload").
 //!
 //! A connection that waits here has no session and no timeout of its protocol. An admitted one takes a place only while
 //! it waits for this member, so clients that are slow or silent keep nobody out.

@@ -1,4 +1,5 @@
-//! The credentials that a client presents, and the checks of them that the member can make at once.
+//! The credentials that a client presents at login, such as a password, token or certificate, and the checks that the
+//! member can make locally without waiting.
 
 use bytes::Bytes;
 use holdfast_access::LoginRefusal;

@@ -1,6 +1,7 @@
-//! Rejects publishes to queues that the operator has closed in order to count their messages and delete them. From the
-//! moment of the order, this member confirms no publish to them. So a count after the order includes every confirmed
-//! message.
+//! Rejects publishes to queues that the Kubernetes operator has closed, so that it can count their messages reliably
+//! before deleting the queues.
+//!
+//! Once a queue is closed, this member confirms no publish to it. So a later count includes every confirmed message.
 
 use std::collections::BTreeMap;
 

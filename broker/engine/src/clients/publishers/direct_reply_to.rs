@@ -1,7 +1,9 @@
-//! RabbitMQ's direct reply-to: RPC replies without a queue. A client consumes from `amq.rabbitmq.reply-to` and gives
-//! this name as `reply_to` of its requests. The broker replaces the name by an address. Messages to this address reach
-//! the client through its gateway. As in RabbitMQ, nothing is stored, and replies may be lost. A reply is confirmed
-//! once the client's gateway has it, and nacked if that gateway cannot keep it or does not say so.
+//! Implements RabbitMQ's direct reply-to: RPC replies that reach the requesting client without a queue.
+//!
+//! A client consumes from `amq.rabbitmq.reply-to` and gives this name as `reply_to` of its requests. The broker
+//! replaces the name by an address. Messages to this address reach the client through its gateway. As in RabbitMQ,
+//! nothing is stored, and replies may be lost. A reply is confirmed once the client's gateway has it, and nacked if
+//! that gateway cannot keep it or does not say so.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Finds and checks the target queue of a message that the management API moves with its original routing key.
+//! Finds and checks the destination when the management API moves a message to another queue and keeps its original
+//! routing key.
 
 use holdfast_access::{Operation, Permit, Resource};
 use holdfast_machines::Publication;

@@ -1,4 +1,4 @@
-//! Implements the bugs that are planted in the publish path for the simulator to find.
+//! Deliberate bugs in the publish path, which tests switch on to check that the simulator detects them.
 
 use holdfast_machines::ids::MemberId;
 use holdfast_session::{ChannelId, Settle};

@@ -1,5 +1,6 @@
-//! Commits the AMQP transactions of a channel. The session keeps publishes and settlements until the client commits
-//! them.
+//! Commits the AMQP transactions of a channel.
+//!
+//! The session keeps publishes and settlements until the client commits them.
 //!
 //! A queue stores either all messages of a commit or none, because they arrive in one batch and become one part of a
 //! log entry. This holds for up to [`crate::cluster::command_sequence::TOGETHER_BYTES`]. As in RabbitMQ, a commit to several

@@ -1,4 +1,5 @@
-//! Decides by the quotas whether a session's request proceeds, joins its wait queue, or is rejected.
+//! Checks a client's request against the rate and storage quotas, and decides whether the request proceeds, waits or is
+//! rejected.
 //!
 //! In a full virtual host, a publish without [headroom](super::storage_headroom) is rejected if its client can be told so and go
 //! on. Other publishes are blocked, unless they are in the way of what could free capacity.

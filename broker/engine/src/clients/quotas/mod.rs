@@ -1,5 +1,7 @@
-//! Enforces the quotas of virtual hosts and users, for all protocols. A publish asks for a [`Verdict`], and is charged
-//! once it is accepted. Connections that must wait are served in round robin (`dispatch/quota_scheduler.rs`).
+//! Enforces the publish rate and storage quotas of virtual hosts and users, for all protocols.
+//!
+//! A publish asks for a [`Verdict`], and is charged once it is accepted. Connections that must wait are served in round
+//! robin (`dispatch/quota_scheduler.rs`).
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,6 @@
-//! Applies quotas to connections without an AMQP session, such as Kafka's. They keep their requests themselves, so a
-//! ticket holds their place among the connections that wait.
+//! Applies quotas to connections without an AMQP session, such as Kafka's.
+//!
+//! Such a connection buffers its own requests, so a ticket keeps its place among the connections that wait.
 
 use holdfast_machines::memory_accounts::Owner;
 use holdfast_machines::time::{Duration, Instant};

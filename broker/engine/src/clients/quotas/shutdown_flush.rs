@@ -1,5 +1,7 @@
-//! Stores the publishes that wait for a quota before a shutdown or a hand-over closes all clients. A worker may have
-//! acknowledged its job on another connection, so nothing would bring these messages back.
+//! Stores the publishes that a quota is still delaying, before a shutdown or a switchover to another cluster
+//! disconnects all clients.
+//!
+//! A worker may have acknowledged its job on another connection, so nothing would bring these messages back.
 
 use holdfast_machines::time::{Duration, Instant};
 

@@ -1,5 +1,6 @@
-//! Queues the requests of a session that wait for a quota: publishes, and what must not overtake them. The socket is
-//! read until the wait queue is full, so that heartbeats and the other channels go on.
+//! Queues a client's publishes while a quota delays them, together with the later requests that must not overtake them.
+//!
+//! The socket is read until the wait queue is full, so that heartbeats and the other channels go on.
 //!
 //! An acknowledgement waits for all earlier publishes of its connection, on any channel, and is dropped with them. They
 //! may be the results of the job that it removes.

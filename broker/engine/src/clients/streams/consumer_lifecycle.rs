@@ -1,6 +1,7 @@
-//! The lifecycle of a stream consumer: its start, deliveries, settlements and cancellation. It is also one of its
-//! channel's [`Consumer`]s, so that time limits, counts and reports need no second path. But no queue sends it
-//! anything, and it asks for no credit.
+//! The lifecycle of a stream consumer: its start, deliveries, acknowledgements and cancellation.
+//!
+//! A stream consumer is also one of its channel's [`Consumer`]s, so that time limits, counts and reports need no second
+//! path. But no queue sends it anything, and it asks for no credit.
 
 use holdfast_kafka::records::amqp_conversion::{Audience, with_key_and_timestamp};
 use holdfast_kafka::topics::topic_of;

@@ -1,5 +1,7 @@
-//! Unpacks Kafka record batches for readers that take single messages. A batch may have a million records, so it stays
-//! unpacked while readers are in it, and each step converts only what it delivers.
+//! Decodes the Kafka record batches in a stream into single messages, for consumers that use other protocols.
+//!
+//! A batch may have a million records, so it stays unpacked while readers are in it, and each step converts only what
+//! it delivers.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,7 @@
-//! Stream cursors for Kafka connections, which read whole record batches. Each has a cursor in the streams that it has
-//! looked at lately, so that the cache keeps what was read ahead for it.
+//! Tracks the read position (cursor) of each Kafka connection in the streams that it has read lately, so that the cache
+//! keeps what was read ahead for the connection.
+//!
+//! Kafka connections read whole record batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 

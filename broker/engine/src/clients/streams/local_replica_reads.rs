@@ -1,5 +1,6 @@
-//! Reads this member's replica of a stream, for its own readers and for other gateways. What must come from the disk is
-//! read in the lane for streams, so that no queue waits for a replay.
+//! Reads messages from this member's replica of a stream, for consumers connected to this or another member.
+//!
+//! Disk reads for streams wait in a lane of their own, so that replaying a stream delays no queue.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Reads a page of a stream's messages from an offset or a time, for the management API. A page is read as a consumer
-//! would read it.
+//! Reads a limited number of a stream's messages for the management API, starting at an offset or a time.
+//!
+//! Such a *page* of messages is read as a consumer would read it.
 
 use holdfast_machines::codec::Message;
 use holdfast_machines::queue::StreamStart;

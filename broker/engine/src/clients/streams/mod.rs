@@ -1,5 +1,7 @@
-//! Serves the readers of streams. A reader is a cursor in its gateway, so its deliveries and acknowledgements write
-//! nothing. Only a named consumer is known to the stream's group.
+//! Serves the clients that read streams. A reader is only a cursor on the member that its client is connected to, so
+//! deliveries and acknowledgements write nothing.
+//!
+//! The stream's Raft group knows only the consumers that have a name.
 //!
 //! | file | holds |
 //! |---|---|

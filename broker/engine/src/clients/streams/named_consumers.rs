@@ -1,6 +1,8 @@
-//! Tracks and stores the offsets of named stream consumers at the gateway. Such a consumer reads only during its
-//! *epoch*: the stream's Raft group makes one consumer of a name active at a time. Its stored offset is the lowest one
-//! that is not settled.
+//! Tracks and stores the offsets of stream consumers that have a name, so that they can resume where they stopped.
+//!
+//! This runs on the member that the client is connected to. The stream's Raft group makes one consumer of a name active
+//! at a time, and a consumer reads only during that period, its *epoch*. Its stored offset is the lowest one that is
+//! not settled.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Asks a stream's leader for a reader's start offset, and watches the stream's end offset. No replica may answer that:
-//! it may be behind, or have entries that a backup's cut does not have.
+//! Asks a stream's leader for a reader's start offset, and watches the stream's end offset.
+//!
+//! Other replicas must not answer: they may be behind, or have entries that a backup in progress will not include.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

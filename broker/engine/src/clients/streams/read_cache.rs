@@ -1,5 +1,7 @@
-//! Caches stream messages for this member's readers. Readers at the same place share them. A reader keeps only its
-//! offset, so slow readers together cost no more than the budget here: what was dropped is read again.
+//! A size-limited cache of stream messages, shared by all stream readers on this member.
+//!
+//! A reader keeps only its offset, so slow readers together cost no more than the cache's budget. Evicted messages are
+//! read again.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Reports the counts, offsets and lag of this gateway's stream readers.
+//! Reports the counts, offsets and lag of the stream readers that are connected to this member.
 
 use std::collections::BTreeMap;
 

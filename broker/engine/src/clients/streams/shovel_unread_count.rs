@@ -1,5 +1,5 @@
-//! Computes the length of a stream for a shovel or federation link: its unread backlog, which
-//! `src-delete-after: queue-length` waits for.
+//! Counts the messages of a stream that a shovel or federation link has not read yet. A shovel with
+//! `src-delete-after: queue-length` takes this count as the stream's length.
 
 use crate::clients::{Connections, Streams};
 use crate::cluster::Cluster;

@@ -1,7 +1,9 @@
-//! Limits each connection's short-lived objects, which [`crate::clients::topology::declare_limits`] always allows:
-//! consumers, queues and exchanges that are exclusive, `auto-delete` or not durable, and bindings to them. Each
-//! connection has an allowance of its own, so that a consumer can connect and declare what it needs however much the
-//! others have taken.
+//! Limits how many short-lived objects one connection may have: consumers, temporary queues and exchanges, and their
+//! bindings.
+//!
+//! Temporary means exclusive, `auto-delete` or not durable. [`crate::clients::topology::declare_limits`] always allows
+//! these. Each connection has an allowance of its own, so that a consumer can connect and declare what it needs however
+//! much the others have taken.
 //!
 //! An object counts for the connection that created it, for as long as it exists.
 

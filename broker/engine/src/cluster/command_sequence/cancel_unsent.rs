@@ -1,4 +1,5 @@
-//! Withdraws unsent commands that nobody needs any more. Later commands take over their numbers.
+//! Cancels commands that still wait to be sent to a Raft group, but are no longer needed. Later commands take over
+//! their sequence numbers.
 
 use holdfast_machines::codec::Codec;
 use holdfast_machines::invariant;

@@ -1,4 +1,7 @@
-//! Counts the in-flight bytes of the commands that [`crate::clients::commands::fan_out_pacing`] throttles.
+//! Counts the unconfirmed bytes that publishes routed to several queues have sent to one Raft group, so that such
+//! publishes can be throttled.
+//!
+//! [`crate::clients::commands::fan_out_pacing`] throttles these *paced* commands.
 //!
 //! A command counts from when it is first sent until it is confirmed, or until the sequence must attach again. A group
 //! that does not answer therefore cannot keep the budget.

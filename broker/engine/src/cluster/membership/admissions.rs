@@ -1,4 +1,7 @@
-//! On the metadata leader: admits expected members to the cluster, and declares the boots of silent members ended.
+//! Lets the leader of the metadata Raft group admit expected new members to the cluster, and declare a member's process
+//! dead after a long silence.
+//!
+//! One run of a member's process is called a *boot*.
 
 use std::collections::{BTreeMap, BTreeSet};
 

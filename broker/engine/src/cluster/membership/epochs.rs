@@ -1,5 +1,5 @@
-//! Detects members of another cluster epoch. A forced recovery begins a new epoch, and members whose disks are still of
-//! an earlier one take no part in the cluster.
+//! Keeps out members whose disks date from before a forced recovery of the cluster. Each forced recovery begins a new
+//! cluster *epoch*, and members compare their epochs.
 
 use crate::cluster::member_identity::Membership;
 use crate::cluster::network::handshake::Hello;

@@ -1,4 +1,5 @@
-//! Bootstraps or joins a cluster from an empty disk, and registers each boot of this member in the metadata.
+//! Bootstraps or joins a cluster from an empty disk, and registers each start of this member's process (a *boot*) in
+//! the cluster's metadata.
 
 use holdfast_journal::BatchId;
 use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId};

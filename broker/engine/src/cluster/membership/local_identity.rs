@@ -1,4 +1,4 @@
-//! This member's persistent identity, and the id of its current boot.
+//! This member's persistent identity, and the id of the current run of its process (its *boot*).
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, BatchId, Op};

@@ -1,4 +1,5 @@
-//! Tracks this member's applied index of the metadata, and the lease that proves that its copy is not stale.
+//! Tracks whether this member's copy of the cluster's metadata is up to date: the Raft index that it has applied, and
+//! its lease from the metadata leader.
 
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
 

@@ -1,5 +1,7 @@
-//! Metadata leases (docs/internals/decisions.md, "Leases instead of reads through Raft"). A member routes and confirms messages
-//! only while a lease proves that its view of group 0 is fresh.
+//! Time-limited leases that prove that a member's copy of the cluster's metadata is up to date. A member routes and
+//! confirms messages only while it has a lease.
+//!
+//! See docs/internals/decisions.md, "Leases instead of reads through Raft".
 //!
 //! **Granting.** A member asks group 0's leader for a lease twice a second. The leader then asks the voters whether
 //! they still follow it, and grants the lease when a majority has agreed. This proves that no other leader had

@@ -1,4 +1,7 @@
-//! This member's access to the metadata group (Raft group 0): its replica, requests and leases.
+//! This member's access to the Raft group that stores the cluster's metadata: the local replica, requests to the
+//! leader, and the leases that prove the local copy up to date.
+//!
+//! It is Raft group 0.
 //!
 //! | file | holds |
 //! |---|---|

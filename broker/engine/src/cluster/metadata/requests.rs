@@ -1,5 +1,5 @@
-//! Sends this member's requests to the metadata leader. Their sequence numbers them and repeats them until they are
-//! confirmed.
+//! Sends this member's requests to the leader of the metadata Raft group. Each request is numbered, and resent until it
+//! is confirmed.
 
 use holdfast_machines::codec::Codec;
 use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId, SessionId};

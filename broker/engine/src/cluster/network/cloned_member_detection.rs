@@ -1,4 +1,5 @@
-//! Distinguishes a member's restart from a duplicate process with the same identity, which runs on a copy of its disk.
+//! Tells a restarted member from a duplicate: a second process that has the member's identity because it runs on a copy
+//! of the member's disk.
 //!
 //! The process that responds at the member's address is always believed. But DNS may lag behind a restart, so a process
 //! that dials this member is believed too, unless there is a [`IdentitySuspicion`].

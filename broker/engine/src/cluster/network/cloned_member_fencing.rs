@@ -1,6 +1,8 @@
-//! Fences a duplicate process that has another member's identity, by ignoring its messages. Its votes and
-//! acknowledgements would count for a disk that never made them. [`super::cloned_member_detection`] decides which process
-//! is the member.
+//! Ignores the messages of a duplicate process, which has another member's identity because it runs on a copy of that
+//! member's disk.
+//!
+//! The duplicate's votes and acknowledgements would count for a disk that never made them.
+//! [`super::cloned_member_detection`] decides which process is the member.
 //!
 //! A doubted link stays open, so that its other end need not dial again and again. Its messages are dropped.
 

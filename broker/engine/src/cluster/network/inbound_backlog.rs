@@ -1,5 +1,7 @@
-//! Buffers the incoming Raft messages (envelopes) of queues beyond what one round may handle. They wait here, as they
-//! might in the network, and the heartbeats of members, leases and the metadata overtake them.
+//! Buffers the incoming Raft messages of queues when more arrive than one iteration of the event loop may handle.
+//!
+//! These envelopes wait here, as they might in the network. The members' heartbeats, and messages about leases and the
+//! metadata, overtake them.
 
 use std::collections::VecDeque;
 

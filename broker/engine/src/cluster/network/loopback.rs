@@ -1,5 +1,5 @@
-//! Loopback messages, which this member sends to itself. A gateway and a group's leader on the same member exchange the
-//! same messages as two members would, but unencoded.
+//! Carries the messages that this member sends to itself, for example when it leads a queue that one of its own clients
+//! uses. They are the same messages as between two members, but are not encoded.
 
 use holdfast_machines::codec::Batch;
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId, SessionId};

@@ -1,6 +1,7 @@
-//! Quarantines this member's diverged replicas: those with committed entries that their Raft groups lack
-//! ([`DivergedReplica`]). They may have the only copy of confirmed messages. So the identity lists them, and nothing
-//! replaces them until a person asks for it.
+//! Quarantines this member's diverged replicas: those with committed entries that the rest of their Raft group lacks.
+//!
+//! A [`DivergedReplica`] may have the only copy of confirmed messages. So it is listed in the member's stored identity,
+//! and nothing replaces it until a person asks for that.
 
 use std::collections::BTreeMap;
 

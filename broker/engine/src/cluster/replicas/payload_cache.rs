@@ -1,6 +1,7 @@
-//! Caches log payloads that deliveries are likely to need again. Message groups are served in round robin, so the
-//! backlogs of a hundred of them are read at a hundred places of the log in turn. Without this, each message would cost
-//! the read of its whole entry.
+//! Caches the payloads of Raft log entries that deliveries are likely to need again.
+//!
+//! A queue's message groups are served in round robin, so the backlogs of a hundred of them are read at a hundred
+//! places of the log in turn. Without the cache, each message would cost the read of its whole entry.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Shards a member's Raft replicas over its workers, and routes each call to the right replica host.
+//! Shards a member's Raft replicas over its worker threads, and routes each call to the shard that has the replica.
 //!
 //! Each group stays with one worker while the process runs. Envelopes, reports of the journal and ticks are only queued
 //! at the workers (see [`WorkerInput`]), until `Hosts::work` handles them together. Each worker has one replica host

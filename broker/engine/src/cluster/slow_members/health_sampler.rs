@@ -1,4 +1,6 @@
-//! Collects this member's health sample of each second, from the ticks and messages that it has anyway.
+//! Measures how fast this member works, as one sample a second to compare with its peers.
+//!
+//! It uses only the timer ticks and messages that the member has anyway.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! Detects members that are much slower than their peers (docs/internals/decisions.md, "Slow members"). Each member judges only
-//! itself, and tells the others. `placement` moves the leaders.
+//! Detects members that are much slower than their peers, so that Raft leaderships can move away from them. Each member
+//! judges only itself, and tells the others.
+//!
+//! `placement` moves the leaders. See docs/internals/decisions.md, "Slow members".
 //!
 //! | file | holds |
 //! |---|---|

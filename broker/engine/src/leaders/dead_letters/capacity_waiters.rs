@@ -1,5 +1,6 @@
-//! Notifies the senders of dead letters when a full target queue that is led here has capacity again. Their requests
-//! are only in memory, and the senders repeat them.
+//! Tells the queues that wait to send dead letters to a full queue when that queue has capacity again.
+//!
+//! This runs on the full queue's leader. The requests to be told are only in memory, and their senders repeat them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! Flushes the dead letters of exclusive queues whose connection has ended. They can wait no longer, so they bypass the
-//! limits of their targets. The queues stay for the short time that this takes.
+//! Sends an exclusive queue's remaining dead letters after its connection has ended, before the queue is deleted.
+//!
+//! The dead letters can wait no longer, so they bypass the limits of their target queues.
 
 use holdfast_machines::ids::{RaftGroupId, SessionId};
 use holdfast_machines::meta::MetaCommand;

@@ -1,5 +1,6 @@
-//! Tracks a Raft group's dead letters in flight, and which target queues have stored each. A dead letter is stored once
-//! all its target queues have it. Letters are named by their own numbers here, whether or not they are parked.
+//! Tracks the dead letters that a Raft group has sent, until all their target queues have stored them.
+//!
+//! Dead letters are named by their own numbers here, whether or not they are parked.
 
 use std::collections::BTreeMap;
 

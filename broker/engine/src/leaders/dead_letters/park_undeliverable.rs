@@ -1,5 +1,8 @@
-//! Parks dead letters that hold up others, because they are unroutable or wait for a full queue. When the metadata
-//! change, parked letters are checked again. They are sent from where they are, so they never hold up others again.
+//! Sets aside (*parks*) dead letters that are unroutable or wait for a full queue, so that they do not block those
+//! behind them.
+//!
+//! When the metadata change, parked letters are checked again. They are sent from where they are, so they never hold up
+//! others again.
 
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::queue::{DeadLetter, QueueCommand, Span};

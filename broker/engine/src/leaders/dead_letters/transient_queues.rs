@@ -1,6 +1,7 @@
-//! Publishes the dead letters of transient queues. A letter leaves its queue as soon as it is in the sequence of
-//! commands to its target group. Only a letter that may have to wait for a full queue is sent as those of durable
-//! queues are.
+//! Publishes the dead letters of transient (in-memory, unreplicated) queues.
+//!
+//! A dead letter leaves its queue as soon as it is in the sequence of commands to its target's Raft group. Only one
+//! that may have to wait for a full queue is sent as those of durable queues are.
 //!
 //! The sequence delivers it exactly once, unless this member's boot ends. The transient queues then end too. No record
 //! of these letters is therefore needed, and they may arrive in any order. All transient queues of a member share one

@@ -1,6 +1,7 @@
-//! Balances the number of Raft groups that each member leads. The metadata determine the better leaders
-//! ([`holdfast_machines::meta::MetaMachine::next_leader_move`]). This file decides when leaderships move, and which
-//! members can lead.
+//! Balances the number of Raft groups that each member leads, by deciding when leaderships move and which members can
+//! lead.
+//!
+//! The metadata determine the better leaders ([`holdfast_machines::meta::MetaMachine::next_leader_move`]).
 
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::meta::{DiskUsage, MetaCommand, Relocation};

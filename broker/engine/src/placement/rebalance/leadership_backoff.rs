@@ -1,4 +1,6 @@
-//! Bars members from the leadership of certain Raft groups for a while. These groups can still move to other members.
+//! Remembers which members the rebalancer must not make the leader of which Raft groups, and until when.
+//!
+//! These groups can still move to other members.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
-//! Moves replicas of existing queues to better places, for example to zones that were added later. The metadata
-//! determine the better places ([`holdfast_machines::meta::MetaMachine::next_relocation`]). This file decides when a replica
-//! moves. They move one at a time, since each move copies a queue.
+//! Decides when replicas of existing queues move to better members, for example in zones that were added later.
+//!
+//! The metadata determine the better places ([`holdfast_machines::meta::MetaMachine::next_relocation`]). Replicas move
+//! one at a time, since each move copies a queue.
 
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{MetaCommand, RaftGroupMetadata, Relocation};

@@ -1,4 +1,7 @@
-//! Measures how finely the entries of different groups interleave in the segment that is being written or replayed.
+//! Measures how finely the entries of different Raft groups are mixed in a segment file, to decide whether sorting the
+//! file would speed up reads.
+//!
+//! The segment is measured while it is written or replayed.
 
 use crate::types::RaftGroupKey;
 

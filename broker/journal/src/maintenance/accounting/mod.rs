@@ -1,4 +1,5 @@
-//! Tracks which segments still hold records that a replay needs.
+//! Tracks which of the journal's segment files still contain records that are needed after a restart, so that garbage
+//! collection knows which files it can delete.
 //!
 //! Each segment counts its live records: log entries above their group's prefix, and bodies below the prefix that are
 //! still needed. A segment without live records can be removed. Before that, two kinds of records are written again:

@@ -1,4 +1,6 @@
-//! Tracks the live data of each segment, with running totals and ordered sets, so that no query walks all segments.
+//! Tracks how much live data each journal segment contains, so that garbage collection can choose segments to empty.
+//!
+//! Running totals and ordered sets answer each query without walking all segments.
 
 use crate::indexes::large_map::LargeMap;
 use std::collections::BTreeSet;

@@ -1,4 +1,5 @@
-//! For tests: compares the running totals and ordered sets with a count of all records.
+//! A check for tests: recounts the live records in all journal segments, and panics if the journal's running totals or
+//! sorted sets of segments disagree.
 
 use super::Accounting;
 use super::segment_usage::SegmentUse;

@@ -1,5 +1,7 @@
-//! `holdfast-broker archive backup|release|hand-over`: asks the primary cluster to take or release a named backup, or
-//! to hand its archive over to a standby. Each command can be repeated.
+//! `holdfast-broker archive backup|release|hand-over`: asks the primary cluster to take a named backup in its backup
+//! archive, to stop retaining one, or to hand the archive over to a standby cluster.
+//!
+//! Each command is safe to repeat.
 
 use std::time::Duration;
 

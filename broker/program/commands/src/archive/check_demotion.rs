@@ -1,5 +1,7 @@
-//! `archive check-demotion`: checks that a former primary may drop its data and become its successor's standby. It asks
-//! only the archives, so it also works for a cluster that has lost quorum.
+//! `holdfast-broker archive check-demotion`: checks that a former primary cluster can safely discard its data and
+//! become a standby of the new primary.
+//!
+//! The command reads only the clusters' backup archives, so it also works for a cluster that has lost quorum.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! Checks and reports the recovery point that a restore has chosen.
+//! Reports the point in time that a restore from the backup archive has chosen. Refuses the restore if data is missing
+//! at that time, unless `--allow-partial` is given.
 
 use holdfast_admin::NamedQueues;
 use holdfast_archive::{Plan, TOLERANCE_MS, time_text};

@@ -1,4 +1,5 @@
-//! The commands `holdfast-broker archive` and `standby`, and the parts of `restore` that read an archive.
+//! The commands that work with a cluster's archive, its continuous backup in object storage: `holdfast-broker archive`,
+//! `standby`, and restores from an archive.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Command-line options that select an archive's object storage and a recovery point in it.
+//! Command-line options that say where a backup archive is stored, and which point in time to restore from it.
 
 use std::path::PathBuf;
 use std::time::Duration;

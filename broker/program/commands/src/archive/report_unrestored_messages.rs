@@ -1,4 +1,5 @@
-//! Reports the lost messages that `restore lost-messages` skips unless they are requested, and why.
+//! Explains which messages `restore lost-messages` leaves out by default after a failover: those of compacted topics,
+//! retained messages, and records of Kafka transactions.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
-//! Restores queues, streams or a virtual host from an archive into a running cluster. The metadata and the wanted
-//! queues are read first, so nothing is sent unless all of it is whole. Only the name of a topic is locked before,
-//! since its producers would create it again.
+//! Restores queues, streams or a virtual host from a backup archive into a running cluster.
+//!
+//! The metadata and the selected queues are read first, so nothing is sent unless all of them are intact. Only a
+//! topic's name is locked earlier, since producers would otherwise create the topic again.
 //!
 //! Messages are sent by their position in the queue, so a repeated command must read the same point. The id of the
 //! restore, which the cluster keeps, therefore ends with the number of the point.

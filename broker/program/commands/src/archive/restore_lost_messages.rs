@@ -1,5 +1,7 @@
-//! `holdfast-broker restore lost-messages`: lists what a failover has lost, and appends it to the original queues. The
-//! queues remember the progress, so the command keeps no state and can be repeated.
+//! `holdfast-broker restore lost-messages`: finds the messages that a failover to a standby cluster left behind in the
+//! backup archive, and appends them to their original queues.
+//!
+//! The queues remember the progress, so the command keeps no state and can be repeated.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,5 @@
-//! The temporary directory in which a restore in place keeps the data that it has read from an archive.
+//! The temporary directory for data that is downloaded from a backup archive, before that data is restored into a
+//! running cluster.
 
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt;

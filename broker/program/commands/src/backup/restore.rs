@@ -1,6 +1,7 @@
-//! `holdfast-broker restore build|push|queue|vhost|abandon`: bootstraps a new cluster from a backup, or restores a part
-//! of one under a new name. For what a new cluster keeps, and why it is never taken for the original, see
-//! [`holdfast_recovery::restore`].
+//! `holdfast-broker restore build|push|queue|vhost|abandon`: bootstraps a new cluster from a backup, or restores a
+//! queue or virtual host under a new name.
+//!
+//! For what a new cluster keeps, and why it is never mistaken for the original, see [`holdfast_recovery::restore`].
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

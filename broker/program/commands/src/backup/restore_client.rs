@@ -1,4 +1,5 @@
-//! Sends the steps of a restore in place to the running cluster.
+//! The admin API client with which a restore creates queues in a running cluster and uploads their messages, step by
+//! step.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! Restores into a running cluster from copies of the members' backup files (holds). Several commands may share the
-//! restore, each with other copies.
+//! Restores queues and streams into a running cluster from backup files that were copied from the members' disks.
+//!
+//! Several commands may share one restore, each reading different copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,7 @@
-//! `holdfast-broker restore push`: sends a copy of a member's hold to an empty member, for example from a pod with the
-//! volume of a snapshot. Files that have already arrived are not sent again. Neither are files that other copies have
-//! already provided.
+//! `holdfast-broker restore push`: uploads one member's backup files to an empty member, for example from a pod that
+//! mounts a volume snapshot.
+//!
+//! It skips files that have already arrived, or that the backups of other members have provided.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

@@ -1,6 +1,7 @@
-//! Restores a topic, a stream or the streams of a virtual host into the running cluster: first their names, then the
-//! state of Kafka's consumer groups, then their messages. If commands share the restore, each sends what it reads, in
-//! this order.
+//! Restores a Kafka topic, a stream, or all streams of a virtual host from a backup into a running cluster.
+//!
+//! Their names are restored first, then the state of Kafka's consumer groups, then the messages. If several commands
+//! share the restore, each sends the data that it reads, in this order.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Selects and validates the streams that a restore in place includes.
+//! Selects the streams to restore from a backup into a running cluster, and checks that they are complete and that
+//! their new names are usable.
 
 use holdfast_admin::NamedQueues;
 use holdfast_kafka::topics::is_legal;

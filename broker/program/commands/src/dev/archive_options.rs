@@ -1,4 +1,5 @@
-//! The archive that a `dev` cluster writes, and the one that it follows as a standby.
+//! The backup archive options of `holdfast-broker dev`, the local development cluster: where the cluster writes its own
+//! archive, and which archive it follows as a standby.
 
 use clap::Args;
 use holdfast_server::config::archive::{ArchiveConfig, SourceConfig};

@@ -1,4 +1,4 @@
-//! Ports, files and configurations of a cluster on one machine.
+//! Chooses the ports, files and configuration of each member of a local development cluster (`holdfast-broker dev`).
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};

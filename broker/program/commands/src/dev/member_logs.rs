@@ -1,4 +1,5 @@
-//! Copies the members' logs to that of `dev`.
+//! Forwards the log output of each member process to the log of `holdfast-broker dev`, which runs a local development
+//! cluster.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! Starts, watches and stops the members' processes.
+//! Starts, watches and stops the member processes of a local development cluster (`holdfast-broker dev`).
 
 use std::collections::BTreeMap;
 use std::io::Write;

@@ -1,5 +1,7 @@
-//! Selects which of the old cluster's definitions are imported. What the new cluster has already is never replaced: so
-//! nobody is locked out, and a second run undoes no change that was made after the first.
+//! Selects which definitions (users, queues, policies and so on) a migration imports from RabbitMQ.
+//!
+//! Objects that exist in the new cluster are never replaced. So nobody is locked out, and a second run does not undo
+//! changes made after the first.
 
 use std::collections::{BTreeMap, BTreeSet};
 

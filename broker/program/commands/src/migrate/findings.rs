@@ -1,4 +1,5 @@
-//! Analyses definitions and queues for the migration report, and decides which queues can be drained.
+//! Analyses the RabbitMQ cluster's definitions and queues for the migration report, and decides which queues' messages
+//! can be moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 

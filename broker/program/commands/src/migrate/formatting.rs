@@ -1,5 +1,5 @@
-//! Formats names and numbers for the terminal. Names come from a cluster's users, so none can break a line or steer the
-//! terminal.
+//! Formats names and numbers for the terminal output of a migration. Names are untrusted input, so line breaks and
+//! control characters in them are made harmless.
 
 use serde_json::Value as Json;
 

@@ -1,4 +1,5 @@
-//! The import of definitions, and its dry run. In both the new cluster itself says what it refuses.
+//! Imports RabbitMQ's definitions into the new cluster, or does a dry run of that import. In both cases the new cluster
+//! reports the objects that it rejects.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Reads an inventory of both clusters before the migration changes anything.
+//! Reads the definitions, queues and other facts of the old RabbitMQ cluster and the new cluster, before a migration
+//! changes anything.
 
 use std::collections::BTreeSet;
 

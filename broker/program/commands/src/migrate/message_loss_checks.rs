@@ -1,4 +1,7 @@
-//! Checks that postpone draining a queue if Holdfast would drop its messages. A check fails if its stats are missing.
+//! Postpones the migration of a queue's messages if the destination queue would drop some, for example because of a
+//! length limit.
+//!
+//! A check also fails if the statistics that it needs are missing.
 
 use super::formatting::{counted, grouped};
 use super::queue_info::Queue;

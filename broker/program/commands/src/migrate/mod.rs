@@ -1,5 +1,8 @@
-//! `holdfast-broker migrate`: moves definitions and messages from RabbitMQ, through the management APIs of both
-//! clusters. It only reads from the old one, and keeps no state: what is left to do is what the clusters have.
+//! `holdfast-broker migrate`: moves definitions and messages from RabbitMQ to Holdfast, through the management APIs of
+//! both clusters.
+//!
+//! The command only reads from RabbitMQ's API. It keeps no state: each run works out the remaining work from the
+//! contents of the clusters.
 //!
 //! | file | holds |
 //! |---|---|

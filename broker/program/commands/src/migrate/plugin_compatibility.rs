@@ -1,4 +1,5 @@
-//! Reports on the old cluster's plugins, client protocols and authentication back ends.
+//! Adds findings to the migration report about Holdfast's support for the RabbitMQ cluster's plugins, client protocols
+//! and authentication back ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 

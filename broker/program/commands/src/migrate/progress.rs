@@ -1,4 +1,5 @@
-//! Displays the progress of draining: redrawn in place on a terminal, and as an occasional line in a log.
+//! Displays the progress of moving messages from RabbitMQ: redrawn in place on a terminal, or as an occasional line in
+//! a log.
 
 use std::collections::VecDeque;
 use std::io::{IsTerminal, Write};

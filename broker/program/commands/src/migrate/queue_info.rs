@@ -1,4 +1,5 @@
-//! A queue as the management API of either cluster describes it.
+//! A queue's name, settings and message counts, as a migration reads them from the management API of RabbitMQ or
+//! Holdfast.
 
 use std::collections::BTreeMap;
 use std::fmt;

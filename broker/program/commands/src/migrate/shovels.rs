@@ -1,4 +1,6 @@
-//! The shovels that drain queues. They run in the new cluster, and are known by their names.
+//! Creates and removes the shovels that move messages out of RabbitMQ's queues during a migration.
+//!
+//! They run in the new cluster, and are recognized by a prefix of their names.
 //!
 //! A shovel that publishes to a queue replaces each message's routing key by the queue's name. Such a message could be
 //! lost later: a dead letter is routed by that key. So a queue whose messages have keys of their own gets a fanout

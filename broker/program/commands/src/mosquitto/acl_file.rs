@@ -1,4 +1,5 @@
-//! Mosquitto's `acl_file`. A line that cannot be read is an error, as it is there: it might be meant to deny.
+//! Parses Mosquitto's `acl_file`. As in Mosquitto, an invalid line is an error, since the line might have been meant to
+//! deny access.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! `convert-mosquitto`: turns Mosquitto's password file and ACL file into definitions.
+//! `holdfast-broker convert-mosquitto`: converts Mosquitto's password file and ACL file to users and permissions in
+//! RabbitMQ's JSON definitions format.
 //!
 //! - `password_file`, `acl_file`: read the two files.
 //! - `permissions`: the rules of one user as topic permissions.

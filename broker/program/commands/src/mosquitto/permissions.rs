@@ -1,4 +1,4 @@
-//! Converts one user's ACL rules to the pattern of a topic permission.
+//! Converts one user's Mosquitto ACL rules to the regular expression of a RabbitMQ-style topic permission.
 //!
 //! Mosquitto takes the first that matches, in this order: the user's denials, its other rules, the denials among the
 //! patterns, and the other patterns.

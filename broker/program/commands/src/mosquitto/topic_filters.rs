@@ -1,5 +1,6 @@
-//! Converts the topic filter of an ACL rule to a regular expression for routing keys. In a key, `/` and `.` have
-//! changed places, and the `+` of a subscription is `*`.
+//! Converts the MQTT topic filter of a Mosquitto ACL rule to a regular expression that matches AMQP routing keys.
+//!
+//! In a routing key, `/` and `.` are swapped, and the `+` of a subscription becomes `*`.
 
 use holdfast_machines::meta::Permission;
 

@@ -1,5 +1,6 @@
-//! All commands, with the arguments and options that each takes. Whatever a row does not name is refused before the
-//! command begins, so nothing is taken and then ignored.
+//! The table of all supported commands of `rabbitmqctl` and related tools, with their arguments and options.
+//!
+//! Anything that a command's row does not list is rejected before the command runs, so no option is silently ignored.
 
 use super::options::Formatter;
 use super::{CommandError, CtlArgs, Tool};

@@ -1,5 +1,7 @@
-//! `rabbitmq-diagnostics`: checks of the local member, as Kubernetes, monitoring and people run them. Those that probes
-//! run need no majority of the cluster: otherwise Kubernetes would restart members that only wait for others.
+//! `rabbitmq-diagnostics`: health checks of the local member, for Kubernetes probes, monitoring and administrators.
+//!
+//! The checks that probes use work without quorum. Otherwise Kubernetes would restart members that are only waiting for
+//! others.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The limits of virtual hosts and users.
+//! `rabbitmqctl` commands that show, set and clear the limits of virtual hosts and users.
 
 use http::Method;
 use serde_json::{Value as Json, json};

@@ -1,6 +1,8 @@
-//! The program behaves like `rabbitmqctl` or another of RabbitMQ's tools when it is called by that name. Scripts,
-//! probes, Ansible modules and test suites of client libraries do so. The requests go to the local member with the
-//! certificate from that member's configuration, so no password is needed.
+//! Emulates `rabbitmqctl` and RabbitMQ's other command-line tools, when the broker binary is invoked under one of their
+//! names.
+//!
+//! Scripts, probes, Ansible modules and test suites of client libraries call these tools. Requests go to the local
+//! member with the certificate from that member's configuration, so no password is needed.
 //!
 //! To add a command, begin with its row in `command_table`.
 

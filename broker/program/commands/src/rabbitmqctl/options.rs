@@ -1,4 +1,6 @@
-//! The options of all commands. `command_table` says which command takes which.
+//! Defines the command-line options of all `rabbitmqctl` commands.
+//!
+//! `command_table` lists the options that each command accepts.
 
 use std::time::Duration;
 

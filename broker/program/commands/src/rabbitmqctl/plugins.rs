@@ -1,4 +1,5 @@
-//! `rabbitmq-plugins`. Holdfast has no plugins: what it has of them is built in, and always enabled.
+//! Emulates `rabbitmq-plugins` for existing scripts. Holdfast has no plugins: its equivalents of RabbitMQ's plugins are
+//! built in and always enabled.
 
 use holdfast_machines::meta::Pattern;
 use holdfast_server::RABBITMQ_VERSION;

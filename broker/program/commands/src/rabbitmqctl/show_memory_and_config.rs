@@ -1,4 +1,5 @@
-//! Commands that print the local member's memory usage and configuration, as scripts for RabbitMQ's image expect them.
+//! `rabbitmqctl` commands that print the local member's memory usage and configuration, in the form that scripts
+//! written for RabbitMQ expect.
 
 use holdfast_server::config::Config;
 use serde_json::{Value as Json, json};

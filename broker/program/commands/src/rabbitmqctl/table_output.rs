@@ -1,4 +1,4 @@
-//! Prints rows as `--formatter` says.
+//! Prints the result rows of a `rabbitmqctl` command in the format chosen with `--formatter`, such as a table or CSV.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! `rabbitmq-upgrade`: what scripts and Ansible run before and after they restart a member.
+//! The `rabbitmq-upgrade` commands, such as `await_online_quorum_plus_one`, which scripts and Ansible run before and
+//! after restarting a member.
 
 use std::time::Duration;
 

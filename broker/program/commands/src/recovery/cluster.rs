@@ -1,5 +1,7 @@
 //! `holdfast-broker recover survey|plan|apply`: recovers a cluster from the remaining disks after a permanent loss of
-//! quorum. For the plan and why it is safe see [`holdfast_recovery::recovery`].
+//! quorum.
+//!
+//! For the plan and why it is safe see [`holdfast_recovery::recovery`].
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};

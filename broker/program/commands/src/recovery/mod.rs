@@ -1,4 +1,4 @@
-//! Commands for a forced recovery: of a whole cluster, or of single queues.
+//! Commands that force a whole cluster, or single queues, back into service after a permanent loss of quorum.
 
 pub mod cluster;
 mod queues;

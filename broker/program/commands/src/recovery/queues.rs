@@ -1,5 +1,7 @@
 //! `holdfast-broker recover queues plan|apply`: recovers queues that have permanently lost quorum, in a running
-//! cluster. For the plan see [`holdfast_engine::queue_recovery`].
+//! cluster.
+//!
+//! For the plan see [`holdfast_engine::queue_recovery`].
 
 use std::fmt::Write;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Chooses the data directory in a container, where the volume may be mounted as for RabbitMQ.
+//! Chooses a single-node broker's data directory in a container: a usable volume mounted at RabbitMQ's data path, or
+//! else the volume of Holdfast's image.
 
 use std::path::{Path, PathBuf};
 

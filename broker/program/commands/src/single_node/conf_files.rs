@@ -1,4 +1,6 @@
-//! Finds and parses the configuration files of RabbitMQ's image. `settings` says what their keys mean here.
+//! Finds and parses `rabbitmq.conf` and the other configuration files of RabbitMQ's Docker image, for single-node mode.
+//!
+//! `rabbitmq_conf_mapping` maps their keys to Holdfast's settings.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

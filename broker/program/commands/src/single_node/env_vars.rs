@@ -1,4 +1,5 @@
-//! The environment variables of RabbitMQ's image. Each one is used, refused, or named in a warning.
+//! Reads the environment variables of RabbitMQ's Docker image in single-node mode. Each variable is applied, rejected,
+//! or ignored with a warning.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -1,4 +1,5 @@
-//! The definitions that each start imports before it serves clients.
+//! Imports RabbitMQ definitions files (users, queues and so on) each time a single-node broker starts, before clients
+//! are served.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The Kafka listener of a single member.
+//! Configures the Kafka listener of a single-node broker from its command-line options.
 
 use std::net::{SocketAddr, TcpListener};
 use std::num::NonZero;

@@ -1,5 +1,7 @@
-//! `holdfast-broker single`: one member with its console, which bootstraps its own cluster. The image runs it when it
-//! gets no arguments, and then stands in for RabbitMQ's image.
+//! `holdfast-broker single`: runs a one-node cluster with the web console, as a replacement for RabbitMQ's Docker
+//! image.
+//!
+//! The member bootstraps its own cluster. Holdfast's image runs this command when it gets no arguments.
 //!
 //! - `env_vars`: what the variables of RabbitMQ's image mean here.
 //! - `conf_files`, `rabbitmq_conf_mapping`: its configuration files, and what their keys mean here.

@@ -1,4 +1,5 @@
-//! The listeners that stand for RabbitMQ's protocol plugins, and their keys in `rabbitmq.conf`.
+//! Configures a single-node broker's listeners for the protocols that RabbitMQ offers as plugins, such as MQTT and
+//! STOMP, from those plugins' keys in `rabbitmq.conf`.
 
 use holdfast_server::config::listeners::{KINDS, ListenerConfig, ListenerKind};
 use holdfast_server::fatal_error::Failure;

@@ -1,4 +1,7 @@
-//! Checks and prepares a single member's data directory, which also has a marker file and a folder for `rabbitmqctl`.
+//! Checks and prepares the data directory of a single-node broker.
+//!
+//! The directory also has a file that marks it as single-node, and a folder with the configuration and certificates for
+//! `rabbitmqctl`.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;

@@ -1,4 +1,5 @@
-//! Maps the keys of `rabbitmq.conf` to Holdfast's settings. Variables override them, as in RabbitMQ.
+//! Maps the keys of `rabbitmq.conf` to the settings of a single-node broker. Environment variables override the file,
+//! as in RabbitMQ.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

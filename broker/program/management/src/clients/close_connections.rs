@@ -1,4 +1,6 @@
-//! Closes many connections with one request, for `rabbitmqctl`. The members are asked for their clients only once.
+//! The route that closes many client connections with one request, for `rabbitmqctl`.
+//!
+//! Each member's list of connections is fetched only once for the whole request.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

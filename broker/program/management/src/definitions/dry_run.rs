@@ -1,5 +1,6 @@
-//! The dry run of an import. It is the import itself, with its changes led into a copy of the metadata. It has a route
-//! of its own, since an older member would ignore an option, and import.
+//! Previews an import of definitions by running the real import against a copy of the cluster's metadata.
+//!
+//! The dry run has its own route, since an older member would ignore an unknown option and really import.
 
 use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,5 +1,7 @@
-//! Makes an import fail closed, so that a rejected limit or topic permission never widens a user's access. Restrictions
-//! come before the permissions that they limit, and a user for whom one is rejected gains no access.
+//! Ensures that a partly rejected import of definitions never gives a user more access than intended.
+//!
+//! Limits and topic permissions are imported before the permissions that they restrict. If one is rejected, its user
+//! gains no access.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Reads files of definitions: from a request, or from the disk when a member starts.
+//! Reads a JSON file of RabbitMQ definitions, from an HTTP upload or from disk when a member starts.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};

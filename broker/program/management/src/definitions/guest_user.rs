@@ -1,5 +1,7 @@
-//! Restricts an imported `guest` user to localhost. Most exports of RabbitMQ contain this administrator with the
-//! password `guest`. There it can log in only from localhost, by a setting that the export lacks.
+//! Restricts an imported `guest` user with the default password to logins from localhost.
+//!
+//! Most exports of RabbitMQ contain this administrator with the password `guest`. RabbitMQ restricts it in the same
+//! way, but by a setting that is not exported.
 
 use holdfast_access::LoopbackUsers;
 use holdfast_machines::meta::NewUser;

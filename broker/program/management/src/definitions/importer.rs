@@ -1,4 +1,7 @@
-//! Imports definitions, kind by kind. A rejected object does not stop the rest, except as [`fail_closed_permissions`] says.
+//! Imports RabbitMQ definitions (users, queues, policies and so on), one kind of object after another, and continues
+//! past rejected objects.
+//!
+//! The exception: if a restriction on a user is rejected, that user gains no access (`fail_closed_permissions`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};

@@ -1,5 +1,6 @@
-//! Parses the lists of objects in definitions lazily. They stay text, and few objects are parsed at a time: all of them
-//! together would take ten to a hundred times the memory of the text.
+//! Parses a JSON definitions file a few objects at a time, to save memory.
+//!
+//! Parsing all objects at once would take ten to a hundred times the size of the text.
 
 use std::collections::BTreeMap;
 use std::fmt;

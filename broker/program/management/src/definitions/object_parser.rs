@@ -1,4 +1,5 @@
-//! Reads the objects of definitions, with RabbitMQ's defaults for what they leave out.
+//! Parses single objects of a definitions file, such as exchanges, queues and bindings, with RabbitMQ's defaults for
+//! missing fields.
 
 use holdfast_engine::admin::ImportedObject;
 use holdfast_machines::meta::{Binding, Destination, QueueKindRules};

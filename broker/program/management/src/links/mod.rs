@@ -1,6 +1,7 @@
-//! Routes for shovels and federation: `parameters` checks, stores and shows their definitions; `status` describes each
-//! link; `restart_pause_delete` restarts, deletes, pauses and resumes; `ownership_transfer` changes their author; `shovel_preflight`
-//! finds out beforehand why a shovel cannot run.
+//! Management API routes that define, monitor and control shovels and federation links, together called *links*.
+//!
+//! `parameters` checks, stores and shows their definitions; `status` describes each link; `restart_pause_delete` also
+//! resumes; `ownership_transfer` changes their author; `shovel_preflight` finds out beforehand why a shovel cannot run.
 
 pub(crate) mod ownership_transfer;
 pub(crate) mod parameters;

@@ -1,4 +1,5 @@
-//! Passes a user's shovels and upstreams to another user. A link stops when its author is deleted.
+//! Transfers a user's shovels and federation upstreams to another user. They would otherwise stop when the user who
+//! created them is deleted.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The parameters of shovels and federation. Only administrators and the author get a value with its passwords.
+//! Validates, stores and shows the runtime parameters that define shovels and federation. Passwords in a parameter are
+//! shown only to administrators and to the user who set the parameter.
 
 use holdfast_access::Identity;
 use holdfast_engine::admin::typed_request::manage;

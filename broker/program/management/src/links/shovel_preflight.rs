@@ -1,4 +1,5 @@
-//! Preflight checks that find what would block a valid shovel, as far as this cluster can tell before it connects.
+//! Finds problems that would stop a correctly defined shovel from running, as far as they can be detected before the
+//! shovel connects.
 
 use holdfast_amqp_codec::FieldValue;
 use holdfast_engine::admin::typed_request::manage;

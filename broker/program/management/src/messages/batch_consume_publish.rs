@@ -1,4 +1,5 @@
-//! Consumes and publishes messages in batches, without waiting for a response to each.
+//! Consumes and publishes messages in batches when the management API moves them, without waiting for a response to
+//! each message.
 
 use std::time::Duration;
 

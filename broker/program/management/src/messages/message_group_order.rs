@@ -1,4 +1,5 @@
-//! Keeps the order of message groups during a move.
+//! Keeps messages with the same group key (a *message group*) in order while the management API moves them to another
+//! queue or exchange.
 //!
 //! A destination can reject one message and accept the next. So a batch is moved in rounds with at most one message of
 //! each group, and a message that stays in its queue keeps the rest of its group there.

@@ -1,6 +1,7 @@
-//! Chooses the exchange and routing key of a message that is moved to a queue. Usually it arrives like any message to
-//! that queue: through the default exchange, with the queue's name as its key. But to MQTT and STOMP clients the key is
-//! the topic, and to Kafka clients it is the record's key. There it must stay.
+//! Chooses the exchange and routing key of a message that the management API moves to another queue.
+//!
+//! Usually the message goes through the default exchange, with the queue's name as its key. But MQTT and STOMP clients
+//! see the key as the topic, and Kafka clients as the record's key, so for them the original key is kept.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 use holdfast_engine::admin::{ImportedObject, ManagementAction};

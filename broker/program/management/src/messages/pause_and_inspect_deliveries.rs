@@ -1,4 +1,5 @@
-//! Routes that pause and resume a queue's deliveries, and list its unacknowledged messages and its message groups.
+//! Routes that pause and resume a queue's deliveries, and list its unacknowledged messages and its message groups
+//! (messages that share a key and are delivered in order).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

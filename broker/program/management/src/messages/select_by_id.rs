@@ -1,4 +1,7 @@
-//! The ids by which a request selects ready messages of a queue, to move or delete them.
+//! Computes and looks up the message ids with which a management API request selects a queue's messages to move or
+//! delete.
+//!
+//! Only ready messages can be selected.
 //!
 //! An id consists of the place at which the queue's group has stored the message, and of a hash of what the list shows
 //! of it. No two messages of a group have the same place, and a message keeps its place when it is delivered and

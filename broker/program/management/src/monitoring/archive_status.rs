@@ -1,5 +1,6 @@
-//! `GET /api/archive`, which RabbitMQ does not have: the state of the cluster's archive, as this member knows it. It has
-//! the store's URL, which cannot contain credentials, and no other setting.
+//! `GET /api/archive`: reports the state of the cluster's backup archive in object storage, as known to this member.
+//!
+//! RabbitMQ has no such route. The only setting in the response is the store's URL, which cannot contain credentials.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Serves the console's first request: the cluster's identity and the user's permissions.
+//! The route that tells the web console, when it loads, the cluster's identity and the logged-in user's permissions.
 
 use std::sync::Arc;
 

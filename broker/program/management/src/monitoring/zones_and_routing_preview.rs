@@ -1,6 +1,8 @@
-//! Paths under `/api/holdfast` that RabbitMQ does not have: the members with their zones, what would stop if a zone
-//! failed now, and the queues to which an exchange would route a message. The console's first page shows the members
-//! and zones.
+//! Routes that show the members with their availability zones, what would stop if a zone failed, and which queues an
+//! exchange would route a message to.
+//!
+//! They are under `/api/holdfast`, and RabbitMQ does not have them. The console's first page shows the members and
+//! zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

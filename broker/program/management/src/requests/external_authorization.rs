@@ -1,5 +1,7 @@
-//! Authorizes the requests of users whose permissions come from the HTTP auth back end. The member denies what the
-//! service has not decided yet, so the service is asked, and the request is made again.
+//! Authorizes management API requests of users whose permissions come from an external HTTP auth server.
+//!
+//! The member denies any access on which that server has not decided yet. This module then asks the server, and retries
+//! the request.
 
 use holdfast_access::LoginRefusal;
 use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction};

@@ -1,5 +1,6 @@
-//! Estimates the memory that a JSON text takes once it is parsed. `{"":0}` takes a hundred times its size, so the
-//! length of a text is no limit.
+//! Estimates how much memory a JSON request body will take once parsed.
+//!
+//! Limiting the body's length is not enough: `{"":0}` takes a hundred times its size.
 
 /// A parsed text may take this many times its length, and [`MAX_EXTRA_BYTES`] more. With the text itself and the
 /// parser's buffer, that is five times the length.

@@ -1,4 +1,5 @@
-//! Checks that run before a request's handler: authentication, the request's origin, and the memory of its body.
+//! Checks that run before a management API request reaches its handler: authentication, CSRF protection, and memory
+//! limits for the body.
 
 pub(crate) mod admission;
 pub(crate) mod authentication;

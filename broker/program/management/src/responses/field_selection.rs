@@ -1,5 +1,6 @@
-//! Writes a JSON object of a response field by field. Fields that nobody needs are not computed: a list is sorted and
-//! filtered by a few fields, and a query may ask for only some columns.
+//! Builds the JSON objects of a response with only the fields that are needed, so that the others are never computed.
+//!
+//! A list is sorted and filtered by a few fields, and a query may ask for only some columns.
 
 use holdfast_engine::admin::Rate;
 use serde::Serialize;

@@ -1,5 +1,7 @@
-//! Sorts, filters and paginates lists by RabbitMQ's query parameters: `sort`, `sort_reverse`, `columns`, and with
-//! `page` also `page_size`, `name` and `use_regex`. RabbitMQ does not have `search`, which finds more than names.
+//! Sorts, filters and paginates the lists that the management API returns, according to RabbitMQ's query parameters.
+//!
+//! These are `sort`, `sort_reverse`, `columns`, and with `page` also `page_size`, `name` and `use_regex`. Holdfast adds
+//! `search`, which also looks in fields other than the name.
 //!
 //! A list is filtered and sorted by the few fields that this needs. Only the objects of the page are then written, one
 //! after the other, and only with the columns that are asked for.

@@ -1,4 +1,5 @@
-//! Feature flags and deprecated features, which tools and upgrade scripts ask for.
+//! Routes that report RabbitMQ's feature flags and deprecated features, for the tools and upgrade scripts that expect
+//! them.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Policies, parameters and feature flags.
+//! Management API routes for policies, runtime and global parameters, and feature flags.
 
 pub(crate) mod feature_flags;
 pub(crate) mod global_parameters;

@@ -1,5 +1,8 @@
-//! Runtime parameters: those of shovels and federation, which [`crate::links`] handles. RabbitMQ also offers the limits
-//! of virtual hosts and the operator policies in this form, and definitions contain them in this form.
+//! Routes for RabbitMQ's runtime parameters, which define shovels, federation, virtual host limits and operator
+//! policies.
+//!
+//! [`crate::links`] handles those of shovels and federation. Definitions files also contain limits and operator
+//! policies in this form.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Policies and operator policies.
+//! Routes that list, set and delete RabbitMQ-style policies and operator policies.
 
 use std::sync::Arc;
 

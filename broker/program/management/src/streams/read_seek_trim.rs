@@ -1,5 +1,5 @@
-//! Routes that take a position in a stream: they read messages from it, move a stored offset to it, or trim the
-//! messages before it.
+//! Routes that read a stream's messages from a given position, set or delete a consumer's stored offset, and trim the
+//! messages before a position.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
-//! Exchanges, bindings and queues, which are declared and deleted as clients do it, and super streams.
+//! Management API routes for exchanges, bindings, queues and super streams.
+//!
+//! Exchanges, bindings and queues are declared and deleted in the same way as by an AMQP client.
 
 pub(crate) mod bindings;
 pub(crate) mod exchanges;

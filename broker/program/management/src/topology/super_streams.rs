@@ -1,4 +1,5 @@
-//! Creates and deletes super streams. `PUT` is that of RabbitMQ's plugin for the management of streams.
+//! Routes that create and delete super streams (partitioned streams). The `PUT` route is compatible with RabbitMQ's
+//! stream management plugin.
 
 use std::sync::Arc;
 

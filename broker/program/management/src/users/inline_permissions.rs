@@ -1,4 +1,5 @@
-//! The limits and permissions that come with a user, in the body of `PUT /api/users/{name}` or in definitions.
+//! Applies the limits and permissions that are embedded in a user's JSON object, in `PUT /api/users/{name}` or in a
+//! definitions file.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The fields of a user that set its password and its SCRAM verifiers.
+//! Converts the password fields of a user's JSON object to the stored password hash and SCRAM credentials, and formats
+//! those credentials for export.
 
 use holdfast_access::scram::Verifier;
 use holdfast_engine::admin::typed_request;

@@ -1,4 +1,5 @@
-//! Admin API routes for the cluster's archive: its status, its backups, and its hand-over to a standby.
+//! Admin API routes for the cluster's archive, its continuous backup in object storage: the status, named backups, and
+//! the hand-over to a standby cluster.
 
 use std::sync::Arc;
 

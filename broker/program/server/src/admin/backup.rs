@@ -1,5 +1,8 @@
-//! Backups in the admin API. Any member can be asked for a barrier, which concerns all members. Each member must be
-//! asked about its own hold.
+//! Admin API routes that take a consistent backup across all members, and manage the files that each member keeps until
+//! they are copied.
+//!
+//! Any member can be asked to start the backup (a *barrier*). Each member must be asked about the files that it keeps
+//! (its *hold*).
 //!
 //! | path | does |
 //! |---|---|

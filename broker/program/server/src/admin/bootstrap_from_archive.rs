@@ -1,5 +1,5 @@
-//! Admin API routes that make a blank member read an archive, as a restore or a standby, and bootstrap a new cluster
-//! from it.
+//! Admin API routes that make an empty member read another cluster's backup archive, for a restore or as a standby, and
+//! then bootstrap a new cluster from that data.
 //!
 //! | path | does |
 //! |---|---|

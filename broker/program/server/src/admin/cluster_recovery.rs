@@ -1,6 +1,8 @@
-//! Admin API routes for the forced recovery of running members that have lost quorum. Each member takes an inventory of
-//! its own disk, and any one member makes the plan from all inventories. Each member then replaces its own journal as
-//! the plan says, and its process ends with exit code 75. When it is started again, it continues in the new epoch.
+//! Admin API routes that force a cluster back into service after a loss of quorum, using the members that still run.
+//!
+//! Each member takes an inventory of its own disk, and any one member makes the plan from all inventories. Each member
+//! then replaces its own journal according to the plan, and exits with code 75. After its restart, the member continues
+//! in the new epoch.
 //!
 //! A single queue can lose its majority while the metadata still have one. A freeze then stops all other queues too, so
 //! it must be requested with `evenWithMajority`.

@@ -1,4 +1,4 @@
-//! Adds what only the process knows to the engine's health report.
+//! Adds the broker's version, supported features and disk usage to the health report of the admin API.
 
 use holdfast_admin::Health;
 

@@ -1,5 +1,7 @@
-//! The admin API: the operator's only endpoint on a running broker. JSON over HTTP, with mutual TLS. Its calls
-//! and their JSON are in [`holdfast_admin`], and their handlers here.
+//! The admin API, through which the Kubernetes operator manages a running broker: JSON over HTTP, with mutual TLS.
+//!
+//! The operator uses no other endpoint. The calls and their JSON are defined in [`holdfast_admin`], and their handlers
+//! here.
 
 mod archive;
 pub mod backup;

@@ -1,4 +1,4 @@
-//! Policies and queues in the admin API.
+//! Admin API routes that set, list and delete policies, and that list, delete, close and reopen queues.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Admin API routes for the forced recovery of queues that have permanently lost quorum, while the metadata group still
-//! has it.
+//! Admin API routes that force queues back into service after they have permanently lost quorum. The metadata Raft
+//! group must still have its own quorum.
 //!
 //! | path | does |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Admin API routes that restore a backup into a blank member, which then bootstraps a new cluster.
+//! Admin API routes that upload a backup to an empty member, which then bootstraps a new cluster from that backup.
 //!
 //! | path | does |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! Routes admin API calls to their handlers. A handler returns the [`CallResult`] of one call of
-//! [`holdfast_admin::calls`]. That type decides the handler's method and path, and what it must reply.
+//! Registers the admin API's handlers in a type-safe way: a handler's return type determines its HTTP method, path and
+//! response body.
+//!
+//! That type is the [`CallResult`] of one call of [`holdfast_admin::calls`].
 
 use std::marker::PhantomData;
 

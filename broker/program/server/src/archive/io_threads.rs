@@ -1,5 +1,7 @@
-//! The threads that do the engine's jobs for the archive, one for each lane. Nobody waits for them at the end of the
-//! process, so a store that hangs cannot delay that.
+//! The background threads that do the blocking I/O for the cluster's backup archive.
+//!
+//! Each lane (class of the engine's archive jobs) has one thread. The process exits without waiting for them, so a
+//! hanging store cannot delay a shutdown.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Sender, channel};

@@ -1,5 +1,5 @@
-//! Opens the archive that the cluster writes, when it is needed. A bad Secret or an absent store therefore never stops
-//! a member from starting.
+//! Opens the cluster's backup archive only when it is needed, so that a bad Kubernetes Secret or an unreachable object
+//! store never stops a member from starting.
 
 use std::io::ErrorKind;
 use std::path::Path;

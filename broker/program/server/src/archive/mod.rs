@@ -1,4 +1,5 @@
-//! The I/O for archives: writing the cluster's own, and reading another for a restore or as a standby.
+//! The I/O for archives, which are continuous backups in object storage. Writes this cluster's archive, and reads
+//! another cluster's for a restore or as a standby.
 //!
 //! | file | holds |
 //! |---|---|

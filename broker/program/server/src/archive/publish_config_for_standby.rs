@@ -1,4 +1,5 @@
-//! Publishes a profile of this member's settings to the archive, so that a standby can compare its own.
+//! Writes a summary of this member's configuration, such as its listeners, CA and volume size, to the backup archive. A
+//! standby cluster compares its own configuration with this summary (the *profile*).
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! The files of backups and restores: holds on a running member, their copies, and a journal that is built from them
-//! or from an archive.
+//! File handling for backups and restores: keeps a running member's files until they are copied, and builds a new
+//! journal from such copies or from an archive in object storage.
 
 pub(crate) mod archive_restore_state;
 pub mod open_backup_files;

@@ -1,4 +1,4 @@
-//! Opens copies of the members' backup files (holds), and reads the manifest that they must match.
+//! Opens the backup files that were copied from the members' disks, and reads the manifest that they must match.
 
 use std::io;
 use std::path::Path;

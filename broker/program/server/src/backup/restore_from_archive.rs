@@ -1,4 +1,5 @@
-//! Builds the journal of a new cluster's bootstrap member from an archive, in an empty data directory.
+//! Restores from a backup archive in object storage: builds the journal of the new cluster's first member, in an empty
+//! data directory.
 //!
 //! As with a backup ([`super::restore_from_files`]), it is built beside the empty journal, and replaces that at the end.
 //! But what was read outlives the process.

@@ -1,4 +1,4 @@
-//! Builds the journal of a new cluster's bootstrap member from a backup, in an empty data directory.
+//! Restores from backup files: builds the journal of the new cluster's first member, in an empty data directory.
 //!
 //! The journal is built beside the empty one, read again and compared with the manifest, and then replaces it
 //! ([`crate::storage::journal_replacement`]). The process may end at any moment. The directory is then either that of the

@@ -1,6 +1,8 @@
-//! Stages the backup that a blank member receives, in the directory `restore`: the manifest, and *copies*. The copy of
-//! a backed-up member consists of the files of its hold. A file gets its name only when it is complete, verified and
-//! durable, so a restart can continue with what is there.
+//! Stores the manifest and backup files that are uploaded to an empty member for a restore, in the staging directory
+//! `restore`.
+//!
+//! The files from one backed-up member are a *copy*. A file gets its final name only when it is complete, verified and
+//! durable, so the upload can resume after a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

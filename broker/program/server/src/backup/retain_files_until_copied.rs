@@ -1,4 +1,6 @@
-//! The thread that manages holds: files that are kept until a backup has copied them (see `holdfast_engine::backup`).
+//! The thread that keeps a member's journal files on disk until a backup has copied them.
+//!
+//! The files kept for one backup are a *hold* (see `holdfast_engine::backup`).
 //!
 //! Holds survive a restart. Each ends when it is released, when it expires, or when the disk is nearly full: serving
 //! clients is more important than a backup, which then fails. Reading the files may take hours, so it is done elsewhere

@@ -1,5 +1,7 @@
-//! Scans the files that a member holds for a backup, to describe them in the manifest. This takes as long as reading
-//! the whole disk, so it is done by a thread of its own. The thread stops soon after the hold has ended.
+//! Scans the files that a member keeps for a backup, to describe them in the backup's manifest.
+//!
+//! This takes as long as reading the whole disk, so it runs on its own thread. The thread stops soon after the files
+//! (the *hold*) are released.
 
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

@@ -1,4 +1,4 @@
-//! Connects the canary to its own member.
+//! Connects the canary, a member's built-in test client, to a client listener of that same member.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

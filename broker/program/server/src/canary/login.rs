@@ -1,4 +1,5 @@
-//! The canary's login. Its secret exists only in this process, and it is no user of the cluster.
+//! The credentials of the canary, a member's built-in test client. The secret exists only in this process, and the
+//! canary is not one of the cluster's users.
 
 use holdfast_access::{Identity, LoginAttempt, PermissionSource, Source};
 use holdfast_shovel::client::Credentials;

@@ -1,4 +1,5 @@
-//! One probe: logs in, consumes, publishes a persistent message, waits for its confirm and its delivery, and closes.
+//! One run of a member's self-test over AMQP 0-9-1: logs in, starts a consumer, publishes a persistent message, waits
+//! for the confirm and the delivery, and disconnects.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! The canary's results, for the member's health and metrics.
+//! Keeps the results of the member's periodic self-test (the canary), for its health report and metrics.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! The keys `archive` and `source`: the archive that the cluster writes, and the one that a blank member may read.
+//! The configuration of backup archives. The section `archive` says where the cluster writes its own, and `source`
+//! names an archive that an empty member may restore from or follow as a standby.
 
 use std::fmt;
 use std::path::PathBuf;

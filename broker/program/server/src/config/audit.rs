@@ -1,4 +1,6 @@
-//! The configuration section `audit`. Its environment variable overrides the file's level.
+//! The configuration section `audit`, which sets how much the audit log records.
+//!
+//! The environment variable `HOLDFAST_AUDIT` overrides the level in the file.
 
 use holdfast_engine::AuditLevel;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,6 @@
-//! The configuration section `authentication`: identity providers and SCRAM. Its environment variable replaces the
-//! file's section.
+//! The configuration section `authentication`, which sets up identity providers and SCRAM.
+//!
+//! An environment variable can replace the whole section.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The key `canary`: a member with this section probes itself.
+//! The configuration section `canary`, which makes a member test itself regularly by publishing and consuming a
+//! message.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,7 @@
-//! The key `clients.listeners`: the listeners for other protocols than AMQP 0-9-1. Each is a row of [`KINDS`].
+//! The configuration section `clients.listeners`, which enables listeners for protocols other than AMQP 0-9-1, such as
+//! Kafka and MQTT.
+//!
+//! Each kind of listener is a row of [`KINDS`].
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,6 @@
-//! Reads the environment variable that overrides the setting `peerCompression`.
+//! Reads the environment variable `HOLDFAST_PEER_COMPRESSION`, which sets how traffic between members is compressed.
+//!
+//! The variable overrides the setting `peerCompression`.
 
 use holdfast_engine::Compression;
 

@@ -1,5 +1,6 @@
-//! The configuration section `clients.proxyProtocol`, for load balancers that use the PROXY protocol. Its environment
-//! variable replaces the file's section.
+//! The configuration section `clients.proxyProtocol`, for load balancers that use the PROXY protocol.
+//!
+//! The environment variable `HOLDFAST_PROXY_PROTOCOL` replaces the whole section.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,7 @@
-//! Lists the settings that can be reloaded without a restart, and applies the operator's [`LiveSettings`] to them.
+//! Lists the settings that can change without a restart, and reads the values that the Kubernetes operator supplies for
+//! them.
+//!
+//! These values ([`LiveSettings`]) override the configuration file.
 
 use std::collections::BTreeSet;
 use std::path::Path;

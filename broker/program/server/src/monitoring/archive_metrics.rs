@@ -1,4 +1,5 @@
-//! The metrics of the archive that the cluster writes. A member without one has none of them.
+//! Prometheus metrics about the writing of the cluster's backup archive. They are reported only if an archive is
+//! configured.
 
 use holdfast_engine::Metrics;
 use prometheus_client::metrics::counter::ConstCounter;

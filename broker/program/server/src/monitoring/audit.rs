@@ -1,5 +1,6 @@
-//! Writes the audit log to standard output, one JSON object a line, on a thread of its own. Nobody waits for it: lines
-//! that cannot be written are dropped, counted, and reported in the next line.
+//! Writes the audit log to standard output as JSON lines, on a dedicated thread.
+//!
+//! Callers never block: lines that cannot be written are dropped, counted, and reported in the next line.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

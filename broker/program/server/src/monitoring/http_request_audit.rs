@@ -1,4 +1,5 @@
-//! The audit records of HTTP requests. They have the path, but never the query or the body.
+//! Records requests to the management and admin HTTP APIs in the audit log. A record contains the request's path, but
+//! never its query or body.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -1,5 +1,7 @@
-//! Reads `RUST_LOG`. A filter may name the whole program as `holdfast_node`, and a part of it as `holdfast_node::peers`,
-//! although the code that logs is in other crates.
+//! Parses the log filter in `RUST_LOG`.
+//!
+//! A filter may name the whole program as `holdfast_node`, and one component as `holdfast_node::peers`, although the
+//! code that logs is in other crates.
 
 use tracing_subscriber::EnvFilter;
 

@@ -1,4 +1,6 @@
-//! The log: text, or JSON lines with `HOLDFAST_LOG_FORMAT=json`. `logLevel` or `RUST_LOG` sets the level.
+//! Sets up the format and level of the process's log.
+//!
+//! The format is text, or JSON lines with `HOLDFAST_LOG_FORMAT=json`. `logLevel` or `RUST_LOG` sets the level.
 
 use std::collections::VecDeque;
 use std::io::IsTerminal;

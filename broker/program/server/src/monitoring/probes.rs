@@ -1,4 +1,4 @@
-//! The HTTP port without TLS: `/livez`, `/readyz`, `/metrics`.
+//! Serves Kubernetes' liveness and readiness probes (`/livez`, `/readyz`) and Prometheus' `/metrics` over plain HTTP.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

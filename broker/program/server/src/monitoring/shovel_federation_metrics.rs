@@ -1,5 +1,6 @@
-//! The metrics of shovels and federation links. Each member reports those that it has to run, so that each link counts
-//! once in the cluster.
+//! Prometheus metrics of shovels and federation links.
+//!
+//! Each member reports only the ones assigned to it, so that each is counted once in the cluster.
 
 use std::fmt::{self, Write};
 

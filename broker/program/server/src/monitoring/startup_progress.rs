@@ -1,4 +1,4 @@
-//! Reports the progress of a start in the log, to the probes, and in `/v1/health`.
+//! Reports how far a starting member has got: in the log, in responses to Kubernetes' probes, and in `/v1/health`.
 //!
 //! A start reads the journal's indexes and then replays the logs, which can take minutes on a large or slow disk. The
 //! member is live while either step advances. A probe that killed it would do so again at each start.

@@ -1,4 +1,5 @@
-//! Metrics of streams: sums for the member, and series of each stream that it leads and of its named consumers.
+//! Prometheus metrics of streams: totals for this member, and separate series for each stream that the member leads and
+//! for that stream's named consumers.
 
 use std::fmt::{self, Write};
 

@@ -1,4 +1,5 @@
-//! Accepts client connections, and carries bytes between their sockets and the core thread.
+//! Accepts client connections, and carries bytes between their sockets and the broker's main event loop (the core
+//! thread).
 //!
 //! Each connection is one task, which reads and writes. Only the engine decides to stop reading a client for a while,
 //! because the engine must not expect heartbeats from the client during that time.

@@ -1,5 +1,7 @@
-//! Budgets the file descriptors, so that clients can never take those that the journal and the peer connections need.
-//! Without a descriptor for its next segment the journal would end the process.
+//! Budgets file descriptors, so that clients cannot use up those needed for the write-ahead log (journal) and for
+//! connections between members.
+//!
+//! Without a descriptor for its next segment, the journal would end the process.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -1,5 +1,5 @@
-//! Sends keepalives on peer connections, and detects those that carry nothing although TCP is healthy, as behind a
-//! proxy that hangs.
+//! Sends keepalives on connections between members, and detects connections that have gone silent although TCP is
+//! healthy, for example behind a hung proxy.
 //!
 //! Each side begins with an empty frame, and repeats it while it has nothing else to send. The socket's task does this,
 //! so a busy core thread does not look like a silent connection. Older builds ignore empty frames and send none, so their

@@ -1,4 +1,5 @@
-//! The writing half of a socket, which both its task and the core use.
+//! Shares the write half of a socket between the connection's Tokio task and the broker's main event loop (the core
+//! thread), so that the loop can write directly.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Describes a client's socket and its TLS for the management API, in RabbitMQ's words.
+//! Describes a client's socket and TLS session for the management API, using RabbitMQ's names.
 
 use holdfast_engine::admin::{CertificateDetails, SocketDetails, TlsDetails};
 use rustls::pki_types::CertificateDer;

@@ -1,4 +1,6 @@
-//! The queue of bytes from the core to one socket, which is written with few system calls.
+//! Queues the outgoing bytes of one socket, and writes them in batches to save system calls.
+//!
+//! The bytes come from the core thread.
 //!
 //! Waking the socket's thread costs more than a small write. The core therefore writes a few bytes itself, if none
 //! wait before them.

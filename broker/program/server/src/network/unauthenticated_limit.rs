@@ -1,6 +1,8 @@
-//! Limits the connections that have not authenticated yet. Anybody can open such a connection, and each takes a file
-//! descriptor, so their number is limited. A new connection replaces the oldest. Somebody who opens many and sends
-//! nothing can therefore not keep others away.
+//! Limits the number of connections that have not authenticated yet, because anybody can open them and each takes a
+//! file descriptor.
+//!
+//! At the limit, a new connection replaces the oldest. So somebody who opens many and sends nothing cannot keep others
+//! out.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;

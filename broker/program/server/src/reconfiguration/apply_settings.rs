@@ -1,4 +1,5 @@
-//! Derives limits from the live settings and the memory limit, and applies them to the running member's components.
+//! Computes a running member's limits from its reloadable settings and its memory limit, and passes them to the
+//! components that enforce them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,5 +1,5 @@
-//! Changes a running member's settings: on request, when the operator's live settings change, and when the memory
-//! limit does.
+//! Reloads a member's settings without a restart. This happens on request, when the Kubernetes operator changes the
+//! settings, and when the memory limit changes.
 
 pub mod apply_settings;
 

@@ -1,4 +1,5 @@
-//! Data directories of stopped members in a forced recovery: reads them, and replaces their journals.
+//! Reads the data directories of stopped members and replaces their write-ahead logs (journals), to force the recovery
+//! of a cluster that has lost its quorum.
 //!
 //! The new journal is built in a directory beside the old one, and then replaces it ([`crate::storage::journal_replacement`]).
 //! The old one is kept under the number of its epoch. A file in the new journal describes the recovery and the former

@@ -1,4 +1,5 @@
-//! The plan of a forced recovery, with its hash, made from the contents of data directories.
+//! Plans the forced recovery of a cluster that has lost its quorum, from the contents of the members' data directories.
+//! The plan comes with a hash, which the user must supply to carry it out.
 
 use holdfast_admin::{ApprovalNeeded, RecoveryPlan};
 use holdfast_recovery::forced_recovery::{DiskInventory, GroupPlan, Plan, PlanError, has_rejoined, name_of, plan};

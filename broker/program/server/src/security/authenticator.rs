@@ -1,4 +1,4 @@
-//! The one place that decides a login with a password or a token, for all protocols and for the management API.
+//! Accepts or refuses logins with a password or a token. All protocols and the management API use this one check.
 //!
 //! | the client sends | who decides |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! TLS for clients, if their listeners have a certificate of their own, or ask for the clients' certificates.
+//! Builds the TLS configuration for client listeners that have a separate server certificate or that ask for client
+//! certificates.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
-//! The hashes of `mosquitto_passwd`: `$6$SALT$HASH` with SHA-512, and `$7$ITERATIONS$SALT$HASH` with PBKDF2.
+//! Verifies passwords against hashes made by the Mosquitto MQTT broker's `mosquitto_passwd`.
+//!
+//! The formats are `$6$SALT$HASH` with SHA-512, and `$7$ITERATIONS$SALT$HASH` with PBKDF2.
 
 use std::num::NonZero;
 

@@ -1,5 +1,7 @@
-//! Schedules the hashing of passwords at login. Anybody can ask for hashes, so they are not made in the order of
-//! arrival:
+//! Decides in which order the passwords of waiting logins are hashed, so that a flood of wrong passwords does not hold
+//! up other logins.
+//!
+//! Anybody can attempt a login, so hashes are not computed in the order of arrival:
 //!
 //! - One at a time for each user and door. Wrong passwords for one user do not hold up other users.
 //! - Of these, the newest first. A login does not wait for the wrong passwords that came before it.

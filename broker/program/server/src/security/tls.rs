@@ -1,4 +1,5 @@
-//! TLS: reads certificates from files, and makes four configurations from them.
+//! Reads the member's certificate files, and builds the TLS configurations for connections with other members,
+//! administrators and clients.
 //!
 //! Members and administrators use mutual TLS with certificates of the cluster's CA. AMQP clients verify the
 //! broker's certificate. They log in with a password, or with a certificate if the configuration names CAs for

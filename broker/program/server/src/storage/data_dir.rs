@@ -1,4 +1,5 @@
-//! The data directory: locked by this process, and marked so that no other directory is used by mistake.
+//! Opens and locks the member's data directory. A marker file identifies the directory, so that a wrong one is not used
+//! by mistake.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, Write};

@@ -1,4 +1,5 @@
-//! Drops the journal of a demoted cluster when its member starts.
+//! Discards a member's write-ahead log (journal) at startup if its cluster has been demoted from primary to the standby
+//! of another cluster.
 
 use std::fs::File;
 

@@ -1,5 +1,6 @@
-//! Wraps the journal's file system with metrics: the number and duration of syncs, and the bytes written. While a
-//! member starts, failed reads are repeated.
+//! Measures the disk I/O of the write-ahead log (journal): the number and duration of syncs, and the bytes written.
+//!
+//! The measuring is done by a wrapper around the file system, which also retries failed reads while the member starts.
 
 use std::fs::File;
 use std::io;

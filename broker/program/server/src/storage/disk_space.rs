@@ -1,4 +1,4 @@
-//! The space that the data directory uses, and the free space, for metrics and the admin API.
+//! Measures the size of the data directory and the free disk space, for metrics and the admin API.
 //!
 //! Finding these stats takes as long as the disk needs to answer, and a broken disk may never answer. So only one
 //! thread waits for the disk, and everybody else gets the last known stats.

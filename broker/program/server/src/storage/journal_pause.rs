@@ -1,4 +1,7 @@
-//! A pause of the journal: nothing becomes durable while a recovery reads or replaces the files.
+//! Pauses the write-ahead log (journal), so that a forced recovery after a loss of quorum can read or replace its
+//! files.
+//!
+//! Nothing becomes durable during the pause.
 //!
 //! While its journal is paused, a member acknowledges nothing, votes for nobody and confirms nothing, since all of that
 //! waits for the disk. Every pause ends by itself.

@@ -1,4 +1,4 @@
-//! Replaces the journal in a data directory by a new one.
+//! Replaces the write-ahead log (journal) in a data directory with a new one, in steps that are safe against a crash.
 //!
 //! This takes two renames, since some file systems, such as NFS and CephFS, cannot exchange two names. Between the
 //! renames there is no journal, and a member that started at that moment would begin with an empty one. So the

@@ -1,4 +1,5 @@
-//! The journal's thread: makes everything that has arrived durable with one `fdatasync`, then reports to the core.
+//! The thread that appends to the write-ahead log (journal). It makes all waiting writes durable with one `fdatasync`,
+//! and then notifies the broker's main event loop.
 
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};

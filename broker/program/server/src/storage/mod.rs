@@ -1,4 +1,4 @@
-//! The disk: the data directory, and the thread that writes the journal in it.
+//! A member's local storage: the data directory, and the thread that appends to the write-ahead log (journal).
 
 pub(crate) mod clone_detection;
 pub mod data_dir;

@@ -1,4 +1,4 @@
-//! Repeats failed reads while a member starts.
+//! Retries failed disk reads while a member starts, so that a brief outage of its volume does not fail the start.
 //!
 //! A network volume may fail to read for some seconds, for example after its node came back. Without retries the start
 //! would fail. After several such starts in a row, the unreadable data count as lost: peers must repair the replicas,

@@ -1,4 +1,5 @@
-//! Threads that read paged-out messages, so that the core need not wait for the disk.
+//! Threads that read messages back from disk when they are no longer in memory, so that the broker's main event loop
+//! need not wait for those reads.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};

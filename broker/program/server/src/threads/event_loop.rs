@@ -1,4 +1,6 @@
-//! The event loop of the core thread, which is the only one that uses the [`Member`].
+//! The broker's main event loop, which feeds input to the member's state machine and acts on its output.
+//!
+//! The loop runs on the core thread, the only thread that uses the [`Member`].
 //!
 //! Each round takes up to a bounded number of arrivals from the lanes, handles them, flushes once, and carries out what
 //! the member wants. All bytes for one socket are handed over together. The thread waits for nothing but its lanes. If

@@ -1,4 +1,5 @@
-//! The bounded input queues (lanes) of the core thread.
+//! The bounded queues, called lanes, through which other threads send input to the broker's main event loop (the core
+//! thread).
 //!
 //! There are three lanes, so that one kind of traffic cannot starve another: *control* (the journal, password checks,
 //! the admin API), *peers* and *clients*. Each lane has a limit of arrivals, and those of peers and clients also have a

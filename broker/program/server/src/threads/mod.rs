@@ -1,4 +1,7 @@
-//! The threads around the [`holdfast_engine::Member`]: the core, which owns it, its inbox, and those that work for it.
+//! The broker's threads: the core thread, which runs the main event loop, and the helper threads that take slow work
+//! off that loop.
+//!
+//! The core thread owns the [`holdfast_engine::Member`], and receives input through its inbox.
 
 pub(crate) mod disk_readers;
 pub(crate) mod event_loop;

@@ -1,4 +1,5 @@
-//! Threads that run the member's workers in parallel, each with its own Raft groups.
+//! A thread pool that processes a member's Raft groups in parallel. The groups are divided among workers, which can run
+//! on separate threads.
 //!
 //! In each round the core thread passes every busy worker to that worker's thread, runs one worker itself, and waits
 //! until all are done. Between rounds, only the core thread uses the replicas.

@@ -1,4 +1,5 @@
-//! The threads that encode the state of long queues, and that read payloads for Raft snapshots, while the core continues.
+//! Background threads that serialize the state of long queues and read message payloads for Raft snapshots, so that the
+//! broker's main event loop is not held up.
 
 use std::sync::mpsc::{Sender, channel};
 

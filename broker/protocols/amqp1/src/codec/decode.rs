@@ -1,5 +1,6 @@
-//! Decodes values and frames as zero-copy views of the input. The upper half of a format code gives a value's size, so
-//! skipping one costs the same whatever it contains.
+//! Decodes AMQP 1.0 values and frames as zero-copy views of the input.
+//!
+//! The upper half of a format code gives a value's size, so skipping a value costs the same whatever it contains.
 //!
 //! | format codes (§1.2) | what follows |
 //! |---|---|

@@ -1,4 +1,6 @@
-//! The type system (part 1) and frames (§2.3). Reading allocates nothing: a [`Value`] is a view of the input.
+//! Encodes and decodes AMQP 1.0 values and frames.
+//!
+//! See part 1 and §2.3 of the standard. Decoding allocates nothing: a [`Value`] is a view of the input.
 //!
 //! ```text
 //! frame:  │ size (4) │ data offset (1) │ type (1) │ channel (2) │ performative │ payload │

@@ -1,6 +1,9 @@
-//! Messages are stored in the form of AMQP 0-9-1, converted by RabbitMQ's tables. What that loses is in the header
-//! [`holdfast_session::amqp1_origin_header`]: the message's own bytes from its annotations on, without the body. A single data
-//! section is there too, emptied, because it has several encodings.
+//! Converts messages between AMQP 1.0 and the AMQP 0-9-1 form in which the broker stores them, following RabbitMQ's
+//! conversion tables.
+//!
+//! A header ([`holdfast_session::amqp1_origin_header`]) preserves what the conversion would lose: the message's
+//! original bytes from its annotations on, without the body. A single data section is kept there too, emptied, because
+//! it has several encodings.
 //!
 //! ```text
 //! │ header │ delivery annotations │ annotations │ properties │ application properties │ body │ footer │

@@ -1,5 +1,7 @@
-//! Log compaction. A pass first maps the keys of the new chunks to their last offsets. It then rewrites the stream from
-//! its oldest chunk on, one command at a time.
+//! Kafka log compaction, which keeps only the latest record of each key.
+//!
+//! One run, called a pass, first maps the keys in the log's new chunks to their last offsets. It then rewrites the
+//! stream from its oldest chunk on, one command at a time.
 //!
 //! A tombstone goes only `delete.retention.ms` after a *completed* pass covered it. All earlier values of its key are
 //! gone by then, so none can return.

@@ -1,4 +1,7 @@
-//! Bitmaps of the records that earlier rounds of a compaction pass have found replaced by newer ones.
+//! Bitmaps in which log compaction marks the records that a newer record with the same key has replaced, so that they
+//! can be dropped later.
+//!
+//! The marks come from the earlier rounds of one compaction pass.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The last offset of each key, in a hash table of fixed size with linear probing.
+//! Maps each record key to its latest offset, for log compaction. The map is a fixed-size hash table with linear
+//! probing.
 
 use siphasher::sip128::SipHasher13;
 

@@ -1,6 +1,8 @@
-//! Rebuilds a compacted chunk from its surviving records, as messages that cover all its offsets. Surviving records
-//! merge into batches that end at their last record, with their own codec. AMQP messages keep their format, and empty
-//! batches cover the rest.
+//! Rebuilds a section of the log (a chunk) from the records that survive compaction.
+//!
+//! The resulting messages cover all of the chunk's offsets. Surviving records merge into batches that end at their last
+//! record and keep their compression codec. AMQP messages keep their format, and empty batches cover the remaining
+//! offsets.
 
 use holdfast_machines::codec::{Codec, Message};
 use holdfast_machines::queue::{BatchHeader, StreamMessage};

@@ -1,5 +1,7 @@
-//! Authorizes requests for consumer groups and transactional ids. Only the client's gateway knows its permissions, so
-//! it sends its findings with each request.
+//! Authorizes Kafka requests for consumer groups and transactional ids.
+//!
+//! Only the member that a client is connected to (its gateway) knows the client's permissions. That member checks them,
+//! and sends the result to the group coordinator with each request.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! The state of one consumer group. It has members of only one protocol at a time.
+//! The state of one Kafka consumer group. All its consumers use the same rebalance protocol at a time: the classic one
+//! or that of KIP-848.
 
 use super::CoordinatorContext;
 use super::classic_protocol::Classic;

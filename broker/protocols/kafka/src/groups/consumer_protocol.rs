@@ -1,5 +1,7 @@
-//! The consumer protocol of KIP-848. The coordinator computes a *target* for each member, and members move towards it
-//! with their heartbeats. A partition is given only after its owner has given it up.
+//! Kafka's incremental rebalance protocol (KIP-848): the broker computes a target assignment for each consumer, and
+//! consumers move towards their targets with each heartbeat.
+//!
+//! A partition is reassigned only after its previous owner has released it.
 //!
 //! ```text
 //!  stable ─a new target─► revoking ─reports that it has let go─► in the group's epoch ─gets the rest─► stable

@@ -1,4 +1,4 @@
-//! Lists and describes groups.
+//! Handles the Kafka requests that list and describe consumer groups.
 
 use std::collections::BTreeSet;
 

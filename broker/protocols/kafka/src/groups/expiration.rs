@@ -1,4 +1,4 @@
-//! Drops the offsets and groups that have expired, a few at each tick.
+//! Deletes expired consumer groups and committed offsets, a few at each timer tick.
 
 use holdfast_machines::ids::QueueId;
 

@@ -1,5 +1,7 @@
-//! Limits the memory of consumer groups. A group belongs to the user who last made it grow. Members and offsets have
-//! separate limits, so that the offsets which random group ids leave behind keep nobody from joining an existing group.
+//! Limits the memory that Kafka consumer groups use.
+//!
+//! A group is charged to the user who last made it grow. Group members and offsets have separate limits, so that
+//! offsets left behind by random group ids keep nobody from joining an existing group.
 
 use holdfast_machines::memory_accounts::{MemoryAccounts, Owner, Shares};
 

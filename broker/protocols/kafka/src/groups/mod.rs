@@ -1,6 +1,9 @@
-//! The coordinator of a virtual host's consumer groups. It is memory in one member, and only its results are replicated:
-//! requests and time go in, responses and changes of records come out. A response may leave only when all changes
-//! before it are stored.
+//! Kafka's group coordinator: manages the membership, rebalances and committed offsets of the consumer groups in one
+//! virtual host.
+//!
+//! The coordinator runs in one member's memory, and only its results are replicated. Its inputs are requests and time,
+//! and its outputs are responses and changes to stored records. A response may be sent only when all earlier changes
+//! are stored.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,6 @@
-//! The in-memory table of one consumer group's committed offsets. Groups with random ids leave many behind, so they are
-//! kept in one row for each topic.
+//! The in-memory table of one consumer group's committed offsets.
+//!
+//! Groups with random ids leave many offsets behind, so the table saves memory by using one row for each topic.
 
 use std::collections::BTreeMap;
 

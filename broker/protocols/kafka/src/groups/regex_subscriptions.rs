@@ -1,5 +1,7 @@
-//! Finds the topics for a subscription's pattern. The client chooses how long that takes, so it is done in steps, and on
-//! any thread. So is the pattern of ListTransactions.
+//! Finds the topics that match the regular expression with which a Kafka consumer subscribes.
+//!
+//! A client's pattern can be slow to match, so matching runs in steps, on any thread. The pattern of ListTransactions
+//! is matched in the same way.
 
 use std::sync::Arc;
 

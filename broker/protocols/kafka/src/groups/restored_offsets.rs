@@ -1,4 +1,4 @@
-//! Restores the committed offsets of a topic that is restored in place.
+//! Recovers consumer groups' committed offsets from a backup, when their topic is restored into a running cluster.
 
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::queue::ConsumerGroupChange;

@@ -1,5 +1,7 @@
-//! The storage format of consumer groups and offsets: one record for each. A later release may only add tagged fields,
-//! since any member may become the coordinator.
+//! The storage format of Kafka consumer groups and committed offsets, with one record for each group and each offset.
+//!
+//! A later release may only add tagged fields, because any member, even one on an older release, may become the group
+//! coordinator.
 
 use bytes::Bytes;
 use holdfast_machines::queue::{ConsumerGroupChange, TRANSACTIONS_KEY};

@@ -1,4 +1,7 @@
-//! The response to ApiVersions, which is the only one with tagged fields. They list the cluster's features (KIP-584).
+//! The response to Kafka's ApiVersions request, which lists the supported request versions and the cluster's features
+//! (KIP-584).
+//!
+//! The features are tagged fields, which no other response of this broker has.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Messages to and from the coordinator of consumer groups.
+//! The Kafka requests and responses for consumer groups, such as JoinGroup and OffsetCommit.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Messages about the connection and the cluster.
+//! The Kafka requests and responses with which a client logs in and discovers the cluster, such as SaslHandshake,
+//! Metadata and FindCoordinator.
 
 use bytes::Bytes;
 

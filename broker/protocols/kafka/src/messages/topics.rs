@@ -1,4 +1,4 @@
-//! Messages that create, change and delete topics.
+//! The Kafka requests and responses that create, change and delete topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 

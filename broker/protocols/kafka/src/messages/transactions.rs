@@ -1,4 +1,7 @@
-//! Messages about transactions (KIP-98), and those with which tools look at them (KIP-664). `id` is a transactional id.
+//! The Kafka requests and responses with which producers run transactions (KIP-98) and admin tools inspect them
+//! (KIP-664).
+//!
+//! A field named `id` is a transactional id.
 
 use std::collections::BTreeSet;
 

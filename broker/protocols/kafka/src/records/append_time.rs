@@ -1,6 +1,7 @@
-//! Implements the timestamp type `LogAppendTime`. The time of a batch is that of its log entry, so it never goes back
-//! within a partition, whichever members the producers use. The gateway only marks the batch, and whoever reads it from
-//! the log fills in the time.
+//! Implements Kafka's timestamp type `LogAppendTime`, with which the broker sets the timestamps of records.
+//!
+//! A batch gets the time of its log entry, so time never goes back within a partition, whichever members the producers
+//! use. The member that receives the batch only marks it, and whoever reads the batch from the log fills in the time.
 
 use holdfast_machines::codec::Message;
 use holdfast_machines::queue::{BatchHeader, StreamMessage};

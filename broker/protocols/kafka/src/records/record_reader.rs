@@ -1,4 +1,4 @@
-//! Reads the records of a batch.
+//! Parses the individual records in a Kafka record batch.
 
 use std::io::{self, ErrorKind};
 

@@ -1,4 +1,4 @@
-//! Checks the batches of a Produce request. Everything later trusts their headers.
+//! Validates the record batches of a Produce request, so that the rest of the broker can trust their headers.
 
 use std::io::ErrorKind;
 

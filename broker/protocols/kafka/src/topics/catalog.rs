@@ -1,4 +1,5 @@
-//! Finds topics in the metadata. A super stream is a topic, and so is any other stream with a legal name.
+//! Looks up Kafka topics among the broker's streams. A RabbitMQ-style super stream (a partitioned stream) is a topic,
+//! and so is any other stream whose name Kafka allows.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,6 @@
-//! The settings that a topic can have. Many only tune Kafka's internals; they are kept and shown, since tools set them.
+//! Lists the configuration keys of a Kafka topic, with their defaults and valid values.
+//!
+//! Many keys only tune Apache Kafka's internals. They are still stored and shown, because tools set them.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;

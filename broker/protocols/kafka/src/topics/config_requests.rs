@@ -1,4 +1,5 @@
-//! Describes and changes the settings of topics.
+//! Handles DescribeConfigs, AlterConfigs and IncrementalAlterConfigs, which read and change the settings of Kafka
+//! topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,7 @@
-//! The changes that one request makes to the metadata. Its handler runs twice: first to collect the commands, and then
-//! to respond with their outcomes.
+//! Collects the topic changes that one Kafka request asks for as commands for the metadata Raft group, and records
+//! their outcomes.
+//!
+//! The request's handler runs twice: first to collect the commands, and then to respond with their outcomes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Streams as topics, and the requests that describe and change them.
+//! Presents the broker's streams as Kafka topics, and handles the requests that describe and change topics.
 //!
 //! | file | holds |
 //! |---|---|

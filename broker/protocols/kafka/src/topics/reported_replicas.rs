@@ -1,6 +1,8 @@
-//! The replication factor and the replicas that are reported to Kafka clients. Tools compare the replication factor
-//! with the one that they asked for, and some create the topic again if it differs. So it is stored and shown, while
-//! the cluster and its policies place the real replicas.
+//! Decides which replication factor and replicas Kafka clients are shown for a topic. These can differ from the real
+//! replicas, which the cluster and its policies place.
+//!
+//! Tools compare the replication factor with the one that they asked for, and some create the topic again if the two
+//! differ. So the requested factor is stored and shown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

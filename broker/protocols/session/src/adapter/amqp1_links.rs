@@ -1,5 +1,7 @@
-//! The calls and events that AMQP 1.0 needs beyond the methods of 0-9-1. Each of its links is a channel, whose errors
-//! never close the connection, and whose consumer gets only what the client has granted.
+//! The extra calls and events that the broker's AMQP 0-9-1 channels offer in order to serve AMQP 1.0 clients.
+//!
+//! Each AMQP 1.0 link is a channel whose errors never close the connection, and whose consumer gets only as many
+//! messages as the client has granted credit for.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Method, MethodId, PROTOCOL_HEADER, ReplyCode, ShortStr};

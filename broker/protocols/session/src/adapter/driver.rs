@@ -1,4 +1,5 @@
-//! Drives a connection's protocol adapter: feeds it the client's bytes and the session's events.
+//! Runs a connection's protocol adapter, which translates a protocol such as MQTT to AMQP 0-9-1 operations. The adapter
+//! is fed the client's bytes and the broker's events.
 
 use bytes::BytesMut;
 use holdfast_amqp_codec::ShortStr;

@@ -1,4 +1,5 @@
-//! The events that a protocol adapter gets in place of AMQP 0-9-1 frames.
+//! The events, such as deliveries and confirms, that the broker passes to the adapter of a protocol like MQTT or STOMP
+//! in place of AMQP 0-9-1 frames.
 
 use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
 

@@ -1,6 +1,7 @@
-//! Protocol adapters, for protocols other than AMQP 0-9-1. A [`ProtocolAdapter`] translates between a protocol's bytes
-//! and the typed methods of the session's channels, which are never encoded. So confirms, permissions, limits and
-//! alarms hold for every protocol.
+//! The framework for protocol adapters, which translate protocols such as MQTT and STOMP to operations on AMQP 0-9-1
+//! channels. So the same confirms, permissions, limits and alarms apply to each protocol.
+//!
+//! A [`ProtocolAdapter`] exchanges typed methods with the session's channels. These methods are never encoded.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Publishes with confirms for a protocol adapter, and returns the results in the order of the publishes.
+//! Publishes messages with publisher confirms on behalf of another protocol's adapter, such as MQTT's, and returns the
+//! results in publishing order.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,7 @@
-//! The interface through which a protocol adapter uses its session. Channels open at their first use, and carry out
-//! their methods in order.
+//! The interface through which the adapter of a protocol such as MQTT uses the broker's AMQP 0-9-1 connection logic
+//! (the session).
+//!
+//! Channels open at their first use, and carry out their methods in order.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Method, MethodId, ReplyCode, ShortStr};

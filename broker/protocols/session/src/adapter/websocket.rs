@@ -1,4 +1,5 @@
-//! The server's side of WebSocket (RFC 6455). Payloads are passed on as a stream, so no message is collected here.
+//! The server's side of the WebSocket protocol (RFC 6455). Payloads are passed on as a byte stream, without buffering
+//! whole messages.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

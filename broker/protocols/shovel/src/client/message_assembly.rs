@@ -1,4 +1,4 @@
-//! Puts a message together from its frames.
+//! Assembles the AMQP 0-9-1 frames that a shovel or federation link receives into complete messages.
 
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{ContentHeader, Method, Properties};

@@ -1,4 +1,5 @@
-//! An entry of `shovels.allow`: `HOSTS[:PORTS]`.
+//! Parses and matches one entry of the setting `shovels.allow`, which lists where shovels and federation links may
+//! connect. An entry has the form `HOSTS[:PORTS]`.
 
 use std::net::IpAddr;
 use std::ops::RangeInclusive;

@@ -1,4 +1,7 @@
-//! Propagates a federated exchange's bindings to the link's internal exchange (the collector) at the upstream.
+//! Copies a federated exchange's bindings to the upstream broker, so that the upstream forwards only the messages
+//! wanted here.
+//!
+//! The bindings lead to the federation link's internal exchange at the upstream, the collector.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,8 @@
-//! The link of a federated exchange. At the upstream it keeps a durable queue, and an internal exchange in front of it,
-//! the *collector*, which is bound to the upstream's exchange as the local queues are to the local one.
+//! Runs exchange federation: fetches messages from an exchange on an upstream broker, and republishes them to the local
+//! exchange.
+//!
+//! At the upstream, the federation link keeps a durable queue, fed by an internal exchange called the *collector*. The
+//! collector is bound to the upstream's exchange in the same way as local queues are bound to the local one.
 //!
 //! The link keeps no state, and so does not know which stale bindings an earlier run has left. On each connection it
 //! therefore fills the collector A, recreates B, and deletes A. One of them has all bindings at any time, wherever a

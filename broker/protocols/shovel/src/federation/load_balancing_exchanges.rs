@@ -1,5 +1,7 @@
-//! Detects upstream exchanges that send each message to only one of their bindings. Unless the upstream gives links a
-//! copy, a link is one more candidate there, and takes messages away from the upstream's own queues.
+//! Detects upstream exchanges that route each message to only one of their bindings, since federating them can take
+//! messages away from the upstream's own queues.
+//!
+//! Unless the upstream gives federation links a copy, a link's binding competes with the others.
 
 use holdfast_amqp_codec::{FieldValue, ShortStr};
 

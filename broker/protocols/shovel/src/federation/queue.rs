@@ -1,5 +1,6 @@
-//! The link of a federated queue. It takes messages from the upstream's queue only while they are wanted here, and only
-//! those for which the upstream's own consumers have no capacity.
+//! Queue federation: pulls messages from a queue in the upstream cluster while local consumers want them.
+//!
+//! Only messages for which the upstream's own consumers have no capacity are taken.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 

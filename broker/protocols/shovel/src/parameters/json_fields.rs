@@ -1,4 +1,6 @@
-//! Takes typed values from a JSON object. Errors name the key and never quote the value, which may be a misplaced URI.
+//! Reads typed fields from the JSON definition of a shovel or federation upstream.
+//!
+//! Errors name the key and never quote the value, which may be a misplaced URI.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Parses and validates the parameter `shovel`.
+//! Parses and validates the JSON definition of a shovel (RabbitMQ's runtime parameter `shovel`).
 
 use holdfast_amqp_codec::{FieldTable, FieldValue};
 

@@ -1,5 +1,5 @@
-//! The handling that a link's source and destination connections share: reading, the route's calls, timeouts and
-//! failures.
+//! Handles input, setup requests, timeouts and failures on both AMQP connections of a shovel or federation link: to its
+//! source and to its destination.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::Method;

@@ -1,4 +1,5 @@
-//! The state of one connection of a link: reconnecting through its URIs, and the calls that wait for replies.
+//! The state of one AMQP connection of a shovel or federation link: which URI to reconnect to and when, and which
+//! requests await a reply.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

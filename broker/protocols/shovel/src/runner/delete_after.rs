@@ -1,4 +1,5 @@
-//! Implements `src-delete-after`: measures the source queue's length, and counts the messages that are left to move.
+//! Implements `src-delete-after`, which ends a shovel after a number of messages: measures the source queue's length,
+//! and counts the messages left to move.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Publishes to a link's destination, handles confirms and returns, and retries.
+//! Publishes messages to the destination of a shovel or federation link, and handles confirms, returns and retries.
 
 use holdfast_amqp_codec::Method;
 

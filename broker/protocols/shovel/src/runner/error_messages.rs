@@ -1,4 +1,6 @@
-//! The error messages and advice of a link that cannot move messages. `end` is as in "the source amqp://host".
+//! The error messages and advice for a shovel or federation link that cannot move messages.
+//!
+//! The parameter `end` names one side, as in "the source amqp://host".
 
 use super::message_buffer::Address;
 use crate::client::Failure;

@@ -1,4 +1,5 @@
-//! The I/O interface of a link's runner: the events that it takes, and the actions that it returns.
+//! The input events and output actions of the state machine that runs a shovel or federation link, which does no I/O
+//! itself.
 
 use bytes::Bytes;
 

@@ -1,5 +1,6 @@
-//! Shuts a link down gracefully: it cancels its consumer, forwards what it has got, acknowledges, and closes both
-//! connections. So a link that is stopped neither repeats a message nor gives one back.
+//! Stops a shovel or federation link without duplicating or requeueing messages.
+//!
+//! The link cancels its consumer, forwards and acknowledges what it has received, and closes both connections.
 
 use super::connection_state::Caller;
 use super::events_and_actions::Action;

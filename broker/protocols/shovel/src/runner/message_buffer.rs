@@ -1,4 +1,4 @@
-//! Buffers the messages from a link's source until the destination has them.
+//! Buffers the messages that a shovel or federation link has consumed, until its destination has them.
 //!
 //! Messages with the same exchange and routing key form a *lane*. When the destination does not take one, its lane is
 //! stuck: later messages wait behind it, and other lanes go on. A stuck lane tries its first message alone, and then

@@ -1,4 +1,4 @@
-//! Runs one link: a consumer at its source, joined to a publisher at its destination.
+//! Runs one shovel or federation link: consumes messages from its source, and publishes them to its destination.
 //!
 //! [`Runner::handle`] only takes note of what has happened. [`Runner::poll`] then does all that follows from it, so that
 //! many messages share one write and one acknowledgement.

@@ -1,4 +1,4 @@
-//! The actions of the bugs that the simulator plants in shovels and federation links.
+//! Deliberate bugs in shovels and federation links, which the simulator switches on to prove that its checks find them.
 
 use super::Runner;
 use super::message_buffer::Origin;

@@ -1,4 +1,4 @@
-//! Consumes from a link's source, with backpressure and acknowledgements.
+//! Consumes messages from the source of a shovel or federation link, with backpressure and acknowledgements.
 
 use holdfast_amqp_codec::{FieldValue, Method, ShortStr};
 

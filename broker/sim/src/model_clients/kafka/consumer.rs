@@ -1,5 +1,6 @@
-//! A Kafka consumer that fetches partitions, and checks their records against the history. A record's timestamp has its
-//! producer and its number.
+//! A simulated Kafka consumer, which checks fetched records against what all clients have written and read.
+//!
+//! A record's timestamp encodes its producer and its number.
 
 use holdfast_kafka::messages::{FetchRequest, ListOffsetsRequest, ToFetch, ToList};
 use holdfast_kafka::records::Unpacked;

@@ -1,4 +1,4 @@
-//! The error for an operation that the authorization gate has denied, with RabbitMQ's text where there is one.
+//! The error for an operation that a client is not authorized to perform, with RabbitMQ's text where there is one.
 
 use std::fmt;
 

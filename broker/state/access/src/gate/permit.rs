@@ -1,4 +1,4 @@
-//! The permit: proof that the gate has authorized an operation, required by the code that carries it out.
+//! A value that proves that an operation has passed authorization. The code that performs the operation requires one.
 
 use super::{Operation, Resource};
 

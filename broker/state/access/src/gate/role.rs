@@ -1,4 +1,4 @@
-//! Maps user tags to management roles, for requests that concern the cluster and no queue or exchange.
+//! Maps user tags to management roles, which authorize cluster-wide requests rather than access to a queue or exchange.
 
 use crate::Identity;
 

@@ -1,5 +1,6 @@
-//! The four messages of a SCRAM handshake. A name without a verifier gets a challenge like any other, and fails at its
-//! proof.
+//! Parses and builds the four messages of a SCRAM login.
+//!
+//! A user name without stored credentials gets a challenge like any other, and fails at its proof.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

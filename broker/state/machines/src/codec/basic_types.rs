@@ -1,4 +1,6 @@
-//! [`Codec`] for basic types, collections and ids.
+//! Binary encoding and decoding of basic types, collections and ids.
+//!
+//! Each implements [`Codec`].
 
 use super::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::ids::{

@@ -1,4 +1,5 @@
-//! Encodes and decodes the payload of a Raft log entry: batches of commands from gateways.
+//! Encodes and decodes the payload of a Raft log entry: batches of commands from the members that clients are connected
+//! to (gateways).
 //!
 //! ```text
 //! entry   = version u8 | time_ms u64 le | batch…

@@ -1,5 +1,6 @@
-//! The binary format of commands, effects and snapshots, in logs and on peer connections. It is versioned and compact,
-//! and message bodies are not copied.
+//! The binary format of the state machines' commands, outputs and snapshots, used in Raft logs and between members.
+//!
+//! It is versioned and compact, and message bodies are not copied.
 //!
 //! Integers are LEB128 varints, signed ones in zigzag encoding. Random ids are eight bytes in little-endian order.
 //! Strings and byte strings have a length prefix. Enums begin with a tag byte.

@@ -1,4 +1,5 @@
-//! The reader and writer of the binary format, and the trait of types that can be encoded.
+//! The reader and writer of the binary format for Raft commands and snapshots, and the trait of types that can be
+//! encoded.
 
 use super::Pieces;
 use crate::version::MachineVersion;

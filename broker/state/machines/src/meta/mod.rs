@@ -1,5 +1,7 @@
-//! The metadata machine, the state machine of group 0: cluster, members, users, virtual hosts, exchanges, queues,
-//! policies.
+//! The state machine of the metadata Raft group, which stores the cluster's members, users, virtual hosts, exchanges,
+//! queues and policies.
+//!
+//! This group is also called group 0.
 //!
 //! `machine` applies a `command` to the `record_types`, and returns an `replies_and_changes`. The folders hold what the commands do.
 //!

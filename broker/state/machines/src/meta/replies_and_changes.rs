@@ -1,4 +1,5 @@
-//! The effects of metadata commands: replies to gateways, and notices of changes.
+//! The outputs of applying a command to the cluster's metadata: the reply to the member that sent it, and notices of
+//! what changed.
 
 use super::topology::close_to_publishers::ClosedQueues;
 use crate::codec::{codec_enum, codec_struct};

@@ -1,5 +1,7 @@
-//! Pages of ready messages for a client that browses a queue. Its place is a message and not a count, so it neither
-//! skips nor repeats any while consumers take others.
+//! Lists a queue's ready messages without consuming them, with pagination.
+//!
+//! The cursor names a message instead of a count, so a client skips and repeats nothing while consumers take other
+//! messages.
 
 use super::machine::QueueMachine;
 use super::message_rates::Ready;

@@ -1,5 +1,7 @@
-//! An index from channels to the queues in which they have consumers. All transient queues of a member are in one
-//! machine. Without the index, the end of a channel would require a search in all of them.
+//! An index from client channels to the queues in which they have consumers, so that closing a channel needs no search
+//! through all queues.
+//!
+//! There can be many: all transient queues of a member are in one state machine.
 
 use super::state::Queue;
 use crate::ids::{ChannelRef, ConsumerId, QueueId};

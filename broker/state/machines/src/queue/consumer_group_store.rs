@@ -1,4 +1,6 @@
-//! The replicated key-value store of Kafka's consumer group coordinator. The machine does not interpret the records.
+//! A replicated key-value store for the state of Kafka consumer groups.
+//!
+//! Only the group coordinator interprets the records; the state machine just stores them.
 
 use super::{QueueMachine, QueueReply};
 use crate::MachineVersion;

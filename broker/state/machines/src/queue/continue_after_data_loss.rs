@@ -1,5 +1,5 @@
-//! Lets queues continue from an incomplete replica when a forced recovery finds no better one. Log entries or the
-//! contents of some messages are then lost.
+//! Lets queues continue from a replica that lacks log entries or message contents. This is the last resort when their
+//! Raft group has lost quorum for good, and a forced recovery finds no better replica.
 
 use super::command::QueueCommand;
 use super::machine::QueueMachine;

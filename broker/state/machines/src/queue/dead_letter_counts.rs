@@ -1,4 +1,6 @@
-//! Counts the pending dead letters of each queue. The counts are derived, so they are not in snapshots.
+//! Counts, for each queue, the dead-lettered messages that still wait to be forwarded.
+//!
+//! The counts are derived, so they are not in snapshots.
 
 use super::dead_letter_store::DeathReason;
 use super::message_record::MessageRecord;

@@ -1,5 +1,5 @@
-//! The outputs (effects) of queue commands, such as confirms, deliveries and replies, for gateways and for the Raft
-//! leader.
+//! The outputs (effects) of the queue state machine, such as publisher confirms, deliveries and replies. Each goes to
+//! the member that a client is connected to, or to the Raft leader.
 
 use super::mqtt_state::{PacketId, Search};
 use crate::MachineVersion;

@@ -1,5 +1,6 @@
-//! Queues that are restored from a backup into a running cluster. Nobody can consume from such a queue during the
-//! restore, so its number of ready messages is the number of restored ones.
+//! Refills a queue with the messages of a backup while the cluster is running.
+//!
+//! Nobody can consume from the queue meanwhile, so its number of ready messages is the number of restored ones.
 
 use super::effect::QueueReply;
 use super::machine::{QueueMachine, size_of};

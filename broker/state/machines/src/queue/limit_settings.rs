@@ -1,4 +1,5 @@
-//! The limits and the order of delivery that a queue's arguments and policies set for its messages.
+//! The settings that limit a queue and order its deliveries, such as what happens when the queue is full. They come
+//! from queue arguments and policies.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
 

@@ -1,5 +1,7 @@
-//! Deduplicates, by their ids, the messages that shovels and federation links forward from Holdfast queues
-//! (docs/internals/decisions.md, "No duplicates").
+//! Drops duplicates among the messages that shovels and federation links forward from Holdfast queues, by comparing
+//! their ids.
+//!
+//! See docs/internals/decisions.md, "No duplicates".
 //!
 //! A message that was sent once has no other copy under way, and its id is forgotten when its source has the
 //! acknowledgement. Of any other message a copy may still come, so its id is kept for a day.

@@ -1,4 +1,5 @@
-//! Counts the messages that are still needed in each log entry.
+//! Counts the ready, unacknowledged and dead-lettered messages in each Raft log entry, to tell when the entry is no
+//! longer needed.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};

@@ -1,4 +1,5 @@
-//! Appends the messages that a failover has lost to a queue that is in use.
+//! Puts back the messages that were lost in a failover to a standby cluster, by appending them to a queue that stays in
+//! use.
 //!
 //! Each has a position in its source, a queue of the former primary. A queue remembers the position of the last message
 //! that it took from each source, and takes only the next one. So any number of restores may run or be interrupted, and

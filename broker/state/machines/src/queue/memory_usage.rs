@@ -1,5 +1,6 @@
-//! Estimates the memory that a queue takes for its messages, without their contents.
-//! `engine/tests/cost/memory_accounting.rs` compares it with what is allocated.
+//! Estimates the memory that a queue uses to track its messages, not counting their contents.
+//!
+//! `engine/tests/cost/memory_accounting.rs` compares the estimate with what is allocated.
 
 use super::consumer::Consumer;
 use super::machine::QueueMachine;

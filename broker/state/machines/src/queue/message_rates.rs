@@ -1,5 +1,6 @@
-//! Message rates of queues and the age of their oldest messages, for monitoring. No command depends on these stats, so
-//! they are not in snapshots, and each replica counts from its own start.
+//! Measures each queue's message rates and the age of its oldest message, for monitoring.
+//!
+//! No command depends on these stats, so they are not in snapshots, and each replica counts from its own start.
 
 use super::machine::QueueMachine;
 use super::message_record::MessageRecord;

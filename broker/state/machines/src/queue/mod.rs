@@ -1,4 +1,6 @@
-//! The queue state machine of a Raft group: its queues, and the command sequences of the gateways that use them.
+//! The replicated state machine for the queues and streams of one Raft group.
+//!
+//! It also tracks the numbered commands that members send for their clients, so that each is applied once and in order.
 
 mod browsing;
 mod channel_index;

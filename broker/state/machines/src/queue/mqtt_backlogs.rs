@@ -1,6 +1,7 @@
-//! Finds and limits the backlogs of MQTT sessions whose clients are slow or offline. Only a client's connection knows
-//! which messages it gets with QoS 0, so the gateway decides what a clean session drops. A persistent one may have an
-//! [`OfflineLimit`].
+//! Finds and limits the backlogs of MQTT sessions whose clients are slow or offline.
+//!
+//! Only a client's connection knows which messages are delivered with QoS 0, so the member with that connection decides
+//! what a clean session drops. A persistent session may have an [`OfflineLimit`].
 
 use super::dead_letter_store::{DeathReason, RemovedMessages};
 use super::machine::QueueMachine;

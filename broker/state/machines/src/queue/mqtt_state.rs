@@ -1,5 +1,8 @@
-//! The MQTT state of queues: the open QoS 2 exchanges of a persistent session, and retained messages. The queue of the
-//! latter knows its messages by routing key, as others do by their deduplication header, but the newer message wins.
+//! The MQTT state that is kept in queues: the unfinished QoS 2 handshakes of persistent sessions, and retained
+//! messages.
+//!
+//! The queue of retained messages indexes them by routing key, as a deduplicating queue does by header, but here the
+//! newer message wins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

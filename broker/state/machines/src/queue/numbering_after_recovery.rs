@@ -1,4 +1,5 @@
-//! Gives each incarnation of a Raft group its own range of numbers, so that none is reused after a forced recovery.
+//! Keeps a Raft group from assigning a sequence number twice when it has lost quorum and is forced to continue from an
+//! older state. Each such new start (an incarnation) gets its own range of numbers.
 //!
 //! After a forced recovery, a group continues from an older state in a new incarnation. It may not know all numbers
 //! that it assigned before, but other groups and gateways may. The numbers of each incarnation therefore begin above

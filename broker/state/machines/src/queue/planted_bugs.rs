@@ -1,4 +1,5 @@
-//! The conditions and actions of the bugs that the simulator plants in queues and streams.
+//! Deliberate bugs in queues and streams, which check that the simulator finds such bugs: when each is triggered, and
+//! what it does.
 
 use super::command::{Outcome, Span};
 use super::dead_letter_counts::Amount;

@@ -1,5 +1,7 @@
-//! Lists a queue's unacknowledged messages in pages, the oldest delivery first. Each consumer has its own in that
-//! order, so the cost of a page depends on the number of consumers, and not on that of messages.
+//! Lists a queue's unacknowledged messages with pagination, the oldest delivery first.
+//!
+//! Each consumer keeps its deliveries in that order, so the cost of a page depends on the number of consumers, and not
+//! on that of messages.
 
 use super::consumer::Unsettled;
 use super::machine::QueueMachine;

@@ -1,5 +1,7 @@
-//! A queue's stats for monitoring: the size of its bodies, its first message, how fast it grows, and how well its
-//! consumers keep up. No command depends on them.
+//! Statistics for monitoring a queue: the size of its message bodies, its first message, its growth, and how well its
+//! consumers keep up.
+//!
+//! No command of the state machine depends on them.
 
 use super::machine::QueueMachine;
 use super::message_rates::Meter;

@@ -1,5 +1,7 @@
-//! Reports the log positions of replicas, from which the archive's recovery points are made. The host remembers which
-//! replicas were active, so that nobody has to look at the idle ones.
+//! Reports how far the log of each Raft replica has advanced, so that the continuous backup can record positions for
+//! point-in-time recovery.
+//!
+//! The host remembers which replicas were active, so that nobody has to look at the idle ones.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

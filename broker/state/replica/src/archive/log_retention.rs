@@ -1,4 +1,5 @@
-//! Retains data that is not archived yet: logs above their archived index, and the replicas of deleted groups.
+//! Keeps Raft log entries, and the replicas of deleted Raft groups, until the continuous backup (the archive) has
+//! copied them.
 //!
 //! The archived index is a floor of compaction on every replica, and outranks the forced compactions. The host does not
 //! limit what it keeps. Its caller measures that with [`Host::count_retained`], and gives up the oldest part.

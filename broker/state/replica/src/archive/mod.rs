@@ -1,4 +1,5 @@
-//! The replicas' part in continuous archiving: they retain logs, report their positions, and supply the data.
+//! What Raft replicas do for the continuous backup (the archive): they retain their logs, report their log positions,
+//! and supply the data.
 //!
 //! | file | holds |
 //! |---|---|

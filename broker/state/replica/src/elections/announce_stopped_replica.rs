@@ -1,5 +1,5 @@
-//! Notifies the peers of a replica that it has resigned: it no longer takes part in its Raft group. The message is
-//! repeated regularly.
+//! Tells the other replicas of a Raft group that this replica has stopped taking part (resigned), although its member
+//! is still up. The notice is repeated regularly.
 //!
 //! If the leader of a quiesced group resigns, its followers must be told, even if a link loses the first message.
 //! Otherwise they would stay quiesced for ever, since the leader's member is alive. If a follower resigns, neither the

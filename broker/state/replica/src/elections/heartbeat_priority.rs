@@ -1,4 +1,5 @@
-//! Lets heartbeats overtake large entries, so that a leader is not replaced while it sends them.
+//! Lets Raft heartbeats overtake large log entries on the network, so that followers start no election during a long
+//! transfer.
 //!
 //! An entry may take seconds to reach a follower. Meanwhile the follower must hear its leader, and the leader its
 //! follower. So heartbeats and other small envelopes may overtake all others ([`Envelope::may_overtake`]). Raft allows

@@ -1,4 +1,5 @@
-//! The leader's lease, and the transfer of leadership.
+//! Checks a Raft leader's lease (whether a majority has answered recently), and transfers leadership to another
+//! replica.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::ids::{MemberId, ReplicaId};

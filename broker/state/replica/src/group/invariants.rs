@@ -1,5 +1,7 @@
-//! Checks of a replica's state between two calls, for simulators and tests. The crate's documentation lists all
-//! invariants. Those about sent messages cannot be checked here, since they do not show in the state.
+//! Checks the invariants of a Raft replica's state, for simulators and tests.
+//!
+//! The checks run between two calls to the replica. The crate's documentation lists all invariants. Those about sent
+//! messages cannot be checked here, since they do not show in the state.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

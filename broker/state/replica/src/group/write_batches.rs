@@ -1,4 +1,5 @@
-//! Tracks the write batches in flight to the journal, and the actions that follow once they are durable.
+//! Tracks a Raft replica's pending writes to the write-ahead log (the journal), and the actions that follow once each
+//! batch is durable.
 //!
 //! Batches finish in the order in which they were handed out, even if the reports come in another order. The action
 //! after a batch may rely on all earlier batches, as raft-rs' `on_persist_ready` does.

@@ -1,4 +1,4 @@
-//! The state that all groups of a replica host share.
+//! The state that is shared by all Raft replicas in a `Host`, the component that runs many Raft groups on a member.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,4 +1,5 @@
-//! Lets a follower's member deliver messages from its own log, so that the leader need not send them twice.
+//! Lets a member deliver messages to its consumers from its own follower replica, so that the Raft leader need not send
+//! the contents once for replication and again for delivery.
 
 use bytes::Bytes;
 use holdfast_journal::EntryReader;

@@ -1,5 +1,8 @@
-//! Handles the journal's reports about replicas: moved bodies, logs that keep old segments, stored or lost checkpoints,
-//! and payloads that the disk lost.
+//! Updates Raft replicas after the background maintenance of their shared write-ahead log (the journal), such as
+//! garbage collection.
+//!
+//! The journal reports moved message bodies, logs that keep old segments, stored or lost checkpoints, and payloads that
+//! the disk lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,7 @@
-//! Passes the warnings and errors of raft-rs, which logs through slog, on to the member's log. One cut peer connection
-//! makes thousands of groups say the same, so only the first few lines of each kind in a period are written.
+//! Forwards the warnings and errors of raft-rs to the broker's logging, with a rate limit.
+//!
+//! raft-rs logs through slog. One broken peer connection makes thousands of Raft groups say the same, so only the first
+//! few lines of each kind in a period are written.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};

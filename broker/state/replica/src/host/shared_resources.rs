@@ -1,5 +1,7 @@
-//! The resources that several replica hosts of one member share: batch numbers, memory, the journal's maintenance
-//! reports, and the disk.
+//! Lets a member split its Raft groups into several sets (hosts) that run in parallel and share memory, the disk and
+//! one write-ahead log.
+//!
+//! They also share the numbers of write batches, and the journal's maintenance reports.
 //!
 //! A member may spread its groups over several [`Host`]s, so that several threads can work on them. Each host has its
 //! own groups and its own batches. The only mutable state that hosts share is [`crate::DiskReservations`]. The caller that

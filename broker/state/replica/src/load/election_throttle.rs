@@ -1,5 +1,7 @@
-//! Limits how many Raft groups wake and elect at once. A member's death or return concerns thousands of them. With the
-//! limit, each election ends before its timeout, and no round is long.
+//! Limits how many Raft groups leave their idle state and hold elections at once, since a member's failure or return
+//! affects thousands.
+//!
+//! With the limit, each election ends before its timeout, and no iteration of the event loop is long.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

@@ -1,6 +1,8 @@
-//! Throttles ticks and heartbeats when too many Raft groups are awake. An awake group costs heartbeats even without
-//! work. If thousands are awake, their heartbeats alone can take longer than a leader's lease. No group could then
-//! finish its work or quiesce, so the load would never fall.
+//! Slows down Raft ticks and heartbeats when too many groups are active at once.
+//!
+//! A group that is awake (not quiesced) costs heartbeats even without work. If thousands are awake, their heartbeats
+//! alone can take longer than a leader's lease. No group could then finish its work or quiesce, so the load would never
+//! fall.
 //!
 //! A host with many awake groups is *overloaded*. Its groups trust the heartbeats of members, as quiesced ones do. If
 //! its ticks or its peers are late too, it is *strained*: groups quiesce early, and take turns at getting a tick. None

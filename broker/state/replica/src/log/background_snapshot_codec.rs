@@ -1,4 +1,4 @@
-//! Encodes and decodes state machine snapshots without blocking the replica host.
+//! Encodes and decodes large state machine snapshots on another thread, so that the member's Raft groups keep running.
 //!
 //! Encoding ten million messages takes most of a second, in which a member would serve nobody. So the host gives its
 //! caller a copy of the machine as an [`Encoding`]. Any thread may run it, and [`crate::Host::handle_encoded`] takes

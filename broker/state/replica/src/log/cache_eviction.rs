@@ -1,5 +1,6 @@
-//! Evicts payloads from the cache as soon as nobody will ask for them. The allocator then uses the same memory again
-//! and again, which is much faster than going round the whole cache.
+//! Evicts Raft log entries from the in-memory cache as soon as replication, delivery and backup no longer need them.
+//!
+//! The allocator then reuses the same memory, which is much faster than cycling through the whole cache.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

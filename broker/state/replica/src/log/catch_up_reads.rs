@@ -1,5 +1,7 @@
-//! Reads the entries that a follower lacks on another thread, unless they are in the operating system's cache. Waiting
-//! for the disk would stall all groups of the member.
+//! Reads old log entries for a lagging Raft follower, using a background thread if they are not in the operating
+//! system's cache.
+//!
+//! Waiting for the disk would stall all Raft groups of the member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

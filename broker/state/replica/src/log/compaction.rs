@@ -1,4 +1,6 @@
-//! Takes checkpoints, and compacts the part of the log that they cover (docs/internals/decisions.md, "Checkpoints").
+//! Saves local snapshots of a state machine (checkpoints), and drops the Raft log entries that they cover.
+//!
+//! See docs/internals/decisions.md, "Checkpoints".
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Op};

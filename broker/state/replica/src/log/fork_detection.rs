@@ -1,5 +1,6 @@
-//! Records how each recent term of a Raft log began. This outlasts compaction and restarts, and tells two histories of
-//! a group apart.
+//! Detects that two replicas' Raft logs have forked, by recording and comparing how each recent term began.
+//!
+//! These records outlast compaction and restarts.
 //!
 //! A history forks when members start from older disks, and these must elect a leader. So each fork is at the start of a
 //! term. The other history lacks that term, or began it at another index, or with other entries.

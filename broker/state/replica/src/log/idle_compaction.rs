@@ -1,5 +1,5 @@
-//! Compacts the logs of slow and idle queues. They may never reach a regular checkpoint, and each would keep megabytes
-//! of consumed messages.
+//! Compacts the Raft logs of slow and idle queues. These may never write enough to trigger a regular compaction, and
+//! each would keep megabytes of consumed messages.
 
 use std::ops::Bound::{Excluded, Unbounded};
 

@@ -1,4 +1,5 @@
-//! Counts the log entries that a starting member has replayed, for its probes and its log.
+//! Counts the Raft log entries that a starting member has replayed, so that health probes and log messages can show the
+//! progress.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -1,5 +1,7 @@
-//! Decides when a membership change is durable on enough replicas to be acted upon. The removed replicas are then
-//! destroyed, so the group must be able to continue without them. Two conditions must hold.
+//! Decides when a Raft membership change is durable on enough replicas that the removed replicas can safely be
+//! destroyed.
+//!
+//! The group must be able to continue without them, which takes two conditions.
 //!
 //! First, every majority of the new voters must include a voter that knows, on its disk, that the change is committed.
 //! Commit indexes are written lazily, so a restarted replica may have forgotten this. It then still uses the earlier

@@ -1,4 +1,6 @@
-//! Encodes memberships for checkpoints and snapshot offers, and membership changes for log entries.
+//! Encodes a Raft group's voters and learners for snapshots, and membership changes for log entries.
+//!
+//! Both local checkpoints and the snapshots that are offered to followers use this encoding.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState};

@@ -1,5 +1,5 @@
-//! Lists the voter sets that may be in effect for a Raft group. A forced recovery uses the list to decide whether the
-//! remaining voters can continue.
+//! Lists the voter sets that may be in effect for a Raft group. Recovery from quorum loss uses the list to decide
+//! whether the remaining voters can continue.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

@@ -1,6 +1,7 @@
-//! Continues a Raft group that has permanently lost quorum. A running member's copy of the group becomes the first
-//! replica of the group's next incarnation. `holdfast_machines::meta::NextIncarnation` describes the metadata's part in
-//! this.
+//! Restarts a Raft group that has permanently lost quorum from one surviving replica on a running member.
+//!
+//! That copy becomes the first replica of the group's next incarnation. `holdfast_machines::meta::NextIncarnation`
+//! describes what the metadata does for this.
 //!
 //! The steps, and the state of the disk after a crash in each of them:
 //! 1. The replica stops taking part in the old incarnation. Its machine applies the rest of its log, committed or not

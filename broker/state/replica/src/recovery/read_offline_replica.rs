@@ -1,5 +1,6 @@
-//! Reads a stopped member's copy of a group for a forced recovery. The copy is read as at a start, but its whole log is
-//! applied, even entries that are not known to be committed.
+//! Reads a replica from a stopped member's disk, to recover a Raft group that has permanently lost quorum.
+//!
+//! The replica is read as at startup, but its whole log is applied, even entries that are not known to be committed.
 //!
 //! An entry above the known commit index may have been confirmed, since that index is written lazily. An election among
 //! the remaining copies would keep such an entry too. As after any election, entries may appear that were never

@@ -1,4 +1,4 @@
-//! The errors that make a disk's copy of a Raft group unusable.
+//! The error type that says why a replica on disk cannot be used to recover a Raft group that has lost quorum.
 
 use holdfast_journal::ReadError;
 use holdfast_machines::codec::DecodeError;

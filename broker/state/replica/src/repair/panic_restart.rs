@@ -1,5 +1,7 @@
-//! After the code of a replica has panicked, restarts the replica from its disk, as a start of the process would. Only
-//! the list of the places of its entries is kept in memory. Each entry is verified when it is read.
+//! Restarts a single Raft replica from disk after its code has panicked, while the process keeps running.
+//!
+//! This works like a start of the process. Only the disk locations of the log entries are kept in memory, and each
+//! entry is verified when it is read.
 //!
 //! This helps if the cause of the panic does not recur. If the cause is an entry of the log, the replica panics again
 //! as soon as it applies that entry again. After a second panic in one run of the member, the replica is quarantined

@@ -1,5 +1,6 @@
-//! Detects, on the leader, replicas that lack entries and make no progress although their members are up. They do not
-//! count as copies, however few entries they lack.
+//! Lets a Raft leader detect followers that lag and make no progress although their members are up.
+//!
+//! Such a follower does not count as a copy of the data, however few entries it lacks.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

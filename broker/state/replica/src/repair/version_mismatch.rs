@@ -1,5 +1,7 @@
-//! Quarantines replicas that this build is too old to read. Their log, their checkpoint or their leader's state was
-//! written by a newer build (see [`holdfast_machines::MachineVersion`]).
+//! Takes a Raft replica out of service (quarantines it) if this broker version is too old to read its data.
+//!
+//! Its log, its checkpoint or its leader's state was written by a newer build (see
+//! [`holdfast_machines::MachineVersion`]).
 //!
 //! If such a replica skipped the unreadable entries, its state would differ from that of the other replicas. So it
 //! takes no part in the group. Its disk is intact, so it is neither repaired nor replaced. A newer build continues with

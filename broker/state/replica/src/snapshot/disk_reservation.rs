@@ -1,6 +1,7 @@
-//! Reserves disk space for incoming copies of Raft groups. A member's process ends when its disk is full, and all
-//! publishers are blocked when it is nearly full. The copy of a long queue must not cause this. Otherwise it would
-//! begin again after each restart, and fill the disk again.
+//! Reserves disk space for incoming Raft snapshots, so that copying a long queue cannot fill the disk.
+//!
+//! A nearly full disk blocks all publishers, and a full one ends the member's process. The copy would then begin again
+//! after each restart, and fill the disk again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! Raft snapshots, which copy a group to a follower. They bypass raft-rs' messages.
+//! Transfers Raft snapshots from a leader to a follower, with a protocol of its own instead of raft-rs' messages.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! Reads the payloads of a Raft snapshot on another thread if they are not in the operating system's cache. Most of a
-//! large stream is not, and waiting for the disk would stall all groups of the member.
+//! Reads the message contents for an outgoing Raft snapshot on a background thread, unless the operating system has
+//! them cached.
+//!
+//! Most of a large stream is not cached, and waiting for the disk would stall all Raft groups of the member.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
-//! Receives Raft snapshots. Payloads are written to the journal as they arrive. raft-rs gets the snapshot only when all
-//! payloads are durable and the machine's state is complete. It answers the leader only when the log's new position is
-//! durable too.
+//! Receives a Raft snapshot on a follower, and writes its message contents to disk as they arrive.
+//!
+//! raft-rs gets the snapshot only when all these payloads are durable in the journal and the machine's state is
+//! complete. The leader is answered only when the log's new position is durable too.
 //!
 //! A transfer of a large group may outlast several leaders. The payloads that have arrived are of committed entries, so
 //! a later snapshot need not bring them again ([`Received`]).

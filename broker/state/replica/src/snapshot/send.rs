@@ -1,5 +1,7 @@
-//! Sends Raft snapshots: the machine's state, and the live payloads that the follower lacks. They are sent in chunks
-//! that bypass raft-rs.
+//! Sends a Raft snapshot to a follower: the state machine's state, and the contents of the stored messages that the
+//! follower lacks.
+//!
+//! They are sent in chunks that bypass raft-rs.
 //!
 //! Payloads that a snapshot still has to send are kept even if they die. All other dead payloads are given up, so that
 //! a long transfer does not fill the disk.

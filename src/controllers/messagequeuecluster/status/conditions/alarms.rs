@@ -1,5 +1,5 @@
-//! Reports members that are low on disk space or memory. Such a member blocks publishers on all members. All clients
-//! can consume.
+//! Reports members that are low on disk space or memory. Such an alarm blocks publishers in the whole cluster, but not
+//! consumers.
 
 use std::collections::BTreeMap;
 

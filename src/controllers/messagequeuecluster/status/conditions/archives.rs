@@ -1,5 +1,7 @@
-//! Computes the conditions `ArchiveHealthy`, `Following` and `Superseded`, and the effect of archives on the other
-//! conditions.
+//! Computes the status conditions that say whether a cluster's backup archive works (`ArchiveHealthy`), whether a
+//! standby follows its primary (`Following`), and whether another cluster has taken over (`Superseded`).
+//!
+//! Also computes how archives affect the other conditions.
 
 use super::super::{
     super::{

@@ -1,4 +1,5 @@
-//! The condition `AuthenticationHealthy`.
+//! Computes the status condition `AuthenticationHealthy`, which says whether all external identity providers are
+//! available.
 
 use std::collections::BTreeMap;
 

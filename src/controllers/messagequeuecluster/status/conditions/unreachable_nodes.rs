@@ -1,4 +1,5 @@
-//! Reports members whose node is unreachable, but which do not count as lost yet.
+//! Reports members whose Kubernetes node is unreachable, as long as the operator does not consider them permanently
+//! lost.
 
 use jiff::SignedDuration;
 

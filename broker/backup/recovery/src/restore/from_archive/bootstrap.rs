@@ -1,4 +1,7 @@
-//! Turns the restored journal into that of a new cluster's bootstrap member. Only checkpoints are written.
+//! The last step of a restore from the backup archive: prepares the restored journal so that the first member of a new
+//! cluster can start from it.
+//!
+//! Only checkpoints are written.
 
 use std::collections::{BTreeMap, BTreeSet};
 

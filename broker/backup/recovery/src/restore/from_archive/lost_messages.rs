@@ -1,5 +1,8 @@
-//! Finds the messages that a failover has lost: those that reached a queue of the former primary after the point from
-//! which its successor continued, and were still there at its last point.
+//! Finds the messages that were lost in a failover to a standby cluster, by reading the former primary's backup
+//! archive.
+//!
+//! These messages reached a queue after the recovery point from which the standby continued, and were still there at
+//! the former primary's last recovery point.
 
 use std::collections::{BTreeMap, BTreeSet};
 

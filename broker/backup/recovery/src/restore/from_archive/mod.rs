@@ -1,5 +1,8 @@
-//! Reads an archive into a journal, as a follower would write it, and makes that the journal of a new cluster's
-//! bootstrap member (docs/internals/decisions.md, "One reader for restores and standbys").
+//! Restores a cluster from the backup archive: replays the archived snapshots and log entries into a journal, from
+//! which the new cluster's first member starts.
+//!
+//! The journal is written as a Raft follower would write it (docs/internals/decisions.md, "One reader for restores and
+//! standbys").
 //!
 //! | module | holds |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! The durable progress record of a restore from an archive. The journal keeps it as the checkpoint of a group that no
-//! cluster has, so that it changes in one batch with the real groups.
+//! Records on disk how far a restore from the backup archive has got.
+//!
+//! The journal keeps the record as the checkpoint of a Raft group that no cluster has, so that the record changes in
+//! one batch with the real groups.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,7 @@
-//! Reads only a part of a recovery point: the metadata, or the Raft groups that a restore into a running cluster needs.
+//! Reads only selected data from the backup archive: the cluster's metadata, or the Raft groups that a restore into a
+//! running cluster needs.
+//!
+//! They are read as of one recovery point.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! The standby: continuously applies an archive's recovery points, and fences its writer at promotion.
+//! Keeps a standby cluster up to date by continuously replaying the primary's backup archive, and fences the primary
+//! when the standby is promoted.
 
 use holdfast_archive::{Archive, ArchiveOwnership, Commit, Error, FencingRecord, Head, Promotion, Salt, Target};
 use holdfast_journal::FileSystem;

@@ -1,4 +1,5 @@
-//! Handles the admin requests about the archive: create or release a backup, and hand over to another cluster.
+//! Handles the admin requests about the backup archive: create a named backup, stop retaining one, or hand the archive
+//! over to another cluster.
 
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{ArchiveCommand, MetaCommand};

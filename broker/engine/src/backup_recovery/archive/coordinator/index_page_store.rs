@@ -1,4 +1,5 @@
-//! Reads and writes the archive's pages in object storage, one request at a time, and tracks the archive's head.
+//! Reads and writes the index pages of the backup archive in object storage, one request at a time, and tracks the
+//! archive's latest state (its *head*).
 
 use std::sync::Arc;
 

@@ -1,5 +1,8 @@
-//! The archive coordinator's main loop, for one Raft term. It works in rounds: orders what the waiting cuts lack, waits
-//! for the shipments, and lists both in a page.
+//! The loop in which the metadata Raft leader drives continuous backup. Each iteration asks members to upload missing
+//! log entries, waits for the uploads, and commits them to the archive's index.
+//!
+//! The loop lasts for one Raft term. Each index page lists the uploads together with the recovery points that waited
+//! for them.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,8 @@
-//! The archive's coordinator, on the metadata leader: it has members ship the log entries that the cuts lack, writes
-//! the pages, and broadcasts the status. It keeps only tokens and the state of a takeover in the metadata; the rest is
-//! in object storage.
+//! Coordinates continuous backup, on the leader of the metadata Raft group: tells members which log entries to upload,
+//! writes the backup archive's index, and broadcasts the status.
+//!
+//! The uploads supply what pending recovery points lack. Only writer tokens and the state of a takeover are kept in the
+//! metadata; the rest is in object storage.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,6 @@
-//! Tracks the requests to create or release a backup until the archive has stored them. Neither is replicated: callers
-//! repeat their requests.
+//! Tracks the requests to create a backup, or to stop retaining one, until the backup archive has recorded them.
+//!
+//! Pending requests are not replicated: callers repeat them.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,8 @@
-//! Buffers the consistent cuts that no page of the archive lists as recovery points yet. They are kept as differences,
-//! and thinned out during a long outage of the object storage.
+//! Buffers the recovery points (consistent log positions of all Raft groups) that are not written to the backup archive
+//! yet.
+//!
+//! Until then they are called *cuts*. They are kept as differences, and thinned out during a long outage of the object
+//! storage.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,4 +1,5 @@
-//! Computes the archive's status at the coordinator, and logs its changes.
+//! Computes the status of the backup archive, on the leader of the metadata Raft group, and logs changes of that
+//! status.
 
 use holdfast_archive::{Gap, Head, PointRef, TOLERANCE_MS, time_text};
 use holdfast_machines::ids::RaftGroupId;

@@ -1,4 +1,5 @@
-//! Broadcasts the archive's status to all members, the coordinator included, and tracks their acknowledgements.
+//! Broadcasts the backup archive's status from the metadata Raft leader to all members, itself included, and tracks
+//! their acknowledgements.
 
 use std::collections::{BTreeMap, BTreeSet};
 

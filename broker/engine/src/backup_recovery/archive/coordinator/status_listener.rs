@@ -1,4 +1,5 @@
-//! Keeps each member's view of the archive, from the coordinator's status broadcasts and from the metadata.
+//! Keeps this member's view of the backup archive up to date, from the status that the metadata Raft leader broadcasts
+//! and from the cluster's metadata.
 
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::meta::{self, ArchiveRecord};

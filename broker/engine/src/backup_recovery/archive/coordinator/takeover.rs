@@ -1,5 +1,6 @@
-//! Decides whether the coordinator writes the archive, hands it over or stops, from its ownership in object storage and
-//! the cluster's own record of it.
+//! Decides whether this cluster keeps writing the backup archive, hands it over to a standby cluster, or stops writing.
+//!
+//! The decision compares the ownership that is recorded in object storage with the cluster's own record.
 //!
 //! A hand-over commits `Offered` before it writes its page. From then on the cluster serves again only after it has
 //! won a later page, because a standby may have claimed that one.

@@ -1,5 +1,5 @@
-//! Assigns the upload of missing entries and states to members that have them, and keeps their shipments until a page
-//! lists them.
+//! Chooses which member uploads the log entries and snapshots that the backup archive lacks, and tracks each upload
+//! until the archive's index lists it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! Manages the token that identifies this cluster as the writer of the archive's pages. It is in the metadata before a
-//! page has it.
+//! Manages the fencing token that identifies this cluster as the writer of the backup archive.
+//!
+//! A token is committed to the metadata before an index page of the archive carries it.
 //!
 //! Each page with new entries gets a new token. So a copy of the disks that knows the newest page's token also has all
 //! that the archive has, and any other copy finds the archive taken.

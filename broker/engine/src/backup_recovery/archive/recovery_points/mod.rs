@@ -1,5 +1,7 @@
-//! Creates recovery points: a consistent cut through all Raft groups, once a second (docs/internals/decisions.md, "Points ask
-//! members, not groups").
+//! Creates a recovery point once a second: mutually consistent log positions of all Raft groups, to which the cluster
+//! can be restored.
+//!
+//! See docs/internals/decisions.md, "Points ask members, not groups".
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! Records the log positions of this member's replicas for a recovery point, but only those that the coordinator may
-//! not know.
+//! Records the log positions of this member's Raft replicas, from which the metadata leader builds a recovery point for
+//! backups.
+//!
+//! Only positions that the leader may not know yet are recorded.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
-//! The coordinator's table of the log positions that members have reported, from which it computes a cut. Only Raft
-//! groups with new positions are evaluated again.
+//! Collects the Raft log positions that members report, and computes from them a consistent recovery point for backups.
+//!
+//! The archive's coordinator keeps this table. Only Raft groups with new positions are evaluated again.
 //!
 //! A group is behind unless a majority of its voters has answered, and one of them leads it in the highest term noted.
 //! That leader has applied all that other leaders have committed: they needed one of this majority, which reads nothing

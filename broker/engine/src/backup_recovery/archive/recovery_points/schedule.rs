@@ -1,4 +1,5 @@
-//! Schedules the attempts at recovery points, and limits how long each may pause confirms and deliveries.
+//! Schedules the attempts to create a recovery point for backups, and limits how long each attempt may pause publisher
+//! confirms and deliveries.
 
 use holdfast_machines::time::{Duration, Instant};
 

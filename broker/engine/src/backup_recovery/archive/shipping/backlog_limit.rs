@@ -1,5 +1,5 @@
-//! Limits the log that a member retains only because it is not archived yet. Past the limit the oldest part is given
-//! up, and the archive gets a gap.
+//! Limits how much Raft log a member retains while waiting to upload it to the backup archive. Past the limit, the
+//! oldest entries are given up, which leaves a gap in the archive.
 
 use holdfast_journal::Space;
 use holdfast_machines::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! Chooses the ranges of a Raft group's log or state that the archive lacks, and reads their records from the replica.
+//! Chooses which log entries or snapshot of a Raft group to upload to the backup archive, and reads them from the local
+//! replica.
 
 use holdfast_archive::{Kind, MissingRange};
 use holdfast_journal::RaftGroupKey;

@@ -1,4 +1,5 @@
-//! Log shipping on each member: uploads what the archive's coordinator orders, and retains what is not archived yet.
+//! Uploads this member's Raft log entries and snapshots to the backup archive when the metadata leader asks for them,
+//! and retains entries that are not archived yet.
 //!
 //! | file | holds |
 //! |---|---|

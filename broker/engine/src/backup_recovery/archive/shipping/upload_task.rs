@@ -1,5 +1,6 @@
-//! Uploads the data of one shipping order, one I/O job at a time. Each job gets the disk locations that its records
-//! have just then.
+//! Runs one upload of log entries and snapshots to the backup archive, one I/O job at a time.
+//!
+//! Each job gets the disk locations that its records have when the job starts.
 
 use std::collections::VecDeque;
 

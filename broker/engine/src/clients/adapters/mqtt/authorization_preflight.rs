@@ -1,5 +1,5 @@
-//! Runs the permission checks of an MQTT call without executing it, to find what the HTTP authorization back end must
-//! be asked.
+//! Dry-runs the permission checks of an MQTT request, to find which decisions must first be fetched from the external
+//! HTTP authorization server.
 
 use holdfast_session::mqtt_engine_calls::MqttCall;
 

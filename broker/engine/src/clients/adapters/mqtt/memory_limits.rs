@@ -1,5 +1,7 @@
-//! Limits the memory that this member's replicas use for MQTT: the topics of retained messages, open QoS 2 exchanges,
-//! and deduplication marks. Each queue has limits for them, and this bounds their sums. A queue's owner is charged.
+//! Limits the total memory that this member's queue replicas use for MQTT state: retained topics, unfinished QoS 2
+//! handshakes, and deduplication records.
+//!
+//! Each queue also has its own limits for them. The memory is charged to the queue's owner.
 //!
 //! A queue is counted when a client here changes it. A slow walk through all queues finds what other members' clients
 //! have done.

@@ -1,5 +1,6 @@
-//! Handles the calls that MQTT sessions make to the engine. A call that needs a change of the metadata is made again
-//! once that is applied here.
+//! Handles the requests that MQTT sessions make to the broker's engine.
+//!
+//! A request that needs a change of the metadata is made again once this member has applied the change.
 //!
 //! | file | holds |
 //! |---|---|

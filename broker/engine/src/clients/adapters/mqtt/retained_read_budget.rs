@@ -1,6 +1,7 @@
-//! Limits the memory of the pages of retained messages that are in flight to this member. Each subscriber gets its own
-//! copy, so a fleet that subscribes to one large message at once would take more memory than any connection is charged
-//! for yet.
+//! Limits the memory of the retained MQTT messages that this member is fetching for new subscribers.
+//!
+//! Each subscriber gets its own copy, so a fleet that subscribes to one large message at once would take more memory
+//! than any connection is charged for yet.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Stores a batch of a connection's retained messages.
+//! Stores a batch of the retained messages that an MQTT client has published.
 
 use std::collections::BTreeSet;
 

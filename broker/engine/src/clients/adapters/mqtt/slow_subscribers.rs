@@ -1,6 +1,7 @@
-//! Limits the backlogs of clean MQTT sessions whose clients fall behind. Their queues are in this member's memory, and
-//! must block no publisher. The oldest messages are dropped if the client would get them with QoS 0. Other messages go
-//! only with the connection.
+//! Limits the backlogs of MQTT clean sessions whose clients fall behind.
+//!
+//! Their queues are in this member's memory, and must block no publisher. The oldest messages are dropped if the client
+//! would get them with QoS 0. Other messages are dropped only when the connection ends.
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_machines::codec::Message;

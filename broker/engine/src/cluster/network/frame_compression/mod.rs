@@ -1,5 +1,7 @@
-//! Compresses the frames between members. A *short frame* stands for an ordinary frame with one message or envelope,
-//! parts of which are compressed or left out.
+//! Compresses the network frames that members send each other.
+//!
+//! A *short frame* stands for an ordinary frame with one message or one envelope of Raft messages, parts of which are
+//! compressed or left out.
 //!
 //! Each part is compressed alone, and has the data of only one queue. So its size tells one virtual host nothing about
 //! the messages of another, or about the metadata.

@@ -1,6 +1,8 @@
-//! Avoids replicating a stream's pack (a chunk's messages in one entry) to a follower that has built the same pack from
-//! its own log. The leader leaves the messages out when it first sends the pack's entry, and the follower puts its own
-//! in. Both logs get the same bytes.
+//! Saves replication traffic when a stream's small log entries are merged into one: the leader omits the messages if
+//! the follower has built the same merged entry from its own log.
+//!
+//! The merged entry is a *pack*, and has the messages of one chunk. The leader leaves them out when it first sends the
+//! entry, and the follower puts its own in. Both logs get the same bytes.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,8 @@
-//! Compresses blocks with zstd, and caches the most recent ones. A batch travels from its gateway to the leader, and
-//! from there to each follower. It is compressed only once on that way, and its gateway does not decompress it.
+//! Compresses blocks of the traffic between members with zstd, and caches recent blocks so that forwarded data is
+//! compressed only once.
+//!
+//! A batch travels from the publisher's member (its gateway) to the leader, and from there to each follower. The
+//! gateway does not decompress it.
 
 use std::collections::VecDeque;
 

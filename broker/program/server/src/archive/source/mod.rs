@@ -1,6 +1,7 @@
-//! Reads an archive into a blank member: to restore a cluster, or as a standby. One thread does all of it, so the
-//! member itself stays blank, and serves nobody, until that thread installs the new cluster's journal and ends the
-//! process.
+//! Reads another cluster's backup archive (the *source*) into an empty member, for a restore or as a standby.
+//!
+//! One thread does all the work. The member stays blank and serves no clients until that thread installs the new
+//! cluster's journal and ends the process.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,7 @@
-//! The thread that reads the source archive. It alone changes the orders and the journal that is read into.
+//! The thread that reads another cluster's backup archive into a local journal, for a restore or a standby, and then
+//! bootstraps the new cluster.
+//!
+//! Only this thread changes that journal and the member's stored instructions (its *orders*).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};

@@ -1,5 +1,7 @@
-//! Retries writing the fencing record after a forced failover. The new primary already serves, but the former one stops
-//! only once the archive has the record.
+//! After a forced failover, keeps trying to write the record that fences off the former primary cluster into that
+//! cluster's backup archive.
+//!
+//! The new primary already serves clients, but the former one stops only once the archive has this record.
 
 use std::path::Path;
 use std::time::Duration;

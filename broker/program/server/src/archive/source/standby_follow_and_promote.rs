@@ -1,4 +1,5 @@
-//! Runs a standby: follows the primary's archive, and writes the fencing record on promotion.
+//! Runs a standby, which continuously reads the primary cluster's backup archive. On promotion, the standby writes a
+//! record to that archive to fence off the old primary.
 
 use std::time::{Duration, Instant};
 

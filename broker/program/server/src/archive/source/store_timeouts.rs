@@ -1,5 +1,8 @@
-//! Opens the source archive, with a timeout on each call to its store. A store may take minutes to fail, and a
-//! directory may hang for ever, so each call runs on a thread of its own: a forced failover must not wait for it.
+//! Puts a timeout on each storage call with which a restore or a standby reads a backup archive, so that a hanging
+//! store cannot block a forced failover.
+//!
+//! An object store may take minutes to fail, and a directory may hang for ever, so each call runs on a thread of its
+//! own.
 
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};

@@ -1,5 +1,7 @@
-//! Checks that the archive which the new cluster would write is usable and empty. One URL is for one cluster, so none
-//! is bootstrapped on a URL that has pages.
+//! Before a restore or a standby bootstraps a new cluster, checks that the location for that cluster's own backup
+//! archive is usable and empty.
+//!
+//! Two clusters must never share an archive URL, so a URL that already has index pages is refused.
 
 use std::sync::Arc;
 use std::time::Duration;

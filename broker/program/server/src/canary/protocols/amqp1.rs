@@ -1,4 +1,6 @@
-//! The canary's AMQP 1.0 probe, through the member's queue. The fields of each performative are in the order of §2.7.
+//! A member's self-test over AMQP 1.0: sends a message to the member's own canary queue and receives it back.
+//!
+//! The fields of each performative are in the order of §2.7 of the specification.
 
 use holdfast_amqp1::codec::OutValue::{self, Binary, Bool, Composite, Described, Null, Symbol, Text, Ubyte, Uint};
 use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, SASL_HEADER, write_frame};

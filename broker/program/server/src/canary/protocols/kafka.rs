@@ -1,4 +1,5 @@
-//! The canary's Kafka probe, with the member's stream as the topic.
+//! A member's self-test over the Kafka protocol: produces a record to the member's own canary stream, which serves as
+//! the topic, and fetches the record back.
 
 use holdfast_kafka::Code;
 use holdfast_kafka::codec::{Batches, Format, Placed, Reader, Wire, Writer};

@@ -1,5 +1,7 @@
-//! The probes of all protocols but AMQP 0-9-1. Each logs in, publishes a message, and waits for its confirm and its
-//! delivery. The caller limits the time.
+//! The probes with which a member tests its own listeners, for every protocol except AMQP 0-9-1. Each probe logs in,
+//! publishes a message, and waits until the message is confirmed and delivered.
+//!
+//! The caller sets the timeout.
 
 mod amqp1;
 mod kafka;

@@ -1,4 +1,6 @@
-//! The canary's MQTT 3.1.1 probe, with QoS 1 in a clean session.
+//! Tests the member's own MQTT listener by publishing a message and receiving it back.
+//!
+//! The probe uses MQTT 3.1.1, with QoS 1 in a clean session.
 
 use std::num::NonZeroU16;
 

@@ -1,4 +1,6 @@
-//! The canary's STOMP 1.2 probe, through the member's queue.
+//! Tests the member's own STOMP listener by sending a message to a test queue and receiving it back.
+//!
+//! The probe uses STOMP 1.2 and this member's canary queue.
 
 use holdfast_machines::meta::CANARY_VHOST;
 

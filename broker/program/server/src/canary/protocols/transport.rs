@@ -1,4 +1,5 @@
-//! Sends and receives a probe's bytes: on a socket, or in WebSocket frames (RFC 6455).
+//! Sends and receives bytes for the probes with which a member tests its own listeners, either directly on a socket or
+//! in WebSocket frames (RFC 6455).
 
 use std::io;
 

@@ -1,5 +1,7 @@
-//! Connects to the remote broker that a URI names. The name is resolved once, the guard judges each of its addresses,
-//! and the socket is connected to an address that the guard has passed, never to the name.
+//! Connects to the remote broker of a shovel or federation link, using only IP addresses that the egress rules allow.
+//!
+//! The URI's host name is resolved once, and the egress guard checks each address. The socket then connects to an
+//! approved address, never to the name.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,5 +1,6 @@
-//! Connections to other brokers, for shovels and federation: carries out the engine's [`RemoteCommand`]s. Each connection
-//! is one task, which dials, reads and writes.
+//! Opens and runs the connections to other brokers that shovels and federation links need.
+//!
+//! The engine controls them with [`RemoteCommand`]s. Each connection is one task, which dials, reads and writes.
 //!
 //! - `dial`: from a URI to a socket, past the guard.
 //! - `dns_and_tcp`: the machine's resolver and sockets.

@@ -1,5 +1,5 @@
-//! Reads the password, certificate and key files that a link's URI names. They are read at each dial, so a changed
-//! Secret needs no restart.
+//! Reads the password, certificate and key files named in the URI of a shovel or federation link. They are read for
+//! each new connection, so a changed Kubernetes Secret needs no restart.
 
 use std::fs::File;
 use std::io::{self, Read};

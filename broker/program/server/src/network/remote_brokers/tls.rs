@@ -1,5 +1,7 @@
-//! TLS for connections to other brokers. A link trusts the public CAs, or only those of its `cacertfile`. It never
-//! presents the member's own certificate, which would make it an administrator of this cluster.
+//! Sets up TLS for the connections that shovels and federation links make to other brokers.
+//!
+//! A connection trusts the public CAs, or only those in the `cacertfile` of its URI. The member's own certificate is
+//! never presented, because that certificate grants administrator access to this cluster.
 
 use std::io;
 use std::sync::{Arc, LazyLock};

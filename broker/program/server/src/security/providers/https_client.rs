@@ -1,4 +1,5 @@
-//! One HTTPS request to an issuer, limited in time and size. Redirects are not followed.
+//! Sends an HTTPS request to an OAuth 2 or OpenID Connect token issuer, with limits on time and size. Redirects are not
+//! followed.
 
 use std::error::Error;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Builds the name for a bind to Active Directory, which accepts `NAME@DOMAIN` or `DOMAIN\name`, and its users type
-//! either, or only their name.
+//! Builds the user name for an LDAP bind to Active Directory, which accepts `NAME@DOMAIN` or `DOMAIN\name`. Users may
+//! log in with either form, or with their name alone.
 //!
 //! It takes `NAME@DOMAIN` for a `userPrincipalName` first, whose `NAME` can be another account's `sAMAccountName`.
 

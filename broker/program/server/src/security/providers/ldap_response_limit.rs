@@ -1,5 +1,8 @@
-//! A connection that ends after a number of bytes from its server. `ldap3` buffers responses of any size, and takes only
-//! real sockets, so it gets one end of a relay on loopback. TLS passes through unchanged.
+//! Limits how many bytes an LDAP server can send on one connection, because the `ldap3` crate buffers responses of any
+//! size.
+//!
+//! That crate accepts only real sockets, so it gets one end of a loopback relay, which closes at the limit. TLS passes
+//! through unchanged.
 
 use std::io;
 use std::net::Ipv4Addr;

@@ -1,5 +1,8 @@
-//! Identity providers: issuers of tokens, Kubernetes, an LDAP directory, and an HTTP service. Their work has a runtime of
-//! its own, so neither signatures nor a slow DNS lookup delay sockets or the hashes of stored users.
+//! Authenticates users through external identity providers: token issuers, Kubernetes, an LDAP directory, or an HTTP
+//! server.
+//!
+//! This work has its own runtime, so that signature checks and slow DNS lookups do not delay socket I/O or the password
+//! checks of the broker's own users.
 //!
 //! - `oidc_issuer`: one issuer's keys, and their rotation.
 //! - `single_sign_on`: the console's authorization code flow.

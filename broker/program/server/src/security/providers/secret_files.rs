@@ -1,4 +1,5 @@
-//! Keys, CAs and credentials of providers. They are read at each use, so a changed Secret needs no restart.
+//! Reads the files with the keys, CA certificates and credentials for identity providers. They are read at each use, so
+//! a changed Kubernetes Secret needs no restart.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,5 +1,7 @@
-//! The console's authorization code flow with PKCE (RFC 7636). The member makes the challenge and redeems the code,
-//! since browsers cannot hash on plain HTTP, and so that issuers need no CORS. It keeps nothing between the two steps.
+//! Single sign-on for the web console, using OAuth 2's authorization code flow with PKCE (RFC 7636).
+//!
+//! The member creates the challenge and redeems the code, because browsers cannot hash on plain HTTP, and so that
+//! issuers need no CORS. The member keeps no state between the two steps.
 
 use std::sync::Arc;
 

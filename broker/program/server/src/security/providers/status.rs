@@ -1,5 +1,5 @@
-//! Tracks the health of each identity provider, for the log, the member's health report and its metrics. Readiness does
-//! not depend on it.
+//! Tracks the health of each identity provider, for the log, the member's health report and its metrics. A failing
+//! provider does not make the member unready.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

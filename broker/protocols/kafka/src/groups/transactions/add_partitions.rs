@@ -1,5 +1,8 @@
-//! Adds partitions to a transaction, and verifies them for Produce requests. A batch is written only once its partition
-//! is stored here, so it gets a marker.
+//! Adds partitions to a Kafka transaction, and verifies that a transactional Produce request writes only to those
+//! partitions.
+//!
+//! A batch is written only after its partition is stored with the transaction, so that a commit or abort marker is sure
+//! to follow.
 
 use std::collections::{BTreeMap, BTreeSet};
 

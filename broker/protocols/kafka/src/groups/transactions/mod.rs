@@ -1,4 +1,5 @@
-//! The coordinator of transactions. It has one record for each transactional id.
+//! Kafka's transaction coordinator, which tracks producers' transactions and commits or aborts them. It stores one
+//! record for each transactional id.
 //!
 //! ```text
 //!  a partition or group is added ─► open ─► EndTxn, a timeout or a successor ─► decided ─► all markers ─► completed

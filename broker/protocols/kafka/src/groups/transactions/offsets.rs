@@ -1,5 +1,5 @@
-//! Transactional offset commits of consumer groups. They wait in the transaction's record, and become the groups' own
-//! with its decision.
+//! Handles consumer offsets that are committed inside a Kafka transaction. They are stored with the transaction, and
+//! take effect only when the transaction commits.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! The stored record of a transactional id, from which a new coordinator resumes.
+//! The state that is stored for each Kafka transactional id, so that another member can continue its transactions after
+//! a failover.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! Storage quotas of virtual hosts, and publish rate quotas of virtual hosts and users. The metadata only keep these
-//! numbers. The gateways enforce them.
+//! Stores the storage quotas of virtual hosts, and the publish rate quotas of virtual hosts and users.
+//!
+//! The members that clients are connected to (gateways) enforce them.
 
 use crate::codec::codec_struct;
 

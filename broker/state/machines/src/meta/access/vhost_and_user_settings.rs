@@ -1,5 +1,6 @@
-//! Topic permissions, limits and descriptions of virtual hosts and users. They exist from
-//! [`crate::MachineVersion::MANAGEMENT`] on.
+//! Stores the topic permissions, limits and descriptions of virtual hosts and users.
+//!
+//! They exist from [`crate::MachineVersion::MANAGEMENT`] on.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::meta::access::permission_map::PermissionMap;

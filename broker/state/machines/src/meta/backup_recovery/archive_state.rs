@@ -1,5 +1,7 @@
-//! The replicated state of the cluster's archive: its possible writers, and whether a hand-over or takeover has closed
-//! the cluster to clients. It exists from [`crate::MachineVersion::ARCHIVE`] on.
+//! The cluster's replicated record of its backup archive: who may write to the archive, and whether a switch to a
+//! standby cluster has closed this one to clients.
+//!
+//! The switch is a hand-over or a takeover. The record exists from [`crate::MachineVersion::ARCHIVE`] on.
 
 use crate::codec::{codec_enum, codec_struct};
 use crate::meta::machine::{MetaMachine, Outcome};

@@ -1,5 +1,7 @@
-//! Adapts the metadata to a forced recovery of the whole cluster (docs/internals/decisions.md, "Identity and incarnation"): only
-//! the remaining members and replicas are kept, and every group begins a new incarnation.
+//! Rewrites the metadata when a cluster that has lost quorum is forced to continue, keeping only the surviving members
+//! and replicas.
+//!
+//! Every Raft group begins a new incarnation (docs/internals/decisions.md, "Identity and incarnation").
 
 use crate::field_table::Arguments;
 use crate::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId, ReplicaId};

@@ -1,5 +1,6 @@
-//! Forced recovery of a queue: continues its Raft group in a new incarnation after it has permanently lost quorum.
-//! Group 0 must still have quorum.
+//! Forces a queue whose Raft group has permanently lost quorum to continue without the lost replicas.
+//!
+//! The group begins a new incarnation. The metadata Raft group must still have quorum.
 //!
 //! A command names the incarnation that has ended, and the member whose replica becomes the only voter of the next one.
 //! The group then gets replicas on its other members. [`crate::meta::Recovery`] does the same offline, for all groups of a

@@ -1,5 +1,6 @@
-//! Restores in place (docs/internals/decisions.md, "A restore in place counts messages"): a queue or virtual host from a backup
-//! is restored under a new name into a running cluster.
+//! Restores a queue or virtual host from a backup into a running cluster, under a new name.
+//!
+//! See docs/internals/decisions.md, "A restore in place counts messages".
 //!
 //! The restored object exists from the start, so that nobody else can take its name. Until it is complete, no message
 //! is routed to it and sessions cannot use it. The record of the restore stays until the object is deleted, so that a

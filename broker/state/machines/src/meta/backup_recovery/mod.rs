@@ -1,4 +1,4 @@
-//! The metadata's part in archiving, restores and forced recovery.
+//! The changes to the cluster's metadata for continuous backup, restores, and forced recovery after a loss of quorum.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Describes the partitions and bindings of a backed-up topic or stream, under the names that an in-place restore gives
-//! them.
+//! Lists the partitions and bindings to create, with their new names, when a Kafka topic or a stream is restored from a
+//! backup into a running cluster.
 
 use crate::codec::codec_struct;
 use crate::field_table::{Arguments, Value};

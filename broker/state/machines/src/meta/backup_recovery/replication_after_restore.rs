@@ -1,7 +1,8 @@
-//! Tracks initial replication after a restore from an archive, when every Raft group begins with one replica. The
-//! metadata remember which groups have not had a majority of their intended voters since. After a switchover their
-//! confirms wait for that, because a planned step must not put a confirmed message on one disk alone. Exists from
-//! [`crate::MachineVersion::ARCHIVE`] on.
+//! Tracks which Raft groups still lack a majority of their intended voters after a restore from the backup archive,
+//! which starts each with one replica.
+//!
+//! After a switchover, a group's confirms wait until it has had that majority once, because a planned step must not put
+//! a confirmed message on one disk alone. Exists from [`crate::MachineVersion::ARCHIVE`] on.
 
 use crate::codec::codec_struct;
 use crate::ids::{QueueId, RaftGroupId};

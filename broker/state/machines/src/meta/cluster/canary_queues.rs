@@ -1,5 +1,6 @@
-//! Identifies the queues of the members' canaries, their built-in health check clients. Commands treat them as any
-//! other queue, so they need no machine version.
+//! Identifies the queues used by each member's built-in health check client (its canary).
+//!
+//! Commands treat them as any other queue, so they need no machine version.
 
 use crate::meta::machine::MetaMachine;
 use crate::meta::record_types::{RaftGroupMetadata, Vhost};

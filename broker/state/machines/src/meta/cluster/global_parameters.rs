@@ -1,5 +1,6 @@
-//! Global parameters: named values that belong to the whole cluster, such as its name. They exist from
-//! [`crate::MachineVersion::MANAGEMENT`] on.
+//! Global parameters: named values that belong to the whole cluster, such as its name.
+//!
+//! They exist from [`crate::MachineVersion::MANAGEMENT`] on.
 
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::replies_and_changes::{MetaReply, Refusal};

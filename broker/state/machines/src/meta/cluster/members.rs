@@ -1,4 +1,5 @@
-//! Cluster membership in the metadata: creates the cluster, adds and removes members, and records their boots.
+//! Cluster membership in the metadata: creates the cluster, adds and removes members, and records each start of a
+//! member's process.
 
 use crate::ids::{BootId, Incarnation, MemberId, RaftGroupId, SessionId};
 use crate::invariant;

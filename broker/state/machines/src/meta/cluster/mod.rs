@@ -1,4 +1,5 @@
-//! Cluster-wide metadata: members, the machine version, global parameters and canary queues.
+//! Cluster-wide metadata: members, the version of the state machines, global parameters, and the queues for health
+//! checks.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,6 @@
-//! The machine version of the cluster (see [`MachineVersion`]). Group 0 changes it first, and the other groups follow.
+//! Tracks and raises the cluster-wide version of the state machines, which fixes what the commands in Raft logs mean.
+//!
+//! The metadata Raft group changes its [`MachineVersion`] first, and the other groups follow.
 
 use crate::ids::RaftGroupId;
 use crate::invariant;

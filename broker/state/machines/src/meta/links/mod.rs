@@ -1,4 +1,4 @@
-//! The metadata of links: shovels and federation.
+//! The replicated metadata of shovels and federation links.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,6 @@
-//! The parameters that define shovels and federation. They exist from [`MachineVersion::LINKS`] on.
+//! Stores the RabbitMQ-style runtime parameters that define shovels and federation upstreams.
+//!
+//! They exist from [`MachineVersion::LINKS`] on.
 //!
 //! Their values are JSON texts, which the metadata machine does not interpret. They contain passwords.
 

@@ -1,4 +1,6 @@
-//! Chooses replica moves that balance disk usage; `replica_balance` gives their priorities.
+//! Chooses replicas to move between members so that their disk usage evens out.
+//!
+//! `replica_balance` sets the priorities of these moves.
 //!
 //! A member's *share* is the part of its volume that its large replicas take. Unlike the free space, it changes as soon
 //! as a replica has moved. Unless it relieves a nearly full member, a large replica moves only if its new member's share

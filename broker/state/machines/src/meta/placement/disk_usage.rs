@@ -1,5 +1,6 @@
-//! The volume usage and replica sizes that members report. These stats are not replicated: the coordinator chooses
-//! moves by them, and the metadata group only checks the moves.
+//! The volume usage and replica sizes that members report, used to decide which replicas to move.
+//!
+//! These stats are not replicated: the coordinator chooses moves by them, and the metadata group only checks the moves.
 
 use crate::codec::codec_struct;
 use crate::ids::{MemberId, RaftGroupId};

@@ -1,5 +1,6 @@
-//! Lists the members whose disks are so full that new replicas avoid them. Commands place replicas, so the list is
-//! replicated.
+//! Lists the members whose disks are so full that new replicas avoid them.
+//!
+//! The list is replicated, because replicas are placed while Raft commands are applied.
 
 use crate::ids::MemberId;
 use crate::meta::machine::MetaMachine;

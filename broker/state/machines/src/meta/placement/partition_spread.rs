@@ -1,5 +1,6 @@
-//! Measures how evenly the partitions of each topic, or super stream, are spread over the members. They share its load,
-//! so equal numbers of groups are not enough.
+//! Measures how evenly the partitions of each Kafka topic or super stream are spread over the members.
+//!
+//! Partitions share their topic's load, so an equal number of Raft groups on each member is not enough.
 
 use crate::ids::{MemberId, QueueId, RaftGroupId};
 use crate::meta::machine::MetaMachine;

@@ -1,5 +1,6 @@
-//! Tracks queue backlogs that were consumed recently and may come back. Balancing leaves space for them. Otherwise each
-//! burst would push a replica off a member, and each pause would bring it back.
+//! Remembers queue backlogs that were consumed recently, so that replica balancing leaves disk space for their return.
+//!
+//! Otherwise each burst would push a replica off a member, and each pause would bring it back.
 
 use crate::ids::{MemberId, RaftGroupId};
 use crate::meta::machine::MetaMachine;

@@ -1,5 +1,7 @@
-//! The registry of MQTT sessions: the connection that holds each client id, and its will. There are no times here: the
-//! leader of the metadata measures how long a client has been gone, and proposes `WillSent` and `Expire`.
+//! The cluster-wide registry of MQTT sessions: which connection owns each client id, and the client's will message.
+//!
+//! There are no times here: the leader of the metadata measures how long a client has been gone, and proposes
+//! `WillSent` and `Expire`.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -1,5 +1,6 @@
-//! Tracks the subscribers of an MQTT shared subscription, and deletes its queue when the last one unsubscribes. A
-//! client joins with its declaration of the queue, so no deletion can come between the two. A disconnect changes
+//! Tracks the subscribers of an MQTT shared subscription, and deletes its queue when the last one unsubscribes.
+//!
+//! A client joins with its declaration of the queue, so no deletion can come between the two. A disconnect changes
 //! nothing.
 //!
 //! Where a subscriber may be unknown, the queue has no list of them, and only expires. That holds for a queue from an

@@ -1,6 +1,7 @@
-//! The settings of a queue, which follow from its arguments and the policies that match it. If both set a limit, the
-//! smaller one applies. For every other setting, the argument takes precedence. As in RabbitMQ, policies cannot set
-//! priorities or the single active consumer.
+//! Computes a queue's effective settings, such as limits and dead-lettering, from its arguments and matching policies.
+//!
+//! If both set a limit, the smaller one applies. For every other setting, the argument takes precedence. As in
+//! RabbitMQ, policies cannot set priorities or the single active consumer.
 
 use crate::field_table::{Arguments, Value};
 use crate::ids::QueueId;

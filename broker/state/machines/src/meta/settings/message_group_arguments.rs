@@ -1,5 +1,6 @@
-//! Parses the queue arguments that enable message groups. Policies cannot set them, since stored messages keep their
-//! groups.
+//! Parses the queue arguments that enable message groups: ordered delivery of messages with the same key.
+//!
+//! Policies cannot set them, since stored messages keep their groups.
 
 use crate::field_table::{Arguments, Value};
 use crate::ids::QueueId;

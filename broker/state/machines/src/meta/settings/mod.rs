@@ -1,4 +1,5 @@
-//! Policies, and the settings that follow from them and from arguments.
+//! RabbitMQ-style policies, and the effective settings of queues and streams, computed from policies and declaration
+//! arguments.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,6 @@
-//! The validation errors of policies. The machine stores these texts in its replies, so they are part of its state.
+//! The validation errors of policies.
+//!
+//! The metadata state machine stores these texts in its replies, so they are part of its replicated state.
 
 use crate::meta::links::federation::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
 use crate::meta::pattern::PatternError;

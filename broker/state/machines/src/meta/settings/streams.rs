@@ -1,5 +1,7 @@
-//! The settings of a stream, which follow from its arguments, its policies and its bindings. Unlike in other queues, a
-//! policy overrides an argument, as in RabbitMQ: the retention of a stream can then be changed in both directions.
+//! Computes a stream's effective settings, such as retention, from its arguments, policies and bindings.
+//!
+//! Unlike in other queues, a policy overrides an argument, as in RabbitMQ: the retention of a stream can then be
+//! changed in both directions.
 
 use crate::field_table::{Arguments, Value};
 use crate::ids::QueueId;

@@ -1,6 +1,8 @@
 //! The command that closes queues to publishers, which the operator sends before it counts their messages and deletes
-//! them. The metadata group only carries it: like any command, it is answered once every member that may confirm
-//! messages has applied it.
+//! them.
+//!
+//! The metadata group only carries it: like any command, it is answered once every member that may confirm messages has
+//! applied it.
 
 use crate::codec::codec_struct;
 use std::collections::BTreeSet;

@@ -1,6 +1,7 @@
-//! Exchanges of the type `x-delayed-message`. Each has a replicated queue for the messages that are not due yet. When a
-//! message is due, it leaves the queue as a dead letter for the same exchange, which then routes it by its present
-//! bindings.
+//! Implements `x-delayed-message` exchanges, each of which keeps messages in a replicated queue until they are due.
+//!
+//! When a message is due, it leaves the queue as a dead letter for the same exchange, which then routes it by its
+//! present bindings.
 
 use crate::field_table::Arguments;
 use crate::ids::{BootId, MemberId, QueueId};

@@ -1,4 +1,5 @@
-//! Frees the metadata memory that is charged to a user or virtual host, at an administrator's request.
+//! Deletes MQTT sessions, queues, exchanges or bindings of a user or virtual host at an administrator's request, to
+//! free the memory that their metadata take.
 
 use crate::codec::codec_enum;
 use crate::memory_accounts::{MemoryAccounts, Owner};

@@ -1,5 +1,7 @@
-//! The memory budget that queues, exchanges, bindings and sessions share. A gateway checks it before it sends a
-//! declaration. The machine checks it again, since thousands of declarations can be under way at once.
+//! Limits the total memory that queues, exchanges, bindings and sessions may take.
+//!
+//! The member that a client is connected to checks the budget before it sends a declaration. The metadata state machine
+//! checks again, since thousands of declarations can be in flight at once.
 
 use bytes::Bytes;
 

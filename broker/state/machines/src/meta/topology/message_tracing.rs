@@ -1,5 +1,7 @@
-//! Message tracing. While a virtual host is traced, gateways copy each message that its clients publish or get, and
-//! publish the copy to the exchange `amq.rabbitmq.trace`. Tracing exists from [`MachineVersion::MANAGEMENT`] on.
+//! The replicated state of message tracing (RabbitMQ's firehose). While a virtual host is traced, each message that its
+//! clients publish or get is copied to the exchange `amq.rabbitmq.trace`.
+//!
+//! The member that the client is connected to makes the copy. Tracing exists from [`MachineVersion::MANAGEMENT`] on.
 
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::record_types::{ExchangeInfo, ExchangeKind};

@@ -1,4 +1,4 @@
-//! An index of transient queues by boot and connection.
+//! An index that finds the transient queues of a broker process, and the exclusive queues of a client connection.
 
 use crate::ids::{BootId, QueueId, SessionId};
 use crate::invariant;

@@ -1,5 +1,7 @@
-//! Chooses the consumer that gets the next message of a queue with message groups. A group belongs to a consumer, its
-//! *holder*, only while that has unacknowledged messages of it, so there is nothing to rebalance.
+//! Chooses the consumer for the next message in a queue whose messages are grouped by key for ordered delivery.
+//!
+//! A group belongs to a consumer, its *holder*, only while that consumer has unacknowledged messages of the group. So
+//! there is nothing to rebalance.
 
 use super::group_key::Grouping;
 use super::ready_messages::{GroupedMessages, Taker};

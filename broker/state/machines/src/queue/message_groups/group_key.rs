@@ -1,4 +1,6 @@
-//! Derives the name of a message's message group. A change here needs a machine version.
+//! Derives the key that assigns a message to a message group, within which messages are delivered in order.
+//!
+//! A change here needs a new state machine version.
 
 use crate::codec::{Message, codec_enum, codec_struct};
 use crate::snapshot::digest;

@@ -1,4 +1,6 @@
-//! The monitoring report on a queue's message groups. No command depends on it.
+//! Builds the monitoring report on a queue's message groups (sets of messages with the same ordering key).
+//!
+//! No command of the state machine depends on the report.
 
 use super::ready_messages::GroupedMessages;
 use super::slot_map::MessageGroupNumber;

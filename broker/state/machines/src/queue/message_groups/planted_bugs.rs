@@ -1,4 +1,4 @@
-//! The actions of the bugs that the simulator plants in message groups.
+//! Deliberate bugs in the ordered delivery of message groups, which check that the simulator finds such bugs.
 
 use super::ready_messages::GroupedMessages;
 use super::slot_map::MessageGroupNumber;

@@ -1,4 +1,4 @@
-//! Schedules message groups round robin, with one message of each per round.
+//! Lets the message groups of a queue take turns, delivering one message each.
 //!
 //! Within a round, the oldest message goes first. A log entry holds many messages and is read as a whole, so in any
 //! other order, a backlog on disk would cost one read for each message.

@@ -1,4 +1,6 @@
-//! Message groups in snapshots. Each message has the number of its group, from which the groups' lists are derived.
+//! Writes a queue's message groups to Raft snapshots, and reads them back.
+//!
+//! Each message is stored with the number of its group, from which the groups' lists are rebuilt.
 
 use super::ready_messages::GroupedMessages;
 use super::slot_map::MessageGroupNumber;

@@ -1,4 +1,7 @@
-//! The positions of one group's waiting messages, in ascending order. Most groups have one, and some have millions.
+//! A sorted set of the Raft log positions of the messages that wait in one message group (messages with the same
+//! ordering key).
+//!
+//! Most groups have one message, and some have millions.
 
 use crate::ids::MessageRef;
 use crate::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};

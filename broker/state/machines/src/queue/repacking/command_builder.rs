@@ -1,4 +1,5 @@
-//! Builds the commands that move the live messages of sparse log entries into a new entry.
+//! Builds the commands that copy the few remaining messages of mostly consumed Raft log entries into a new entry, so
+//! that the old entries can be deleted.
 
 use super::find_live_messages::ScannedEntry;
 use crate::codec::{DecodeError, Message, entry_time_ms, message_at};

@@ -1,5 +1,8 @@
-//! Finds the live messages of a range of log entries. The machine only counts them, so this visits the messages. It
-//! works in slices, on a copy that shares its records with the machine.
+//! Finds the messages that queues still hold in a range of Raft log entries, so that they can be rewritten to free disk
+//! space.
+//!
+//! The state machine only keeps counts, so the scan visits the messages. It works in slices, on a copy that shares its
+//! records with the state machine.
 
 use super::message_locations::Repacked;
 use crate::ids::MessageRef;

@@ -1,5 +1,6 @@
-//! Maps repacked messages to the log entries that now hold their contents. This takes about 5 bytes for a message, and
-//! 5 for an entry.
+//! Records which Raft log entry holds a message after the message was rewritten (repacked) to free disk space.
+//!
+//! This takes about 5 bytes for a message, and 5 for an entry.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::MessageRef;

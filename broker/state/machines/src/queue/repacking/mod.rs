@@ -1,6 +1,8 @@
-//! Repacking frees disk space by rewriting the live messages of mostly dead log entries. A log entry stays on disk
-//! while one of its messages is needed, so a few old messages can keep a hundred times their size. The leader proposes
-//! these *survivors* again, and the machine gives up their sparse entries.
+//! Repacking frees disk space by copying the few remaining messages of mostly consumed Raft log entries into new
+//! entries.
+//!
+//! A log entry stays on disk while one of its messages is needed, so a few old messages can keep a hundred times their
+//! size. The leader proposes these *survivors* again, and the state machine releases their old, sparse entries.
 //!
 //! Only contents move. A message keeps its [`MessageRef`], which is its id and its place in the queue, so nothing else
 //! in the state changes. Whoever reads a content asks [`QueueMachine::stored_at`] first.

@@ -1,5 +1,7 @@
-//! Indexes the records of aborted Kafka transactions. Each chunk lists its own, so the list goes when retention drops
-//! the chunk, or compaction rewrites it without them.
+//! Indexes the records of aborted Kafka transactions in a stream.
+//!
+//! Each chunk (a run of consecutive messages) has its own list, which disappears when retention drops the chunk, or
+//! compaction rewrites the chunk without these records.
 
 use super::messages_in_log::StreamMessage;
 use super::state::Stream;

@@ -1,5 +1,5 @@
-//! Stream filtering by the filter values of messages. Each chunk has a Bloom filter of them, so that a reader skips
-//! chunks without reading.
+//! Bloom filters for RabbitMQ's stream filtering. Each run of consecutive messages (a chunk) has one for its filter
+//! values, so that a consumer skips chunks without reading them.
 
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer};
 use crate::queue::message_properties::header;

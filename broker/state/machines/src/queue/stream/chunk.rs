@@ -1,4 +1,7 @@
-//! Chunks: the pieces in which a stream is packed, filtered, checked and dropped.
+//! Defines a chunk: a run of stream messages with consecutive offsets. Chunks are the unit of checksums, filtering and
+//! retention.
+//!
+//! The log entries of a chunk can be merged (packed) into one.
 
 use super::aborted_transactions::AbortedIndex;
 use super::bloom_filter::Filter;

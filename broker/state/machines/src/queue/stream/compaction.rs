@@ -1,5 +1,8 @@
-//! The state machine's side of Kafka log compaction. The leader decides which records survive, and proposes them in
-//! place of a run of chunks. They cover the same offsets, since a batch may cover offsets for which it has no records.
+//! Applies Kafka log compaction to a stream: replaces a range of records with those that the Raft leader has chosen to
+//! keep.
+//!
+//! The range is a run of chunks. Its replacement covers the same offsets, since a batch may cover offsets for which it
+//! has no records.
 
 use super::chunk::Chunk;
 use super::merge_small_entries::Pack;

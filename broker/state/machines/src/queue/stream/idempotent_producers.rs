@@ -1,6 +1,7 @@
-//! Deduplicates the batches of idempotent Kafka producers. A client may retry a batch at another member, which the
-//! gateways' command numbers do not cover. So the stream remembers each producer's last batches, until its leader finds
-//! that the producer is idle.
+//! Deduplicates the batches of idempotent Kafka producers, by remembering each producer's last batches in the stream.
+//!
+//! The numbering of each member's commands is not enough, since a client may retry a batch at another member. A
+//! producer is forgotten when the stream's leader finds it idle.
 
 use super::producer_state::{LastUse, Producer, Stored, UseTime};
 use super::record_batch::BatchHeader;

@@ -1,5 +1,7 @@
-//! Restores a stream from a backup into a running cluster. It gets the chunks of the original one by one, with their
-//! offsets and times of arrival. As in a queue, its number of messages tells which chunk comes next.
+//! Restores a stream from a backup into a running cluster, keeping the original offsets and times of arrival.
+//!
+//! The stream receives the original's chunks one by one. As in a queue, its number of messages tells which chunk comes
+//! next.
 
 use super::aborted_transactions::HiddenBatches;
 use super::chunk::Chunk;

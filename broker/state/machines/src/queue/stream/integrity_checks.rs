@@ -1,4 +1,4 @@
-//! Checks a stream: its state against itself, and its payloads against its checksums.
+//! Checks that a stream's state is consistent, and that its stored messages match their checksums.
 
 use super::chunk::Chunk;
 use super::messages_in_log::{Payload, StreamMessage, crc_with};

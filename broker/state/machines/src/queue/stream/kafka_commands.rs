@@ -1,4 +1,4 @@
-//! Applies the commands of Kafka clients to a stream, and encodes their state in snapshots.
+//! Applies the commands of Kafka clients to a stream, and encodes the stream's Kafka-specific state in snapshots.
 
 use super::compaction::Cleaned;
 use super::idempotent_producers::{BatchSender, ProducerState, Producers};

@@ -1,6 +1,8 @@
-//! Packs the many small log entries of a stream's chunk into one. A slow publisher makes a log entry for each message,
-//! and each entry that stays costs memory and time at every start. So the leader proposes the messages of a closed
-//! chunk again, in one command. The machine compares them with the chunk's checksum, and gives up the old entries.
+//! Merges the many small Raft log entries that hold a run of stream messages (a chunk) into one entry, called a pack.
+//!
+//! A slow publisher makes a log entry for each message, and each entry that stays costs memory and time at every start.
+//! So the leader proposes the messages of a closed chunk again, in one command. The state machine compares them with
+//! the chunk's checksum, and releases the old entries.
 
 use super::messages_in_log::{Payload, StreamMessage};
 use super::state::{Arrival, Stream};

@@ -1,4 +1,7 @@
-//! Named consumers: the only readers that a stream knows. A name has a stored offset, and one active consumer at a time.
+//! Tracks the stream consumers that subscribe under a name. Each name has a stored offset, and one active consumer at a
+//! time.
+//!
+//! A stream keeps no state for other readers.
 //!
 //! The active consumer has an *epoch*, with a number that the stream never uses again. Only an offset that comes with
 //! the present epoch is stored. An epoch ends when its consumer does, or releases it.

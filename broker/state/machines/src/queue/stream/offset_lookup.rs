@@ -1,5 +1,6 @@
-//! Looks up offsets in a stream, and the log payloads that hold them. Every replica can answer, up to the entry that it
-//! has applied.
+//! Looks up offsets in a stream, and finds the Raft log entries that hold their messages.
+//!
+//! Every replica can answer, up to the entry that it has applied.
 
 use super::chunk::Chunk;
 use super::messages_in_log::Payload;

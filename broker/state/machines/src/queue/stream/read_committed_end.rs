@@ -1,5 +1,7 @@
-//! Tracks the end of a stream as `read_committed` consumers see it. Behind their last record there may be markers,
-//! aborted records and open transactions. All of this state is empty before [`crate::MachineVersion::COMMITTED_TAILS`].
+//! Tracks where a stream ends for Kafka consumers with `read_committed` isolation.
+//!
+//! Their last record may be followed by transaction markers, aborted records and open transactions. All of this state
+//! is empty before [`crate::MachineVersion::COMMITTED_TAILS`].
 
 use super::messages_in_log::StreamMessage;
 use super::state::Stream;

@@ -1,4 +1,5 @@
-//! Lets a stream continue from an older or incomplete state, after a forced recovery or a restore.
+//! Lets a stream continue from an older or incomplete state, after a restore from backup or a recovery from permanent
+//! quorum loss.
 //!
 //! Readers may have seen offsets that this state has not assigned yet. If new messages got them again, these readers
 //! would skip them. So the next offset jumps beyond all that the stream can have assigned.

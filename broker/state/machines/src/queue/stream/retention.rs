@@ -1,4 +1,6 @@
-//! Retention drops whole chunks from the front of a stream, and is never early:
+//! Deletes the oldest messages of a stream when they exceed its age or size limit.
+//!
+//! Messages are dropped in whole chunks, and never early:
 //!
 //! - By age: once the last message of the chunk is older than the limit.
 //! - By size: once the later chunks alone have the size of the limit. The messages that were written last stay, so

@@ -1,5 +1,7 @@
-//! Kafka's transactions, as one partition sees them. A batch that the coordinator has verified opens one, and a marker
-//! ends it. Both name it by its number, so neither affects another one, however late it comes.
+//! Tracks the Kafka transactions in one partition, from their first batch to their commit or abort marker.
+//!
+//! Only a batch that the transaction coordinator has verified opens a transaction. Batches and markers carry their
+//! transaction's number, so a late one cannot affect another transaction.
 
 use super::aborted_transactions::{AbortedIndex, Run};
 use super::idempotent_producers::BatchSender;

@@ -1,5 +1,6 @@
-//! Caches the responses of the HTTP auth back end. All are kept equally long, so the oldest one is always the next to
-//! go.
+//! Caches the responses of the external HTTP server that decides logins and permissions.
+//!
+//! All responses are kept equally long, so the oldest always expires next.
 
 use std::collections::{HashMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! RabbitMQ's HTTP back end: a service that decides logins and permissions.
+//! Asks an external HTTP server to decide logins and permissions, as RabbitMQ's HTTP auth back end does.
 //!
 //! - `protocol`: its four requests, and their responses.
 //! - `transport`: connections to it.

@@ -1,5 +1,6 @@
-//! Interprets the common regular expressions of permissions without compiling them. Compiled, one takes up to 50 KiB,
-//! and a fleet of devices has five for each user.
+//! Matches the common regular expressions of permissions without compiling them, to save memory.
+//!
+//! Compiled, one takes up to 50 KiB, and a fleet of devices has five for each user.
 //!
 //! The text is read once, while a bit set tracks the positions in the name at which a match can be. There is no
 //! backtracking, so the time is at most proportional to the product of both lengths.

@@ -1,4 +1,6 @@
-//! The subset of regular expressions that can be interpreted. All engines accept it, and agree on its meaning.
+//! Defines the subset of regular expression syntax that the broker can match without compiling.
+//!
+//! All of the broker's regex engines accept this subset, and agree on its meaning.
 
 pub(super) const USERNAME: &str = "{username}";
 pub(super) const VHOST: &str = "{vhost}";

@@ -1,6 +1,8 @@
-//! The table of what clients, policies, links, restores and definitions may do with each kind of queue. A new
-//! difference between kinds is a new field of [`QueueKindRules`]. Each kind spells out every field, so none is
-//! forgotten.
+//! The table of which operations are allowed on each kind of queue: an ordinary one, or one that the broker creates for
+//! itself.
+//!
+//! It covers clients, policies, shovels, federation links, restores and definitions. A new difference between kinds is
+//! a new field of [`QueueKindRules`]. Each kind spells out every field, so none is forgotten.
 //!
 //! The machines apply `content`, `publish`, `bind`, `limits` and the two versions. Changing one of those needs a machine
 //! version.

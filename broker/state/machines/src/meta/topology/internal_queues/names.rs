@@ -1,4 +1,7 @@
-//! Builds and parses the names of internal queues. They are in logs and snapshots, so they never change.
+//! Builds and parses the names of the queues that the broker creates for itself, such as those for MQTT sessions and
+//! retained messages.
+//!
+//! These names are stored in logs and snapshots, so they never change.
 
 use super::{InternalQueue, QueueKindRules, RestoreRule};
 use crate::ids::QueueId;
