@@ -11,7 +11,7 @@ use kube::{
     config::{Cluster, Context, KubeConfigOptions, Kubeconfig, KubeconfigError, NamedCluster, NamedContext},
 };
 
-use crate::api_server_proxy;
+use crate::outbound_proxy;
 
 #[derive(Args, Clone, Default)]
 #[command(next_help_heading = "Options of kubectl")]
@@ -174,7 +174,7 @@ impl KubectlFlags {
         if let Some(cluster) = config.auth_info.exec.as_mut().and_then(|exec| exec.cluster.as_mut()) {
             cluster.proxy_url.clone_from(&proxy_url);
         }
-        config.proxy_url = api_server_proxy::choose(&config.cluster_url, proxy_url, |name| std::env::var(name).ok())?;
+        config.proxy_url = outbound_proxy::choose(&config.cluster_url, proxy_url, |name| std::env::var(name).ok())?;
         Ok(self.with_user(config))
     }
 

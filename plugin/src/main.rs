@@ -4,20 +4,20 @@
 //! request has a time limit, and so has every wait.
 
 mod admin_client;
-mod api_server_proxy;
 mod change;
 mod completion;
 mod console;
 mod drill;
-mod export_backups;
+mod export_backup_manifests;
 mod kube_client;
 mod kubectl_flags;
 mod operator_liveness;
+mod outbound_proxy;
 mod output;
 mod port_forward;
 mod prepare_rollback;
 mod promotion_check;
-mod queue_commands;
+mod queue_incident_commands;
 mod shovel_federation_status;
 mod status;
 mod support;
@@ -60,13 +60,13 @@ enum Command {
     /// Forward the console's port, print its credentials, and open it
     Console(console::Arguments),
     /// Stop a queue's deliveries, while publishing goes on
-    PauseQueue(queue_commands::QueueArguments),
+    PauseQueue(queue_incident_commands::QueueArguments),
     /// Let a paused queue deliver again
-    ResumeQueue(queue_commands::QueueArguments),
+    ResumeQueue(queue_incident_commands::QueueArguments),
     /// List a queue's unacknowledged messages with their consumers, the oldest first
-    Unacked(queue_commands::ListArguments),
+    Unacked(queue_incident_commands::ListArguments),
     /// Close a client's connection, which requeues its unacknowledged messages
-    CloseConnection(queue_commands::CloseArguments),
+    CloseConnection(queue_incident_commands::CloseArguments),
     /// Start now what waits for a maintenance window
     Maintain(start_maintenance_now::Arguments),
     /// Restart all members one at a time, or only one, as safely as an upgrade
@@ -76,7 +76,7 @@ enum Command {
     /// Back up a cluster now
     Backup(backup::Arguments),
     /// Print backups as manifests that make them restorable in another Kubernetes cluster
-    Export(export_backups::Arguments),
+    Export(export_backup_manifests::Arguments),
     /// Restore a queue, a virtual host or a whole cluster, under a new name
     Restore(restore::Arguments),
     /// Make a standby the primary, or check what that would mean for clients
@@ -105,7 +105,7 @@ fn main() -> ExitCode {
             // SAFETY: no other thread has started yet.
             #[expect(unsafe_code, reason = "kube reads this variable whenever it loads a kubeconfig")]
             unsafe {
-                std::env::set_var(name, api_server_proxy::well_formed(&value));
+                std::env::set_var(name, outbound_proxy::well_formed(&value));
             }
         }
     }
@@ -140,17 +140,23 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
     match command {
         Command::Status(arguments) => interruptible(status::run(connection, output, arguments)).await,
         Command::Console(arguments) => interruptible(console::run(connection, output, arguments)).await,
-        Command::PauseQueue(arguments) => interruptible(queue_commands::pause(connection, output, arguments)).await,
-        Command::ResumeQueue(arguments) => interruptible(queue_commands::resume(connection, output, arguments)).await,
-        Command::Unacked(arguments) => interruptible(queue_commands::unacked(connection, output, arguments)).await,
+        Command::PauseQueue(arguments) => {
+            interruptible(queue_incident_commands::pause(connection, output, arguments)).await
+        }
+        Command::ResumeQueue(arguments) => {
+            interruptible(queue_incident_commands::resume(connection, output, arguments)).await
+        }
+        Command::Unacked(arguments) => {
+            interruptible(queue_incident_commands::unacked(connection, output, arguments)).await
+        }
         Command::CloseConnection(arguments) => {
-            interruptible(queue_commands::close(connection, output, arguments)).await
+            interruptible(queue_incident_commands::close(connection, output, arguments)).await
         }
         Command::Maintain(arguments) => interruptible(start_maintenance_now::run(connection, output, arguments)).await,
         Command::Restart(arguments) => interruptible(restart_replace::restart(connection, output, arguments)).await,
         Command::Replace(arguments) => interruptible(restart_replace::replace(connection, output, arguments)).await,
         Command::Backup(arguments) => interruptible(backup::run(connection, output, arguments)).await,
-        Command::Export(arguments) => interruptible(export_backups::run(connection, output, arguments)).await,
+        Command::Export(arguments) => interruptible(export_backup_manifests::run(connection, output, arguments)).await,
         Command::Restore(arguments) => interruptible(restore::run(connection, output, arguments)).await,
         Command::Promote(arguments) => interruptible(promote::run(connection, output, arguments)).await,
         Command::HandOver(arguments) => interruptible(hand_over::run(connection, output, arguments)).await,

@@ -23,7 +23,7 @@ use crate::{
     formats::quantity::{quantity, quantity_bytes},
     pods::{
         env_and_volumes::{PodParts, secret_source},
-        mesh_and_identity,
+        inherit_mesh_and_identity,
         pod_template::{DATA_PATH, TLS_PATH, broker_container, merge::merge, security_context},
     },
     resources::{
@@ -114,7 +114,7 @@ fn job_with(cluster: &ValidatedCluster, broker_job: BrokerJob<'_>, extra: PodPar
     }
     cluster.template.inherited.add_to(&mut spec["spec"]["template"]);
     if let Some(overrides) = &cluster.template.overrides {
-        merge(&mut spec["spec"]["template"]["metadata"], &mesh_and_identity::metadata(overrides));
+        merge(&mut spec["spec"]["template"]["metadata"], &inherit_mesh_and_identity::metadata(overrides));
     }
     let mut job = Object::new::<Job>(&cluster.names, &broker_job.owner, broker_job.name, broker_job.labels, spec);
     cluster.template.inherited.add_to(&mut job.body);

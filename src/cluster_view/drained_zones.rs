@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::{
     observe::ObservedCluster,
     validate::invalid,
-    zone_placement::{MemberZones, present_zone},
+    zone_assignment::{MemberZones, present_zone},
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueClusterStatus, PlacementSpec},

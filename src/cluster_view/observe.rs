@@ -25,7 +25,7 @@ use super::{
     pod_resize::ResizeFacts,
     storage_class_change,
     volume_sizes::{self, Growth},
-    zone_placement::Placement,
+    zone_assignment::Placement,
 };
 use crate::{
     api::v1alpha1::{
@@ -49,7 +49,6 @@ use crate::{
 
 mod archives;
 pub mod authentication;
-pub mod backup_schedules;
 mod broker_health;
 pub mod client_tls;
 mod container_failures;
@@ -63,6 +62,7 @@ mod name_conflicts;
 mod pod_start_blockers;
 mod restart_requests;
 pub mod restore;
+pub mod scheduled_backup_health;
 mod zone_rebalancing;
 mod zones;
 
@@ -116,7 +116,7 @@ pub struct ObservedCluster {
     pub leaving: LeavingFacts,
     pub rebalance: RebalanceFacts,
     pub requests: restart_requests::RequestFacts,
-    pub schedules: Vec<backup_schedules::ScheduleFacts>,
+    pub schedules: Vec<scheduled_backup_health::ScheduleFacts>,
     /// Members whose volume cannot return, and why. Empty unless `health.replaceMembers` is set.
     pub lost: BTreeMap<u32, String>,
     /// The file of `spec.definitions`, or why there is none.
@@ -474,7 +474,7 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     broker_health::poll_health(ctx, mqc, &mut observed, now).await?;
     observed.leaving.moves = member_removal::query_leader(ctx, mqc, &observed).await;
     observed.restore = restore::observe(ctx, mqc, &observed, now).await?;
-    observed.schedules = backup_schedules::observe(ctx, mqc, now).await?;
+    observed.schedules = scheduled_backup_health::observe(ctx, mqc, now).await?;
     observed.rebalance = zone_rebalancing::observe(ctx, mqc, &observed, now).await;
     observed.lost = lost_volumes::observe(ctx, mqc, &observed, now).await;
     observed.requests = restart_requests::observe(ctx, mqc, &observed, now).await;

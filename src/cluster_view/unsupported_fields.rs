@@ -63,7 +63,7 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
     let image = &template.image;
     let set = fields.into_iter().filter(|(is_set, ..)| *is_set).map(|(_, field, feature)| (field.to_owned(), feature));
     let listeners = cluster.listeners.extra().into_iter().map(|it| (format!("listeners.{}", it.key), it.key));
-    let listeners = listeners.chain(super::extra_listeners::additions(&cluster.listeners));
+    let listeners = listeners.chain(super::extra_protocol_listeners::additions(&cluster.listeners));
     let extensions = template.authentication.iter().flat_map(|it| it.extensions()).map(|it| (it, EXTENDED_FEATURE));
     let ignored = set.chain(listeners).chain(extensions).filter_map(|(field, feature)| {
         let old = observed.members.values().find_map(|member| {

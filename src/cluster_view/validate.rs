@@ -20,18 +20,17 @@ use super::{
     broker_settings::{self, BrokerSettings},
     canary_rollout::{CanarySection, Rollout},
     certificate_login::{self, CertificateLogin},
-    copy_detection,
     deferred_changes::DeferredChanges,
-    drained_zones,
+    detect_copied_volumes, drained_zones,
+    existing_and_desired_members::{self, Members},
     inherited_metadata::Metadata,
     live_settings::Live,
-    members::{self, Members},
     observe::{MemberFacts, ObservedCluster, ca_name},
     shovel_settings::{self, Shovels},
     storage_class_change, unsupported_fields,
     volume_auto_grow::AutoGrowth,
     volume_sizes,
-    zone_placement::{MemberReplacement, MemberZones, Placement},
+    zone_assignment::{MemberReplacement, MemberZones, Placement},
 };
 use crate::{
     api::v1alpha1::{
@@ -247,7 +246,7 @@ fn outside_names(listeners: &ListenersSpec) -> impl Iterator<Item = &String> {
 }
 
 pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings: &Settings) -> Validation {
-    if let Some(copied) = copy_detection::check(mqc, observed) {
+    if let Some(copied) = detect_copied_volumes::check(mqc, observed) {
         return Validation { cluster: None, blockers: vec![copied] };
     }
     let mut blockers = Vec::new();
@@ -285,7 +284,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
     blockers.extend(observed.authentication.blockers.iter().cloned());
     let service_metadata = Metadata::of_service(&mqc.spec, &mut blockers);
     blockers.extend(check_listener_names(&mqc.spec.listeners));
-    blockers.extend(super::service_exposure::check(&mqc.spec.listeners));
+    blockers.extend(super::validate_services::check(&mqc.spec.listeners));
     blockers.extend(check_drained_zones(&mqc.spec.placement));
     let is_decisive = |b: &&Blocker| matches!(b.reason, Reason::InvalidSpec | Reason::NameTaken);
     let unmade = blockers.iter().find(is_decisive).filter(|_| !is_running).cloned();
@@ -434,10 +433,11 @@ fn members(mqc: &MessageQueueCluster, observed: &ObservedCluster, blockers: &mut
     let wanted = mqc.spec.members.max(1) as usize;
     let status = mqc.status_or_default();
     let is_leaving = status.leaving.as_ref().is_some_and(|leaving| !leaving.left);
-    let present = members::existing(&status, observed).len().saturating_sub(usize::from(is_leaving));
+    let present =
+        existing_and_desired_members::existing(&status, observed).len().saturating_sub(usize::from(is_leaving));
     let factor = recorded_factor(mqc).map_or(0, |factor| factor.max(0) as usize);
     if present <= wanted || factor <= wanted {
-        return members::find(mqc, observed, wanted);
+        return existing_and_desired_members::find(mqc, observed, wanted);
     }
     if wanted_factor(mqc) as usize > wanted {
         let fewer = max_factor(wanted);
@@ -449,7 +449,7 @@ fn members(mqc: &MessageQueueCluster, observed: &ObservedCluster, blockers: &mut
             ),
         });
     }
-    members::find(mqc, observed, present)
+    existing_and_desired_members::find(mqc, observed, present)
 }
 
 fn check_listener_names(listeners: &ListenersSpec) -> Option<Blocker> {
@@ -495,7 +495,7 @@ pub(super) fn template(
         when_unsatisfiable: spec.placement.when_unsatisfiable,
         amqp: spec.listeners.amqp.enabled,
         amqps: spec.listeners.amqps.enabled,
-        extra_listeners: super::extra_listeners::for_brokers(&spec.listeners, &mqc.names()),
+        extra_listeners: super::extra_protocol_listeners::for_brokers(&spec.listeners, &mqc.names()),
         pod_ids: mqc.pod_ids(),
         management: spec.listeners.management.clone(),
         client_tls: spec.listeners.client_tls.as_ref().map(|tls| tls.secret_name.clone()),

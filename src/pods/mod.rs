@@ -2,5 +2,5 @@
 
 pub mod archive_mounts;
 pub mod env_and_volumes;
-pub mod mesh_and_identity;
+pub mod inherit_mesh_and_identity;
 pub(crate) mod pod_template;

@@ -1,6 +1,6 @@
 //! A Kubernetes object that a controller has built, ready for server-side apply.
 //!
-//! [`manifest_writer`](super::ownership::manifest_writer) applies it.
+//! [`apply_or_print_manifest`](super::ownership::apply_or_print_manifest) applies it.
 
 use std::collections::BTreeMap;
 

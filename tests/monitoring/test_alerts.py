@@ -24,7 +24,7 @@ METRIC_SOURCES = [
     "broker/program/server/src/monitoring/stream_metrics.rs",
     "broker/program/server/src/security/providers/status.rs",
     "src/telemetry.rs",
-    "src/controllers/topology/metrics.rs",
+    "src/controllers/topology/stalled_resources_metric.rs",
     "src/controllers/messagequeuebackupschedule/metrics.rs",
     "src/controllers/messagequeuecluster/metrics.rs",
 ]

@@ -52,8 +52,8 @@ mod placement;
 mod shovels;
 mod stats;
 
-pub use amqp::arguments::{arguments_of, field_of};
-pub use api::alarms::Alarms;
+pub use amqp::convert_arguments_and_errors::{arguments_of, field_of};
+pub use api::alarm_types::Alarms;
 pub use backup_recovery::{backup, queue_recovery};
 pub use clients::adapters::amqp1_text_bodies::PLAIN_TEXT_PARAMETER;
 pub use clients::adapters::shovel_deduplication::SINGLE_CLUSTER_ID;
@@ -69,12 +69,12 @@ pub use cx::metrics::{MessageSizeHistogram, Metrics, TrafficSavings};
 pub use holdfast_kafka::topics::{Address, TopicDefaults};
 pub use holdfast_replica::{Encoded, Encoding, ReplayProgress, is_guarded};
 pub use holdfast_session::TaggedPosition;
-pub use holdfast_session::amqp1_origin_header::ORIGIN_HEADER;
+pub use holdfast_session::amqp1_preserved_fields::ORIGIN_HEADER;
 pub use io::archive_index_jobs::{PageJob, PageJobResult};
 pub use io::archive_jobs::{ArchiveJob, ArchiveJobResult, ArchiveLane};
 pub use io::archive_upload::{ShipJob, ShipJobResult};
 pub use io::audit::{AuditLevel, AuditOutcome, AuditRecord, UnknownAuditLevel};
-pub use io::certificate_login::{CertificateUsers, CertifiedUser};
+pub use io::certificate_login_policy::{CertificateUsers, CertifiedUser};
 pub use io::in_process_clients::{InProcessClient, Move, Purpose};
 pub use io::kafka_background_jobs::{ClientJob, KafkaJob, KafkaJobResult};
 pub use io::kafka_job_scheduler::KafkaJobScheduler;
@@ -87,6 +87,6 @@ pub use io::{
     PasswordToken, Severity,
 };
 pub use log_subject::{Subject, SubjectNames};
-pub use member::lease_introspection::{LeaseMessage, ObservedLeaseMessage, observe_lease_messages};
-pub use member::peer_traffic::PeerTraffic;
+pub use member::bytes_sent_to_peers::PeerTraffic;
+pub use member::lease_test_hooks::{LeaseMessage, ObservedLeaseMessage, observe_lease_messages};
 pub use member::{Member, Start};

@@ -2,38 +2,38 @@
 //! their work for each event loop iteration (*round*) and timer tick.
 
 mod background_work_limit;
+pub(crate) mod bytes_sent_to_peers;
 mod delivery_references;
 mod input_budget;
 mod leadership;
-pub(crate) mod lease_introspection;
+pub(crate) mod lease_test_hooks;
 mod listener_dispatch;
 mod metadata_changes;
 mod peer_message_dispatch;
-pub(crate) mod peer_traffic;
 mod replica_outputs;
 mod replica_reconciliation;
 mod response_dispatch;
 mod shovel_dispatch;
 mod stop_or_resume_serving;
-mod stream_dispatch;
+mod stream_read_dispatch;
 
 use holdfast_journal::{AnyReader, EntryReader, Recovered};
 use holdfast_machines::Machine;
 use holdfast_machines::ids::{BootId, RaftGroupId};
 use holdfast_machines::time::{Duration, Instant};
 
-use crate::admin::queue_reports::queues_lacking_replicas;
+use crate::admin::queue_and_policy_reports::queues_lacking_replicas;
 use crate::admin::requests::AdminState;
 use crate::backup_recovery::BackupRecovery;
 use crate::backup_recovery::in_place_restore::InPlaceRestore;
 use crate::clients::Clients;
 use crate::clients::connections::connection_info::Endpoint;
-use crate::clients::connections::origin::Caller;
-use crate::clients::dispatch::quota_scheduler::tick_quotas;
+use crate::clients::connections::external_or_internal::Caller;
+use crate::clients::dispatch::resume_throttled_connections::tick_quotas;
 use crate::cluster::Cluster;
 use crate::cluster::member_identity::{Identity, IdentityError, MemberUuid};
 use crate::cluster::membership::local_identity::AfterIdentity;
-use crate::cluster::metadata::leases::LEASE;
+use crate::cluster::metadata::freshness_leases::LEASE;
 use crate::cluster::replicas::worker_sharding::Hosts;
 use crate::cluster::replicas::workers::WorkerPool;
 use crate::cx::config::MemberConfig;

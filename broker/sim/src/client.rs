@@ -6,12 +6,12 @@
 //! the client reports that, and the world connects it to the next member.
 
 mod amqp1;
-mod churn;
 mod consumer_acks;
 mod long_ttl_queue;
 mod message_mover;
 mod poison_messages;
 mod producer;
+mod queue_churn_and_get;
 mod stomp_mqtt;
 mod two_connection_mover;
 

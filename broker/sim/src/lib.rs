@@ -28,7 +28,7 @@
 //! | `overload` | members whose work takes time, and a fleet of devices: the cluster recovers once the load falls |
 //! | `slow_members` | the same members with a slow disk, CPU or network: leaders leave a slow one, and do not wander |
 //! | `quotas` | workers without confirms under changing quotas: no job is gone without its results |
-//! | `jms_consumer` | a consumer that releases its prefetch after each message, under a delivery limit |
+//! | `jms_prefetch_release` | a consumer that releases its prefetch after each message, under a delivery limit |
 //! | `mqtt_qos2_after_restore` | a QoS 2 publisher that goes on in a cluster with an older state of its session |
 //! | `restore_into_new_cluster` | a new cluster that is built from such copies, and whose messages are consumed |
 //! | `restore_in_place` | a virtual host that is restored into that cluster, while its TTLs and delays end |
@@ -36,7 +36,7 @@
 //! | `diverged_replicas` | a cluster that starts from disks which were copied at different times |
 //! | `mutants` | planted bugs that the simulator must find |
 //! | `broker_assertions` | fails a run in which an assertion of the broker is violated |
-//! | `expected_panics` | which panics a run expects, and does not print |
+//! | `silence_expected_panics` | which panics a run expects, and does not print |
 //! | `raft_only` | replication and journal alone, for many more leader changes in the same time |
 //!
 //! Invariant: no code of a run reads a clock, or depends on threads or on the order of a hash map. The same seed and
@@ -51,11 +51,10 @@ pub mod cloned_disks;
 pub mod disk;
 pub mod diverged_replicas;
 pub mod dynamic_faults;
-mod expected_panics;
 pub mod fault_injection;
 pub mod faults;
 pub mod invariants;
-mod jms_consumer;
+mod jms_prefetch_release;
 pub mod kafka;
 pub mod membership;
 pub mod minimize;
@@ -73,6 +72,7 @@ pub mod run;
 pub mod run_plan;
 pub mod seed_runner;
 pub mod shovels;
+mod silence_expected_panics;
 mod slow_members;
 pub mod streams;
 pub mod trace;

@@ -481,7 +481,7 @@ pub fn plant(mutation: Option<Mutation>) {
     #[cfg(not(feature = "mutants"))]
     assert!(mutation.is_none_or(|it| Mutation::ALL.contains(&it)), "{mutation:?} needs the feature `mutants`");
     crate::broker_assertions::begin_run();
-    crate::expected_panics::begin_run(mutation.is_some());
+    crate::silence_expected_panics::begin_run(mutation.is_some());
 }
 
 /// Plants a bug in a member's disk, before its process starts.

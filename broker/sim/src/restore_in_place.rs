@@ -7,8 +7,8 @@ use holdfast_engine::admin::{AdminAction, ImportedObject, ManagementAction};
 use holdfast_machines::codec::Message;
 use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{Binding, Destination};
-use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
 
 use crate::Violation;
 use crate::fault_injection::{self, Fault, FaultTarget};

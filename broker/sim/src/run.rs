@@ -107,7 +107,7 @@ impl Run {
             Profile::Slow => crate::slow_members::play(world, &plan, self.seed, rng),
             Profile::Amqp1 => {
                 play(world, &plan)?;
-                crate::jms_consumer::receive_one_by_one(world)?;
+                crate::jms_prefetch_release::receive_one_by_one(world)?;
                 judge(world, &plan)
             }
             Profile::Dialects => {
@@ -131,7 +131,7 @@ pub(crate) fn in_world(
     crate::mutants::plant(mutation);
     let fail = |what: String, world: Option<&World>| {
         let trace = world.map(|world| world.trace.lines().map(str::to_owned).collect()).unwrap_or_default();
-        Box::new(Failure { seed, what: crate::expected_panics::with_locations(what), trace, drawn: Vec::new() })
+        Box::new(Failure { seed, what: crate::silence_expected_panics::with_locations(what), trace, drawn: Vec::new() })
     };
     let mut world = World::new(rng, plan, mutation).map_err(|Violation(what)| fail(what, None))?;
     world.trace.live = live.is_some();

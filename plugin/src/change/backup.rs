@@ -12,8 +12,9 @@ use kube::{ResourceExt, api::ListParams};
 use serde_json::json;
 
 use super::{
-    ChangeOptions, condition_text, deadline_seconds,
-    manifest_writer::{Manifest, Writer, pruned, timestamped_name},
+    ChangeOptions,
+    apply_or_print_manifest::{Manifest, Writer, pruned, timestamped_name},
+    condition_text, deadline_seconds,
     promote::is_standby,
     wait::Stage,
 };

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use super::{
     ChangeOptions,
-    manifest_writer::Writer,
-    peer_cluster::Peer,
+    apply_or_print_manifest::Writer,
+    find_switchover_peer::Peer,
     promote::{cluster_stage, ensure_accepts_changes},
     wait::Stage,
 };

@@ -10,8 +10,9 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::{
-    ChangeOptions, condition_text,
-    manifest_writer::Writer,
+    ChangeOptions,
+    apply_or_print_manifest::Writer,
+    condition_text,
     promote::{cluster_stage, ensure_accepts_changes, is_standby},
     wait::Stage,
 };

@@ -1,15 +1,15 @@
 //! The commands that write a resource or a field, as a GitOps commit would, and wait for the operator to act on it.
 //!
-//! Each command's file says what is written, and which [`wait::Stage`] a status means. `manifest_writer` and `wait` do the
+//! Each command's file says what is written, and which [`wait::Stage`] a status means. `apply_or_print_manifest` and `wait` do the
 //! rest, and `gitops_warning` finds who else writes a field.
 
+mod apply_or_print_manifest;
 pub mod backup;
 mod bucket_options;
 pub mod demote;
+mod find_switchover_peer;
 mod gitops_warning;
 pub mod hand_over;
-mod manifest_writer;
-mod peer_cluster;
 pub mod promote;
 pub mod recover;
 pub mod restart_replace;

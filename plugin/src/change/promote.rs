@@ -6,7 +6,7 @@ use holdfast::api::v1alpha1::{ConditionType, MessageQueueCluster, Promote, Reaso
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::{ChangeOptions, condition_text, manifest_writer::Writer, wait::Stage};
+use super::{ChangeOptions, apply_or_print_manifest::Writer, condition_text, wait::Stage};
 use crate::{
     kube_client::{Connection, object_name},
     output::{Exit, Output, confirm, note},

@@ -19,8 +19,9 @@ use kube::{
 use serde_json::json;
 
 use super::{
-    ChangeOptions, condition_text,
-    manifest_writer::{Manifest, Writer, timestamped_name},
+    ChangeOptions,
+    apply_or_print_manifest::{Manifest, Writer, timestamped_name},
+    condition_text,
     wait::{Outcome, Stage},
 };
 use crate::{

@@ -8,7 +8,9 @@ use holdfast::api::v1alpha1::{ConditionType, MessageQueueCluster, RequestKind};
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::{ChangeOptions, condition_text, manifest_writer::Writer, promote::ensure_accepts_changes, wait::Stage};
+use super::{
+    ChangeOptions, apply_or_print_manifest::Writer, condition_text, promote::ensure_accepts_changes, wait::Stage,
+};
 use crate::{
     kube_client::{Connection, object_name},
     output::{Exit, Output},

@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 
 use super::{
     ChangeOptions,
+    apply_or_print_manifest::{Manifest, Writer, pruned, timestamped_name},
     bucket_options::BucketOptions,
     condition_text, deadline_seconds,
-    manifest_writer::{Manifest, Writer, pruned, timestamped_name},
     promote::{cluster_stage, is_standby},
     restored_cluster_spec,
     wait::Stage,

@@ -1,6 +1,6 @@
 //! Decides which spec fields a cluster that is restored from a backup inherits from the original cluster.
 
-use holdfast::pods::mesh_and_identity;
+use holdfast::pods::inherit_mesh_and_identity;
 use serde_json::Value;
 
 /// With these, both clusters would write to one store or ask for one address, or the copy would send its clients to the
@@ -34,7 +34,7 @@ pub fn detach(spec: &mut Value) -> Vec<String> {
     for metadata in ["inheritedMetadata", "pod.metadata"] {
         // A Service of the user may select the original's pods by any label.
         left_out.extend(take_entries(spec, &format!("{metadata}.labels"), |key, value| {
-            !mesh_and_identity::is_shared(key, value)
+            !inherit_mesh_and_identity::is_shared(key, value)
         }));
         left_out
             .extend(take_entries(spec, &format!("{metadata}.annotations"), |key, _| key.starts_with("external-dns.")));
@@ -66,7 +66,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::change::manifest_writer::pruned;
+    use crate::change::apply_or_print_manifest::pruned;
 
     /// The fields that do no harm in a copy that runs beside its original, one path a line.
     const COPIED: &str = include_str!("tests/copied-fields.txt");

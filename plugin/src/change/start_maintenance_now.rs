@@ -8,8 +8,9 @@ use holdfast::api::v1alpha1::{ConditionType, MessageQueueCluster, Reason, START_
 use kube::ResourceExt;
 
 use super::{
-    ChangeOptions, condition_text,
-    manifest_writer::Writer,
+    ChangeOptions,
+    apply_or_print_manifest::Writer,
+    condition_text,
     promote::ensure_accepts_changes,
     wait::{Outcome, Stage},
 };

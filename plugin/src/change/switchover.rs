@@ -8,7 +8,8 @@ use holdfast::api::v1alpha1::{ConditionType, MessageQueueCluster, Promote, Reaso
 use kube::ResourceExt;
 
 use super::{
-    ChangeOptions, condition_text, hand_over, manifest_writer::Writer, peer_cluster::Peer, promote, wait::Stage,
+    ChangeOptions, apply_or_print_manifest::Writer, condition_text, find_switchover_peer::Peer, hand_over, promote,
+    wait::Stage,
 };
 use crate::{
     kube_client::{Connection, object_name},

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::manifest_writer::Writer;
+use super::apply_or_print_manifest::Writer;
 use crate::{
     interrupted,
     kube_client::{Connection, Kind},

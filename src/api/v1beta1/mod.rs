@@ -8,12 +8,12 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 };
 
 mod authentication_rules;
-mod cel_rule;
 mod cluster_rules;
 mod format_rules;
+mod ratcheting_cel_rule;
 mod topology_rules;
 
-use cel_rule::Rule;
+use ratcheting_cel_rule::Rule;
 
 pub const API_VERSION: &str = "holdfast.dev/v1beta1";
 

@@ -9,7 +9,7 @@ use crate::{
     pods::{
         archive_mounts::MountedArchive,
         env_and_volumes::{PodParts, volume_mount},
-        mesh_and_identity,
+        inherit_mesh_and_identity,
         pod_template::{DATA_PATH, merge::merge},
     },
     resources::rendered_object::Object,
@@ -50,7 +50,8 @@ pub fn job(
         let pod = &mut job.body["spec"]["template"]["spec"];
         let keys = NAME_LOOKUP.iter().chain(IDENTITY.iter().filter(|_| source.is_ambient()));
         merge(pod, &keys.filter_map(|key| Some((*key, overrides["spec"].get(key)?.clone()))).collect());
-        if let Some(identity) = mesh_and_identity::manual_identity(overrides, CONTAINER).filter(|_| source.is_ambient())
+        if let Some(identity) =
+            inherit_mesh_and_identity::manual_identity(overrides, CONTAINER).filter(|_| source.is_ambient())
         {
             merge(pod, &identity);
         }

@@ -14,7 +14,7 @@ use kube::{
     api::{ApiResource, DynamicObject, ListParams},
 };
 
-use super::{super::members, MemberFacts, ObservedCluster, SecretFacts};
+use super::{super::existing_and_desired_members, MemberFacts, ObservedCluster, SecretFacts};
 use crate::{
     api::v1alpha1::{MessageQueueCluster, OPTIONAL_ANNOTATION, Reason},
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
@@ -152,7 +152,7 @@ pub(super) async fn optional_services(ctx: &Context, mqc: &MessageQueueCluster) 
 
 fn unknown(ctx: &Context, mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Vec<NeededName> {
     let names = mqc.names();
-    let members = members::possible(mqc, observed);
+    let members = existing_and_desired_members::possible(mqc, observed);
     let mut needed = vec![
         NeededName::new::<ServiceAccount>(names.client_service(), None),
         NeededName::new::<Service>(names.client_service(), None),

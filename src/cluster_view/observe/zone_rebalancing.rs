@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{
-    super::zone_placement::present_zone,
+    super::zone_assignment::present_zone,
     NodeFacts, ObservedCluster,
     nodes::{self, NodeList},
 };

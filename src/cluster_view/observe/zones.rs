@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::{
-    super::{drained_zones, members, zone_placement},
+    super::{drained_zones, existing_and_desired_members, zone_assignment},
     MemberFacts, ObservedCluster, nodes,
 };
 use crate::{
@@ -44,13 +44,13 @@ pub(super) async fn observe(
 ) -> Option<ZoneFacts> {
     let has_place =
         |member: &MemberFacts| member.has_volume() && member.pod.as_ref().is_none_or(|pod| pod.unschedulable.is_none());
-    let members = members::possible(mqc, observed);
+    let members = existing_and_desired_members::possible(mqc, observed);
     let have_places = members.iter().all(|number| observed.members.get(number).is_some_and(has_place));
     if have_places && !drained_zones::need_nodes(mqc, observed) {
         return None;
     }
     let spec = &mqc.spec.placement;
-    let chooses = members.iter().any(|number| zone_placement::needs_a_zone(spec, &mqc.names(), *number, observed));
+    let chooses = members.iter().any(|number| zone_assignment::needs_a_zone(spec, &mqc.names(), *number, observed));
     let nodes = nodes::all(ctx).await?;
     let (mut with_nodes, mut in_service) = (BTreeSet::new(), BTreeSet::new());
     for node in nodes.iter() {

@@ -12,11 +12,11 @@ use kube::runtime::controller::Action;
 use crate::{
     api::v1alpha1::{BackupPhase, MessageQueueBackup},
     reconciler::{Context, Error},
-    resources::outcome_annotation,
+    resources::backup_restore_outcome,
 };
 
+mod abort_unfinished_backup;
 mod apply;
-mod archive_cleanup;
 mod backup_to_archive;
 pub mod build;
 pub mod existence_check;
@@ -34,12 +34,12 @@ mod watch;
 pub async fn reconcile(backup: Arc<MessageQueueBackup>, ctx: Arc<Context>) -> Result<Action, Error> {
     let Some(backup) = ctx.refetch(&*backup).await? else { return Ok(Action::await_change()) };
     let next = advance(backup.clone(), ctx.clone()).await;
-    outcome_annotation::record(&ctx, &backup).await.and(next)
+    backup_restore_outcome::record(&ctx, &backup).await.and(next)
 }
 
 async fn advance(backup: MessageQueueBackup, ctx: Arc<Context>) -> Result<Action, Error> {
     let now = (ctx.clock)();
-    if let Some(next) = archive_cleanup::finalize(&ctx, &backup, now).await? {
+    if let Some(next) = abort_unfinished_backup::finalize(&ctx, &backup, now).await? {
         return Ok(next);
     }
     if backup.metadata.deletion_timestamp.is_some() {

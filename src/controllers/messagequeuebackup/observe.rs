@@ -19,7 +19,7 @@ use crate::{
     cluster_view::observe::brokers_of,
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
-        outcome_annotation::is_copied_backup,
+        backup_restore_outcome::is_copied_backup,
         volume_snapshots::{snapshot_kind, volume_snapshots},
     },
 };

@@ -22,7 +22,7 @@ use crate::{
         conditions::{ConditionState, ConditionStatus, merged},
         status::{publish_event, write_status},
     },
-    resources::{outcome_annotation::of_copy, volume_snapshots::member_selection},
+    resources::{backup_restore_outcome::of_copy, volume_snapshots::member_selection},
 };
 
 /// Writes the status if it changed, and publishes Events.

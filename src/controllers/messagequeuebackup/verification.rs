@@ -19,7 +19,7 @@ use crate::{
         MessageQueueCluster, Reason, StoreCredentials, VERIFICATION_LABEL, VerificationResult, VerificationStatus,
     },
     formats::quantity::quantity_bytes,
-    pods::{mesh_and_identity, pod_template::merge::merge},
+    pods::{inherit_mesh_and_identity, pod_template::merge::merge},
     reconciler::{
         Context, DEFAULT_CONTROLLER_NAME, Error, ErrorContext, elapsed,
         status::{publish_event, write_status},
@@ -262,7 +262,7 @@ fn cluster(
     if let Some(inherited) = &mut inherited {
         // Holdfast's own annotations, such as deletion protection, are not for a temporary cluster.
         inherited.annotations.retain(|key, _| !key.starts_with("holdfast.dev/"));
-        inherited.labels.retain(|key, value| mesh_and_identity::is_shared(key, value));
+        inherited.labels.retain(|key, value| inherit_mesh_and_identity::is_shared(key, value));
     }
     let segment = original.and_then(|spec| spec.limits.as_ref()?.journal_segment_mib);
     serde_json::from_value(json!({
@@ -297,7 +297,7 @@ fn cluster(
 /// their messages would be deleted with it. Those of meshes and workload identity stay.
 fn without_labels(mut pod: Value) -> Value {
     if let Some(metadata) = pod.get_mut("metadata") {
-        mesh_and_identity::keep_shared(metadata, "labels");
+        inherit_mesh_and_identity::keep_shared(metadata, "labels");
     }
     pod
 }

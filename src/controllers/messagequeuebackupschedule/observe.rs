@@ -13,7 +13,7 @@ use crate::{
     broker_admin::Endpoint,
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
-        finalizer, jobs::observe::lacks_manifest, outcome_annotation::is_copied_backup, volume_snapshots::gone,
+        backup_restore_outcome::is_copied_backup, finalizer, jobs::observe::lacks_manifest, volume_snapshots::gone,
     },
 };
 

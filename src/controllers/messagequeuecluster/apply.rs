@@ -17,13 +17,13 @@ use serde_json::json;
 
 use super::{
     super::messagequeuebackup::unpin_deleted_backups,
-    archive_calls, automatic_recovery,
+    automatic_recovery,
     build::Children,
-    canary, default_user,
+    canary_results, default_user,
     observe::{DefinitionsFile, ObservedCluster},
     paused_shovel_federation,
     plan::{BootstrapGuard, ClusterPlan, snapshot_restore::Restore},
-    prune, remove_member, remove_pod,
+    prune, remove_member, remove_pod, restore_and_standby_calls,
     validate::Validation,
     volume_sizes::Resize,
 };
@@ -34,7 +34,7 @@ use crate::{
     formats::pluralize::counted,
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::jobs::delete_jobs,
-    secrets::copied_secret,
+    secrets::repoint_after_namespace_copy,
 };
 
 mod live_updates;
@@ -120,7 +120,7 @@ pub async fn apply(
         if let Some((before, rendered)) = observed.secrets.user.as_ref().zip(connection)
             && !written.failed_secrets.contains(&rendered.name)
         {
-            outcome.check(copied_secret::drop_former(ctx, before, rendered, &[]).await.map(drop));
+            outcome.check(repoint_after_namespace_copy::drop_former(ctx, before, rendered, &[]).await.map(drop));
         }
         if outcome.applied && outcome.written_members == plan.write {
             outcome.check(super::demote_to_standby::unmark_volumes(ctx, mqc, observed, plan).await);
@@ -139,7 +139,7 @@ pub async fn apply(
             automatic_recovery::recover(ctx, mqc, validation, observed, recovery, &mut outcome).await?;
         }
         if let Some(cluster) = &validation.cluster {
-            archive_calls::send(ctx, cluster, observed, plan, &children, &mut outcome).await;
+            restore_and_standby_calls::send(ctx, cluster, observed, plan, &children, &mut outcome).await;
         }
         let told = call_brokers(ctx, mqc, observed, plan, &children, &mut outcome).await;
         told.and(sync_users(ctx, mqc, observed, plan, &children, &written, &mut outcome).await)?;
@@ -149,7 +149,7 @@ pub async fn apply(
         if let (Some(step), Some(cluster)) = (&plan.leave, &validation.cluster) {
             remove_member::leave(ctx, cluster, observed, step, &mut outcome).await?;
         }
-        canary::release(ctx, observed, plan, &mut outcome).await;
+        canary_results::release(ctx, observed, plan, &mut outcome).await;
         move_leaders(ctx, mqc, observed, plan, &mut outcome).await;
         let answering = observed.members.values().filter(|member| member.health().is_some());
         let endpoints: Vec<&Endpoint> = answering.filter_map(|member| member.endpoint.as_ref()).collect();
@@ -193,7 +193,7 @@ async fn redirect_clients(
     outcome: &mut ApplyOutcome,
 ) -> Result<(), Error> {
     if let Some(secret) = observed.secrets.user.as_ref().filter(|_| plan.redirects_clients)
-        && let Some(note) = copied_secret::redirect(ctx, secret, &mqc.names()).await?
+        && let Some(note) = repoint_after_namespace_copy::redirect(ctx, secret, &mqc.names()).await?
     {
         outcome.did(Reason::MadeElsewhere, note);
     }
@@ -272,7 +272,7 @@ async fn call_brokers(
         match &plan.restore {
             None if plan.archives.blocks_bootstrap => {}
             None => {
-                if archive_calls::accepted(mqc, ctx.brokers.bootstrap(endpoint, request).await, outcome)? {
+                if restore_and_standby_calls::accepted(mqc, ctx.brokers.bootstrap(endpoint, request).await, outcome)? {
                     outcome.told_min_in_sync = Some(request.default_min_in_sync_replicas.into());
                     outcome.did(Reason::Bootstrapped, format!("{} bootstrapped cluster {cluster_id}", endpoint.member));
                 }
@@ -284,7 +284,7 @@ async fn call_brokers(
                     (Some(other), _) => ctx.brokers.restore_discard(endpoint, other).await?,
                     (None, Some(source)) if *apply && !plan.archives.blocks_bootstrap => {
                         let answer = ctx.brokers.restore_apply(endpoint, &source.barrier, request).await;
-                        archive_calls::accepted(mqc, answer, outcome)?;
+                        restore_and_standby_calls::accepted(mqc, answer, outcome)?;
                     }
                     _ => {}
                 }

@@ -24,7 +24,7 @@ use crate::{
     },
 };
 
-mod certificate_expiry;
+mod cert_expiry_before_window;
 pub(super) mod update_broken_members;
 mod windows;
 
@@ -48,7 +48,8 @@ pub async fn defer(
     let mut restart = restart(mqc, cluster, observed, leaf.id(), now);
     if let Restart::Waits(unchanged) = &restart
         && let Some(running) = last_good_spec(unchanged)
-        && let Some(secret) = certificate_expiry::expiring_before(ctx, mqc, &running, opening.unwrap_or(now)).await?
+        && let Some(secret) =
+            cert_expiry_before_window::expiring_before(ctx, mqc, &running, opening.unwrap_or(now)).await?
     {
         restart = Restart::Begins(format!(
             "the certificate in Secret {secret} is missing or about to expire, so all members restart"

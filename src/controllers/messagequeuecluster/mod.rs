@@ -12,10 +12,9 @@ use crate::{
 };
 
 mod apply;
-mod archive_calls;
 mod automatic_recovery;
 pub mod build;
-mod canary;
+mod canary_results;
 mod default_user;
 mod demote_to_standby;
 mod diverged_replicas;
@@ -27,6 +26,7 @@ pub mod plan;
 mod prune;
 mod remove_member;
 mod remove_pod;
+mod restore_and_standby_calls;
 pub mod status;
 mod watch;
 

@@ -25,7 +25,6 @@ use crate::{
 };
 
 mod archive_restore;
-mod archives;
 mod bootstrap_guard;
 pub mod canary_rollout;
 mod choose_member_to_remove;
@@ -38,19 +37,20 @@ pub mod pod_resize;
 pub mod quorum_recovery;
 mod read_source_archive;
 mod requested_restart;
+mod restore_standby_switchover;
 mod rolling_restart;
 pub mod snapshot_restore;
 mod standby;
 mod storage_class_change;
 mod zone_rebalancing;
 
-pub use archives::ArchivePlan;
 pub use bootstrap_guard::BootstrapGuard;
 use canary_rollout::RolloutPlan;
 pub use hand_over_to_standby::HandOverStep;
 pub use member_removal::{MemberRemoval, RemovalStep};
 use quorum_recovery::Recovery;
 pub use read_source_archive::{Reader, SourceStep};
+pub use restore_standby_switchover::ArchivePlan;
 pub use rolling_restart::{PODLESS, PodRemoval, others_unfit, others_unready};
 use snapshot_restore::Restore;
 pub use zone_rebalancing::RebalanceStep;
@@ -147,7 +147,7 @@ pub fn plan(
     let interval = cluster.health.interval();
     let of_snapshots = status.restore.as_ref().filter(|restore| restore.archive.is_none());
     let restore = snapshot_restore::restore(cluster, of_snapshots, observed);
-    let (mut archives, guard) = archives::plan(mqc, cluster, observed, restore.is_some(), fresh_id);
+    let (mut archives, guard) = restore_standby_switchover::plan(mqc, cluster, observed, restore.is_some(), fresh_id);
     if cluster.paused {
         return ClusterPlan { archives, ..hands_off(guard, interval) };
     }
@@ -159,8 +159,8 @@ pub fn plan(
     requested_restart::add_to(&mut roll, &rollout, cluster, observed, archives.blocks_restart, now);
     if let BootstrapGuard::Bootstrap { member, .. } = &guard {
         let is_outdated = roll.outdated.contains(member);
-        archives.blocks_bootstrap =
-            archives.restore.is_some() || !archives::may_bootstrap(cluster, observed, *member, is_outdated);
+        archives.blocks_bootstrap = archives.restore.is_some()
+            || !restore_standby_switchover::may_bootstrap(cluster, observed, *member, is_outdated);
     }
     let mut held = Vec::new();
     let (leave, leaving) = member_removal::leave(cluster, &status, observed, &roll, now);

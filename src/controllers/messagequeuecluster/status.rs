@@ -36,7 +36,7 @@ pub mod conditions;
 mod definitions_not_imported;
 mod ignored_fields;
 mod planned_downtime;
-mod progress;
+mod rollout_progress;
 mod skipped_restore_warning;
 
 use conditions::{ArchiveFindings, ConditionInputs};
@@ -238,8 +238,8 @@ pub fn next(
         definitions.filter(|(reason, _)| plan.archives.standby.is_none() || *reason == Reason::DefinitionsRefused);
     // Former users cannot be removed while the definitions cannot be read. `Ready` then reports the definitions.
     let has_one_user = |binding: &Binding| binding.former_usernames.is_empty() || definitions.is_some();
-    let in_effect = progress::in_effect(mqc, &status);
-    let asked_for = progress::digest(&mqc.spec);
+    let in_effect = rollout_progress::in_effect(mqc, &status);
+    let asked_for = rollout_progress::digest(&mqc.spec);
     let changed = in_effect.as_ref() != Some(&asked_for);
     let mut inputs = ConditionInputs {
         cluster,
@@ -253,20 +253,21 @@ pub fn next(
         definitions,
         was_bootstrapped: status.was_bootstrapped() && !starts_after_promotion(&status, observed, now),
         changed,
-        template_failure: cluster.and_then(|it| progress::template_failure(it, observed, plan, &status, changed, now)),
+        template_failure: cluster
+            .and_then(|it| rollout_progress::template_failure(it, observed, plan, &status, changed, now)),
         stuck_since: None,
         planned: cluster.map(|cluster| planned_downtime::planned(cluster, observed, &status, now)).unwrap_or_default(),
         archives: cluster.map(|it| ArchiveFindings::of(mqc, it, observed, plan, outcome, &status)).unwrap_or_default(),
         waking: cluster.is_some_and(|cluster| !cluster.hibernate && !cluster.paused)
             && status.was_bootstrapped()
             && was_hibernated(&status),
-        lacking_lasts: observed.lacking_since.is_some_and(|since| elapsed(since, now) >= progress::TIMEOUT),
+        lacking_lasts: observed.lacking_since.is_some_and(|since| elapsed(since, now) >= rollout_progress::TIMEOUT),
     };
     // A request adds work without a new generation.
     let former = status.progress.take().filter(|_| !observed.requests.has_new);
     if let (Some(cluster), true) = (cluster, conditions::is_being_changed(&inputs)) {
-        let progress = progress::next(former, mqc.metadata.generation, cluster, observed, plan, now);
-        inputs.stuck_since = progress::stuck_since(&progress, now);
+        let progress = rollout_progress::next(former, mqc.metadata.generation, cluster, observed, plan, now);
+        inputs.stuck_since = rollout_progress::stuck_since(&progress, now);
         inputs.waking &= inputs.stuck_since.is_none();
         status.progress = Some(progress);
     }

@@ -21,7 +21,7 @@ use crate::{
         runner::Kind,
         status::{publish_event, write_status},
     },
-    resources::outcome_annotation,
+    resources::backup_restore_outcome,
 };
 
 pub mod plan;
@@ -49,7 +49,7 @@ impl Kind for MessageQueueRecovery {
 pub async fn reconcile(recovery: Arc<MessageQueueRecovery>, ctx: Arc<Context>) -> Result<Action, Error> {
     let Some(recovery) = ctx.refetch(&*recovery).await? else { return Ok(Action::await_change()) };
     let next = advance(recovery.clone(), ctx.clone()).await;
-    outcome_annotation::record(&ctx, &recovery).await.and(next)
+    backup_restore_outcome::record(&ctx, &recovery).await.and(next)
 }
 
 async fn advance(recovery: MessageQueueRecovery, ctx: Arc<Context>) -> Result<Action, Error> {

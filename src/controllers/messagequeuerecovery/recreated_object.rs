@@ -10,7 +10,7 @@ use super::status::{self, StepReport};
 use crate::{
     api::v1alpha1::{MessageQueueRecovery, MessageQueueRecoveryStatus, Reason, RecoveryPhase},
     reconciler::{Context, Error, status::write_status},
-    resources::outcome_annotation::{OUTCOME_ANNOTATION, Outcome, RunsOnce, is_ours, of_copy},
+    resources::backup_restore_outcome::{OUTCOME_ANNOTATION, Outcome, RunsOnce, is_ours, of_copy},
 };
 
 impl RunsOnce for MessageQueueRecovery {

@@ -7,7 +7,7 @@ use std::{collections::HashMap, time::Duration};
 use jiff::Timestamp;
 use kube::api::ObjectMeta;
 
-use super::resource::TopologyResource;
+use super::compact_resource::TopologyResource;
 use crate::{api::v1alpha1::MessageQueueCluster, reconciler::elapsed};
 
 pub(super) const DEFAULT_GRACE: Duration = Duration::from_secs(120);

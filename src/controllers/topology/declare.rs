@@ -14,13 +14,13 @@ use serde_json::json;
 
 use super::{
     Pass, SOON,
+    compact_resource::{Stage, TopologyResource},
     kinds::{Comparison, Inputs, Key, Listed, Listing, Password, Request, Source, limits::WITH_QUOTAS, path},
     locked,
     management_client::{Cluster, Listings},
     operator_users,
     ownership_rules::{self, ClaimOutcome, OwnershipClaim},
     permission_user_change,
-    resource::{Stage, TopologyResource},
     restrict_before_granting::{self, Unapplied},
     shovel_federation_status::LinkStates,
     shovel_queue_creation_order,

@@ -15,10 +15,10 @@ use super::{
     AT_ONCE, Pass, SOON,
     argo_cd_deletion_grace::{self, Prunings},
     close_queues_before_delete::{self, Closed, Queues},
+    compact_resource::{Stage, TopologyResource},
     delete::{self, Counted, PendingDeletion},
     kinds::{Key, Listed, Routes},
     management_client::{Cluster, Listings},
-    resource::{Stage, TopologyResource},
     status_writer::Interruption,
     tombstones::Purpose,
 };

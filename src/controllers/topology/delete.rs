@@ -13,12 +13,12 @@ use serde_json::{Value, json};
 use super::{
     Pass, SOON,
     close_queues_before_delete::Closed,
+    compact_resource::{Stage, TopologyResource},
     delayed_deletion,
     kinds::{Deletion, Listing, Routes},
     management_client::{Cluster, Listings},
     operator_users,
     ownership_rules::{self, ClaimOutcome, OwnershipClaim},
-    resource::{Stage, TopologyResource},
     status_writer::Interruption,
     tombstones::Purpose,
 };

@@ -18,13 +18,13 @@ use serde_json::Value;
 
 use crate::api::v1alpha1::topology::{DeclaredQueue, Ownership, SecretTemplate, TopologyStatus, VhostLimits};
 
-mod access_restriction;
 mod bindings;
 mod broker_object_lists;
 mod comparison;
 mod exchanges;
 mod invalid_spec;
 pub(super) mod limits;
+mod limits_and_topic_permissions;
 mod management_request;
 mod passwords;
 mod permissions;
@@ -39,10 +39,10 @@ mod topics;
 mod users;
 mod vhosts;
 
-pub use access_restriction::Restriction;
 pub use broker_object_lists::{Key, Listed, Listing};
 pub use comparison::Comparison;
 pub use invalid_spec::{InvalidSpec, UriProblem};
+pub use limits_and_topic_permissions::Restriction;
 pub use management_request::{Request, path};
 pub use passwords::{Imported, Password};
 pub use routes_still_in_use::Routes;

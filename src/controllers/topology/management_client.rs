@@ -10,8 +10,8 @@ use kube::{Api, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use super::{
+    compact_resource::{ClusterName, TopologyResource, is_object_name},
     kinds::{Listed, Listing, Request},
-    resource::{ClusterName, TopologyResource, is_object_name},
     selected_namespaces::SelectedTeams,
     status_writer::Interruption,
 };

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Pass, locked, resource::TopologyResource, status_writer::Interruption};
+use super::{Pass, compact_resource::TopologyResource, locked, status_writer::Interruption};
 use crate::{
     api::v1alpha1::{ConditionType, Reason},
     reconciler::{blocked_reason::Blocker, elapsed},

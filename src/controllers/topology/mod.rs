@@ -6,7 +6,7 @@
 //! | file | job |
 //! |---|---|
 //! | `kinds` | how the broker object of each kind is declared, compared and deleted |
-//! | `watch`, `resource` | which cluster gets a pass, and when; what is kept of an object |
+//! | `watch`, `compact_resource` | which cluster gets a pass, and when; what is kept of an object |
 //! | `management_client` | whether the cluster can be asked, and the requests to it |
 //! | `ownership_rules` | which resource may have a broker object |
 //! | `selected_namespaces` | the teams that a label selector chooses |
@@ -20,11 +20,11 @@
 //! | `permission_user_change` | permissions whose user has changed |
 //! | `tombstones` | deleted objects that still matter |
 //! | `shovel_queue_creation_order`, `shovel_federation_status` | the queues that a shovel declares; whether links run |
-//! | `metrics` | the number of stalled objects |
+//! | `stalled_resources_metric` | the number of stalled objects |
 //! | `operator_users` | the users that the operator acts as |
 //! | `secret_cache`, `user_credentials` | Secrets that objects name; a user's password and connection Secret |
 //! | `standby_user_secrets` | connection Secrets before a promotion |
-//! | `copied_user_secrets` | connection Secrets that were copied from another namespace |
+//! | `redirect_copied_user_secrets` | connection Secrets that were copied from another namespace |
 //! | `status_writer` | finalizer, status and Events |
 //!
 //! Invariants: a resource has the finalizer, and its status names the cluster and the user, before its broker object is
@@ -46,23 +46,23 @@ use crate::{
 
 mod argo_cd_deletion_grace;
 mod close_queues_before_delete;
-mod copied_user_secrets;
+mod compact_resource;
 mod declare;
 mod delayed_deletion;
 mod delete;
 pub mod kinds;
 mod management_client;
-mod metrics;
 mod missing_references;
 mod operator_users;
 mod ownership_rules;
 mod permission_user_change;
-mod resource;
+mod redirect_copied_user_secrets;
 mod restrict_before_granting;
 mod secret_cache;
 mod selected_namespaces;
 mod shovel_federation_status;
 mod shovel_queue_creation_order;
+mod stalled_resources_metric;
 mod standby_user_secrets;
 mod status_writer;
 mod team_vhost_limits;
@@ -71,10 +71,10 @@ mod topic_defaults;
 mod user_credentials;
 mod watch;
 
+use compact_resource::Stage;
+pub use compact_resource::{ClusterName, KINDS, TopologyResource};
 use management_client::{Availability, Cluster, Listings};
-pub use metrics::TopologyMetrics;
-use resource::Stage;
-pub use resource::{ClusterName, KINDS, TopologyResource};
+pub use stalled_resources_metric::TopologyMetrics;
 use status_writer::Interruption;
 use tombstones::Tombstones;
 pub(super) use watch::{Objects, run};
@@ -155,7 +155,7 @@ impl Reconciler {
             next_within: Mutex::new(IDLE_INTERVAL),
         };
         if !matches!(availability, Availability::OfAnotherOperator) {
-            copied_user_secrets::redirect(&pass).await?;
+            redirect_copied_user_secrets::redirect(&pass).await?;
         }
         let mut all: Vec<&TopologyResource> = objects.iter().map(Arc::as_ref).collect();
         match &availability {

@@ -15,9 +15,9 @@ use sha2::{Digest, Sha256};
 
 use super::{
     Pass,
+    compact_resource::{Stage, TopologyResource},
     kinds::{Key, Listed, Listing, Request},
     management_client::{Cluster, Listings},
-    resource::{Stage, TopologyResource},
 };
 use crate::{
     broker_admin::{AdminError, Credentials},

@@ -13,10 +13,10 @@ use serde_json::Value;
 
 use super::{
     Pass,
+    compact_resource::{MAX_TABLE_BYTES, Stage, TopologyResource},
     kinds::{Key, Listed, Listing, Source, refusal_for_team},
     management_client::{Cluster, Listings, team_of},
     operator_users,
-    resource::{MAX_TABLE_BYTES, Stage, TopologyResource},
     selected_namespaces::SelectedTeams,
     status_writer::Interruption,
     user_credentials,

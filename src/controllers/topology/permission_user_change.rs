@@ -5,10 +5,10 @@
 
 use super::{
     AT_ONCE, Pass,
+    compact_resource::TopologyResource,
     kinds::{Key, Listed, Source},
     management_client::Cluster,
     ownership_rules::OwnershipClaim,
-    resource::TopologyResource,
 };
 use crate::reconciler::Error;
 

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 
 use super::{
     Pass, SOON,
+    compact_resource::{Stage, TopologyResource},
     delete::{self, PendingDeletion},
     kinds::{Comparison, Inputs, Listed, Listing, Restriction, limits},
     management_client::{Cluster, Listings},
     operator_users,
     ownership_rules::{self, OwnershipClaim},
-    resource::{Stage, TopologyResource},
     status_writer::Interruption,
     team_vhost_limits, tombstones,
 };

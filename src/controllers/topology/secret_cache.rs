@@ -12,8 +12,9 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 
 use super::{
-    Pass, SOON, locked,
-    resource::{TopologyResource, is_object_name},
+    Pass, SOON,
+    compact_resource::{TopologyResource, is_object_name},
+    locked,
     status_writer::Interruption,
     user_credentials::TEMPLATE_ANNOTATION,
 };

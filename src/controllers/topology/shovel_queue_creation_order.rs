@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 use super::{
     Pass,
     close_queues_before_delete::{Closed, Queues},
+    compact_resource::{Stage, TopologyResource},
     kinds::{Comparison, Inputs, Key, Listed, Listing, Request, path},
     management_client::{Cluster, Listings},
     operator_users,
-    resource::{Stage, TopologyResource},
     status_writer::Interruption,
 };
 use crate::{

@@ -8,9 +8,9 @@ use kube::Api;
 
 use super::{
     Pass, SOON,
+    compact_resource::TopologyResource,
     kinds::{Imported, Source},
     ownership_rules::refusal_of_spec,
-    resource::TopologyResource,
     selected_namespaces::SelectedTeams,
     status_writer::Interruption,
     user_credentials,

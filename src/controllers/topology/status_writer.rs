@@ -11,8 +11,9 @@ use kube::{
 use serde_json::json;
 
 use super::{
-    AT_A_TIME, AT_ONCE, Pass, SOON, locked, missing_references,
-    resource::{FINALIZER, TopologyResource},
+    AT_A_TIME, AT_ONCE, Pass, SOON,
+    compact_resource::{FINALIZER, TopologyResource},
+    locked, missing_references,
 };
 use crate::{
     api::v1alpha1::{ConditionType, Reason, STATUS_MANAGER, topology::TopologyStatus},

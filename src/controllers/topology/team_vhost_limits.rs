@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 use super::{
     Pass,
+    compact_resource::{ClusterName, Stage},
     kinds::{Key, Listed, Listing, Request, limits, path},
     management_client::{Cluster, Listings},
-    resource::{ClusterName, Stage},
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, TeamSpec, topology::VhostLimits},

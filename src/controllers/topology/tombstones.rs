@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
+    compact_resource::{ClusterName, FINALIZER, KINDS, TopologyResource},
     locked,
-    resource::{ClusterName, FINALIZER, KINDS, TopologyResource},
 };
 use crate::{
     api::v1alpha1::{APP_NAME, MessageQueueCluster},

@@ -5,7 +5,9 @@
 
 use serde_json::{Value, json};
 
-use super::{kinds::Request, management_client::Cluster, resource::TopologyResource, status_writer::Interruption};
+use super::{
+    compact_resource::TopologyResource, kinds::Request, management_client::Cluster, status_writer::Interruption,
+};
 use crate::{
     api::v1alpha1::{KafkaTopicsSpec, MessageQueueCluster, MessageQueueClusterSpec, Reason},
     cluster_view::broker_settings::TOPICS_VARIABLE,

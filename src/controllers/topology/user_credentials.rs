@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 use super::{
     Pass,
+    compact_resource::{Stage, TopologyResource},
     kinds::{Imported, Password, Source, refusal_for_team},
     management_client::team_of,
-    resource::{Stage, TopologyResource},
     status_writer::Interruption,
 };
 use crate::{
@@ -25,7 +25,7 @@ use crate::{
         rendered_object::Object,
     },
     secrets::{
-        copied_secret, kafka_mqtt_credentials,
+        kafka_mqtt_credentials, repoint_after_namespace_copy,
         secret_text::{LONGEST_PASSWORD, one_line},
         text,
     },
@@ -134,7 +134,7 @@ pub(super) async fn reconcile_secret(
     pass.secrets.record_write(object, &name, stored);
     written?;
     if let Some(before) = present
-        && copied_secret::drop_former(pass.ctx, &before, &rendered, &["vhost"]).await?
+        && repoint_after_namespace_copy::drop_former(pass.ctx, &before, &rendered, &["vhost"]).await?
     {
         pass.secrets.record_write(object, &name, None);
     }

@@ -26,8 +26,9 @@ use tokio::time::{Instant, sleep_until};
 use tracing::Instrument;
 
 use super::{
-    IDLE_INTERVAL, LABEL, Reconciler, SOON, TopologyMetrics, locked,
-    resource::{ClusterName, KINDS, TopologyResource},
+    IDLE_INTERVAL, LABEL, Reconciler, SOON, TopologyMetrics,
+    compact_resource::{ClusterName, KINDS, TopologyResource},
+    locked,
 };
 use crate::{
     api::v1alpha1::MessageQueueCluster,

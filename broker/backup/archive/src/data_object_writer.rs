@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use holdfast_machines::ids::{Incarnation, RaftGroupId};
 use holdfast_machines::queue::QueueMachine;
 
-use crate::encryption::seal;
+use crate::compress_and_encrypt::seal;
 use crate::shared_parts::{PartId, SharedPartWriter};
 use crate::{EarlierParts, Error, Keys, Kind, Part, Range, Salt, Sealed, Shipment};
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_machines::ids::{Incarnation, RaftGroupId};
 
-use crate::encoding::codec_struct;
+use crate::index_page_encoding::codec_struct;
 use crate::log_coverage::{BaseRequirement, LogCoverage};
 use crate::shared_parts::Sharing;
 use crate::writer_fencing::IllegalTransition;

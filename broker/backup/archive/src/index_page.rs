@@ -3,8 +3,8 @@
 
 use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
 
-use crate::encoding::codec_struct;
-use crate::encryption::FIRST_FORMAT;
+use crate::compress_and_encrypt::FIRST_FORMAT;
+use crate::index_page_encoding::codec_struct;
 use crate::{Digest, FORMAT, Head, OwnershipTransition, Point, PointRef, Shipment};
 
 /// The cluster that writes the archive.

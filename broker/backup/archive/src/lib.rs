@@ -14,16 +14,17 @@
 //!
 //! Only the methods of [`Archive`], and those that are given one, call the store, and so may block.
 
+mod compress_and_encrypt;
 mod data_object_reader;
 mod data_object_writer;
+mod detect_encryption_key_change;
 mod digest;
-mod encoding;
-mod encryption;
 mod encryption_keys;
 mod error;
+mod find_readable_recovery_point;
 mod head_state;
 mod index_page;
-mod key_check;
+mod index_page_encoding;
 mod log_coverage;
 mod memory_store;
 mod next_index_page;
@@ -36,18 +37,18 @@ mod recovery_point;
 mod recovery_window;
 mod restore_plan;
 mod retention;
-mod salvage;
 mod shared_parts;
 mod store;
 mod upload_descriptor;
 mod verify;
 mod writer_fencing;
 
+pub use compress_and_encrypt::{FORMAT, Salt, Sealed};
 pub use data_object_writer::{PART_BYTES, Packer};
 pub use digest::Digest;
-pub use encryption::{FORMAT, Salt, Sealed};
 pub use encryption_keys::Keys;
 pub use error::Error;
+pub use find_readable_recovery_point::Salvaged;
 pub use head_state::Head;
 pub use index_page::{Author, Backup, Base, Page};
 pub use memory_store::{Fault, MemoryStore};
@@ -58,7 +59,6 @@ pub use recovery_point::{Cut, Gap, LogPosition, Point, PointRef, TOLERANCE_MS, d
 pub use recovery_window::Catalogue;
 pub use restore_plan::{Plan, Target};
 pub use retention::Pruning;
-pub use salvage::Salvaged;
 pub use shared_parts::{EarlierParts, Inventory, SharedPart, SharedState, Sweep};
 pub use store::{Creation, Store, StoreError};
 pub use upload_descriptor::{Kind, Part, Range, Shipment};

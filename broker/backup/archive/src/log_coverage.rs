@@ -2,7 +2,7 @@
 //!
 //! Each incarnation of a group (its history between forced recoveries) is tracked separately.
 
-use crate::encoding::{codec_enum, codec_struct};
+use crate::index_page_encoding::{codec_enum, codec_struct};
 use crate::{Kind, Range};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

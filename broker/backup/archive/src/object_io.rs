@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_machines::codec::Codec;
 
-use crate::encryption::{Opened, open, seal_as};
+use crate::compress_and_encrypt::{Opened, open, seal_as};
 use crate::encryption_keys::Key;
 use crate::retention::BATCH;
 use crate::{

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use crate::encryption::seal;
+use crate::compress_and_encrypt::seal;
 use crate::retention::BATCH;
 use crate::{Archive, Error, Salt};
 

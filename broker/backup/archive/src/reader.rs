@@ -7,7 +7,7 @@ use bytes::Bytes;
 use holdfast_machines::ids::{Incarnation, RaftGroupId};
 
 use crate::data_object_reader::Unpacker;
-use crate::encoding::codec_struct;
+use crate::index_page_encoding::codec_struct;
 use crate::prefetch::Fetcher;
 use crate::{Archive, Base, Digest, Error, Kind, LogPosition, Page, Plan, Range, object_names};
 

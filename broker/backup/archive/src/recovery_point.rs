@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_machines::ids::{Incarnation, RaftGroupId};
 
-use crate::encoding::codec_struct;
+use crate::index_page_encoding::codec_struct;
 
 /// How far a restore may fall short of the time asked for without `allowPartial`.
 pub const TOLERANCE_MS: u64 = 5_000;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use holdfast_machines::ids::{Incarnation, RaftGroupId};
 
-use crate::encoding::{codec_enum, codec_struct};
+use crate::index_page_encoding::{codec_enum, codec_struct};
 use crate::{Digest, SharedPart, SharedState, object_names};
 
 /// A sequence of records, cut into parts. It belongs to the archive once a page lists it.

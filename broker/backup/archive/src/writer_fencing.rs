@@ -3,7 +3,7 @@
 //! This covers the hand-over, the takeover by a successor, and the former writer's final index pages.
 
 use crate::PointRef;
-use crate::encoding::{codec_enum, codec_struct};
+use crate::index_page_encoding::{codec_enum, codec_struct};
 
 /// Where the archive is in its life.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,4 +6,4 @@ mod backup_position;
 pub mod forced_recovery_types;
 pub mod manifest;
 pub mod member_identity;
-mod uuid;
+mod member_uuid;

@@ -9,7 +9,7 @@ use holdfast_journal::Recovered;
 use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId};
 use holdfast_replica::{DivergedReplica, group_key};
 
-pub use crate::uuid::MemberUuid;
+pub use crate::member_uuid::MemberUuid;
 
 /// A member's place in its cluster. A blank member has none.
 #[derive(Clone, Debug, PartialEq, Eq)]

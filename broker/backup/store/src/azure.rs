@@ -6,7 +6,7 @@ use std::sync::Arc;
 use object_store::CredentialProvider;
 use object_store::azure::{AzureAccessKey, AzureConfigKey, AzureCredential, MicrosoftAzure, MicrosoftAzureBuilder};
 
-use crate::client::{Client, no_key, not_set_up, retry};
+use crate::cloud_client_trait::{Client, no_key, not_set_up, retry};
 use crate::credentials::Variables;
 use crate::transport::Transport;
 use crate::{Credentials, Settings, SettingsError};

@@ -12,7 +12,7 @@ use object_store::path::Path;
 use object_store::{GetOptions, PutMode};
 use tokio::runtime::Runtime;
 
-use crate::client::{Client, not_set_up};
+use crate::cloud_client_trait::{Client, not_set_up};
 use crate::request_error::Failure;
 use crate::settings::{BucketUrl, Service};
 use crate::transport::{FAILURE, Transport};

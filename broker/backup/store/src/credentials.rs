@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::{SettingsError, secret};
+use crate::{SettingsError, read_secret_files};
 
 pub(crate) const SETTING: &str = "credentialsPath";
 const DEFAULT_PROFILE: &str = "default";
@@ -22,12 +22,14 @@ impl Variables {
         let source: String = path.map_or("the environment".into(), |path| path.display().to_string());
         let entries = match path {
             None => names.iter().filter_map(|name| Some(((*name).to_owned(), std::env::var(name).ok()?))).collect(),
-            Some(path) if path.is_dir() => {
-                secret::entries(SETTING, path)?.into_iter().map(|(name, value)| (name, secret::text(&value))).collect()
-            }
-            Some(path) => profile(&secret::text(&secret::file(SETTING, path)?), names).ok_or_else(|| {
-                SettingsError(format!("{source} has several profiles: keep one, or name it [default]"))
-            })?,
+            Some(path) if path.is_dir() => read_secret_files::entries(SETTING, path)?
+                .into_iter()
+                .map(|(name, value)| (name, read_secret_files::text(&value)))
+                .collect(),
+            Some(path) => profile(&read_secret_files::text(&read_secret_files::file(SETTING, path)?), names)
+                .ok_or_else(|| {
+                    SettingsError(format!("{source} has several profiles: keep one, or name it [default]"))
+                })?,
         };
         Ok(Variables { entries, source })
     }

@@ -8,10 +8,10 @@ use holdfast_archive::Digest;
 use object_store::CredentialProvider;
 use object_store::gcp::{GcpCredential, GcpCredentialProvider, GoogleCloudStorage, GoogleCloudStorageBuilder};
 
-use crate::client::{Client, no_key, not_set_up, retry};
+use crate::cloud_client_trait::{Client, no_key, not_set_up, retry};
 use crate::credentials::{SETTING, Variables};
 use crate::transport::Transport;
-use crate::{Credentials, Settings, SettingsError, secret};
+use crate::{Credentials, Settings, SettingsError, read_secret_files};
 
 const KEY: &str = "GOOGLE_SERVICE_ACCOUNT_KEY";
 const KEY_FILE: &str = "GOOGLE_APPLICATION_CREDENTIALS";
@@ -66,7 +66,9 @@ struct ServiceAccountKey {
 impl ServiceAccountKey {
     fn signer(&self) -> Result<GcpCredentialProvider, SettingsError> {
         let (json, source) = match self.path.as_deref() {
-            Some(path) if !path.is_dir() => (secret::text(&secret::file(SETTING, path)?), path.display().to_string()),
+            Some(path) if !path.is_dir() => {
+                (read_secret_files::text(&read_secret_files::file(SETTING, path)?), path.display().to_string())
+            }
             path => {
                 let found = Variables::read(path, &[KEY])?;
                 (found.text(KEY)?.ok_or_else(|| found.lacks(KEY))?.to_owned(), format!("{KEY} in {}", found.source))

@@ -6,18 +6,18 @@
 mod azure;
 mod bucket;
 mod ca_verifier;
-mod client;
+mod cloud_client_trait;
 mod credentials;
 mod directory;
 mod google;
+mod read_secret_files;
 mod request_error;
 mod s3;
-mod secret;
 mod settings;
-pub mod text_decoding;
 mod transport;
+pub mod utf8_utf16_decoding;
 
 pub use bucket::ReadRetry;
 pub use ca_verifier::CaVerifier;
-pub use secret::read_keys;
+pub use read_secret_files::read_keys;
 pub use settings::{AddressingStyle, Credentials, Encryption, Settings, SettingsError};

@@ -20,7 +20,7 @@ use rustls::pki_types::pem::PemObject;
 use tokio::time::{Instant, timeout_at};
 
 use crate::request_error::Failure;
-use crate::{CaVerifier, Credentials, Settings, SettingsError, secret};
+use crate::{CaVerifier, Credentials, Settings, SettingsError, read_secret_files};
 
 /// A request gets its time limit once more for this many bytes.
 const BYTES_IN_LIMIT: usize = 2 << 20;
@@ -117,7 +117,7 @@ fn verifier(settings: &Settings) -> Result<Arc<CaVerifier>, SettingsError> {
     let unusable = || SettingsError("caFile has no certificate in PEM".into());
     let mut trusted: Vec<CertificateDer<'static>> = Vec::new();
     if let Some(path) = &settings.ca_file {
-        let pem: String = secret::text(&secret::file("caFile", path)?);
+        let pem: String = read_secret_files::text(&read_secret_files::file("caFile", path)?);
         trusted.extend(CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok));
         CaVerifier::new(trusted.clone()).ok_or_else(unusable)?;
     }

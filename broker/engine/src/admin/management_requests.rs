@@ -19,7 +19,7 @@ use crate::admin::scatter_gather::{
     ExchangeCounts, GatherPurpose, details_of, has_detailed_reports, need_leader, queue_details, queue_names_in,
     queues_in, vhost_totals,
 };
-use crate::admin::super_streams::{create_super_stream, delete_super_stream, put_topic};
+use crate::admin::super_streams_and_topics::{create_super_stream, delete_super_stream, put_topic};
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientsReport, ExchangeDetail, GlobalParametersReport, ImportedObject,
     ManagementAction, ManagementReply, PermissionRecord, Vhosts, access_reports,
@@ -385,7 +385,7 @@ pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementActio
     };
     match action {
         ManagementAction::SetTopicConfig { vhost, name, config } => {
-            super::super_streams::set_topic_config(meta, &vhost, &name, config)
+            super::super_streams_and_topics::set_topic_config(meta, &vhost, &name, config)
         }
         ManagementAction::PutVhost { name } if name.is_empty() || name.len() > MAX_NAME_BYTES => {
             Err(bad(format!("the name of a vhost has 1 to {MAX_NAME_BYTES} bytes")))
@@ -401,10 +401,10 @@ pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementActio
             Err(bad("the name of the user is empty"))
         }
         ManagementAction::PutUser(user) => {
-            Ok(MetaCommand::PutUser { user: super::password_hash_checks::checked(user, meta)? })
+            Ok(MetaCommand::PutUser { user: super::storable_password_hashes::checked(user, meta)? })
         }
         ManagementAction::PutUserWithoutVerifiers(user) => {
-            let mut user = super::password_hash_checks::checked(user, meta)?;
+            let mut user = super::storable_password_hashes::checked(user, meta)?;
             holdfast_machines::meta::StoredPassword::drop_verifiers(&mut user.hash);
             Ok(MetaCommand::PutUser { user })
         }

@@ -1,18 +1,18 @@
 //! Handles the requests of the admin API and of the RabbitMQ-compatible management API.
 //!
-//! The request types are in `api` and are exported here. `requests` carries them out; `reports` and `queue_reports`
+//! The request types are in `api` and are exported here. `requests` carries them out; `reports` and `queue_and_policy_reports`
 //! build the responses that describe the cluster. `management_requests` carries out the requests of the management API.
-//! `scatter_gather` asks the other members for data that only they have; `member_report` collects these data, and
-//! `stats_cache` keeps their stats for a while. `zone_risks` finds what would stop without a zone, and `zone_risk_text`
+//! `scatter_gather` asks the other members for data that only they have; `local_queue_client_stats` collects these data, and
+//! `last_known_member_stats` keeps their stats for a while. `zone_risks` finds what would stop without a zone, and `zone_risk_text`
 //! puts this into words. `match_imported_bindings` recognises a binding that exists already, and `conditional_delete`
 //! deletes a queue if it is empty or unused. `access_reports` describes users, virtual hosts and permissions, and
 //! `list_shovels_and_federation` lists what defines shovels and federation. `request_cost` tells the driver which
-//! requests are much work, and `typed_request` which reply each request gets. `import_dry_run` makes changes in a copy
+//! requests are much work, and `request_reply_pairs` which reply each request gets. `import_dry_run` makes changes in a copy
 //! of the metadata. `browse_stream` checks a request for the messages of a stream, `stream_trim_and_offsets` trims one
-//! or moves a stored offset, and `stream_monitor` finds the lags of streams and the disk space that they take.
-//! `super_streams` checks the requests that create and delete super streams. `canary_queues` prepares the queue of this
-//! member's canary. `memory_usage` reports memory by owner, and frees it. `pause_and_inspect_queue` pauses and inspects
-//! a queue. `password_hash_checks` checks what is stored of a password.
+//! or moves a stored offset, and `stream_disk_and_lag` finds the lags of streams and the disk space that they take.
+//! `super_streams_and_topics` checks the requests that create and delete super streams. `canary_queues` prepares the queue of this
+//! member's canary. `memory_by_tenant` reports memory by owner, and frees it. `pause_and_inspect_queue` pauses and inspects
+//! a queue. `storable_password_hashes` checks what is stored of a password.
 
 mod access_reports;
 mod authorize_queue_access;
@@ -20,24 +20,24 @@ mod browse_stream;
 mod canary_queues;
 mod conditional_delete;
 mod import_dry_run;
+mod last_known_member_stats;
 mod list_shovels_and_federation;
+pub(crate) mod local_queue_client_stats;
 mod management_requests;
 mod match_imported_bindings;
-pub(crate) mod member_report;
-mod memory_usage;
+mod memory_by_tenant;
 mod message_flow_report;
-mod password_hash_checks;
 mod pause_and_inspect_queue;
-pub(crate) mod queue_reports;
+pub(crate) mod queue_and_policy_reports;
 mod reports;
 mod request_cost;
+pub mod request_reply_pairs;
 pub(crate) mod requests;
 pub(crate) mod scatter_gather;
-mod stats_cache;
-mod stream_monitor;
+mod storable_password_hashes;
+mod stream_disk_and_lag;
 mod stream_trim_and_offsets;
-mod super_streams;
-pub mod typed_request;
+mod super_streams_and_topics;
 mod zone_risk_text;
 mod zone_risks;
 
@@ -66,4 +66,4 @@ pub use crate::stats::{
 pub use holdfast_machines::queue::{NamedConsumer, StreamSummary};
 pub use import_dry_run::DryRun;
 pub use request_cost::RequestCost;
-pub use typed_request::TypedRequest;
+pub use request_reply_pairs::TypedRequest;

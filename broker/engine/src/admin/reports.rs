@@ -7,14 +7,14 @@ use holdfast_machines::meta::{MemberLifecycle, MetaMachine, UserInfo};
 use holdfast_machines::{AnyMachine, Machine};
 use holdfast_replica::{PeerStatus, RaftGroupStatus, Role};
 
-use crate::admin::queue_reports::{is_under_replicated, members_behind};
+use crate::admin::queue_and_policy_reports::{is_under_replicated, members_behind};
 use crate::admin::requests::CAUGHT_UP;
 use crate::admin::zone_risk_text::{Risk, described, zone_faults};
 use crate::admin::{
     Alarm, GroupReport, Health, KnownMember, MemberState, NamedQueues, RaftGroupCounts, ReplicaReport, UserReport,
 };
 use crate::api::ZoneFault;
-use crate::api::alarms::Alarms;
+use crate::api::alarm_types::Alarms;
 use crate::cluster::alarms::AlarmState;
 use crate::cluster::membership::member_list::MemberView;
 use crate::cluster::membership::readiness::Readiness;
@@ -253,7 +253,7 @@ impl Member {
             cluster_id: own.map(|own| own.cluster_id.clone()),
             cluster_epoch: own.map_or(1, |own| own.cluster_epoch),
             ancestors: self.cluster.metadata().map(|meta| meta.ancestors().to_vec()).unwrap_or_default(),
-            stores_verifiers: super::password_hash_checks::stores_verifiers(self.cluster.metadata(), &self.cx),
+            stores_verifiers: super::storable_password_hashes::stores_verifiers(self.cluster.metadata(), &self.cx),
             holds_machine_version: self.cx.config.holds_version,
             machine_version: self.cluster.metadata().map(|meta| meta.version().0),
             state: match (own, self.cluster.readiness.was_ready()) {

@@ -12,11 +12,11 @@ use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::canary_queues::{canary_preparation, canary_readiness};
 use crate::admin::management_requests::streams_too_new;
-use crate::admin::password_hash_checks;
-use crate::admin::queue_reports::{policy_reports, queue_deletion, queue_reports};
+use crate::admin::queue_and_policy_reports::{policy_reports, queue_deletion, queue_reports};
 use crate::admin::reports::{group_reports, members_health, user_reports};
 use crate::admin::scatter_gather::PendingGathers;
-use crate::admin::stream_monitor::StreamDiskWarnings;
+use crate::admin::storable_password_hashes;
+use crate::admin::stream_disk_and_lag::StreamDiskWarnings;
 use crate::admin::{
     AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, ExpectedMember, Failover, UserCredentials,
 };
@@ -361,7 +361,7 @@ impl Member {
                 default_replication_factor,
                 default_min_in_sync_replicas,
             } => {
-                let user = password_hash_checks::as_wanted(user, self.cluster.metadata(), &self.cx);
+                let user = storable_password_hashes::as_wanted(user, self.cluster.metadata(), &self.cx);
                 let (factor, min_in_sync) = (default_replication_factor, default_min_in_sync_replicas);
                 let new = NewCluster { cluster_id, members, user, factor, min_in_sync };
                 self.admin.bootstrap(request, new, &mut self.cluster, &mut self.cx)
@@ -396,7 +396,7 @@ impl Member {
                 Ok(Some(AdminReply::Done))
             }
             AdminAction::PutUser(user) => {
-                let user = password_hash_checks::as_wanted(user, self.cluster.metadata(), &self.cx);
+                let user = storable_password_hashes::as_wanted(user, self.cluster.metadata(), &self.cx);
                 let commands = commands_to_put_user(user, self.cluster.metadata())?;
                 self.cluster.ask_all_for_admin(request, commands, &self.cx).map(|()| None)
             }

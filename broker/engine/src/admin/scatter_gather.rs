@@ -10,10 +10,10 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::authorize_queue_access::{LedQueue, QueueAccess};
+use crate::admin::last_known_member_stats::{StatsCache, StatsView};
 use crate::admin::management_requests::exchange_details;
-use crate::admin::queue_reports::queue_report;
+use crate::admin::queue_and_policy_reports::queue_report;
 use crate::admin::requests::AdminState;
-use crate::admin::stats_cache::{StatsCache, StatsView};
 use crate::admin::zone_risks::with_unreported_risks;
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientReport, ClientsReport, ConsumerActivity, ConsumerDetails,

@@ -3,10 +3,10 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `arguments` | converts tables and refusals |
+//! | `convert_arguments_and_errors` | converts tables and refusals |
 //! | `routing_headers` | what a message costs; the headers and properties that decide its routes |
 //! | `reply_address` | the names that stand for the client of a direct reply |
 
-pub(crate) mod arguments;
+pub(crate) mod convert_arguments_and_errors;
 pub(crate) mod reply_address;
 pub(crate) mod routing_headers;

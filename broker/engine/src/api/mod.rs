@@ -9,9 +9,9 @@
 //! | `backup_barrier` | the request for a backup's cut, and its result |
 //! | `queue_recovery_types` | the plan for a forced recovery of queues |
 //! | `stream_management_types` | messages of a stream, as people see them |
-//! | `alarms` | the alarms of a member |
+//! | `alarm_types` | the alarms of a member |
 
-pub(crate) mod alarms;
+pub(crate) mod alarm_types;
 pub(crate) mod backup_barrier;
 mod management;
 pub(crate) mod queue_recovery_types;
@@ -19,9 +19,9 @@ mod stream_management_types;
 
 use holdfast_admin_types::LostProgress;
 use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::in_place_restore_requests::RestoreStep;
 use holdfast_machines::meta::{EffectivePolicy, NewPolicy, PolicyKind};
 use holdfast_machines::queue::LostBatch;
-use holdfast_machines::restore_steps::RestoreStep;
 
 use crate::stats::{ArchiveBackup, ArchiveStatus};
 use backup_barrier::{BarrierReport, BarrierRequest};

@@ -8,11 +8,11 @@
 
 use holdfast_admin_types::LostProgress;
 use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{
     LinkCommand, MetaCommand, MetaMachine, ParameterName, Placement, QueueType, TopicPermission,
 };
 use holdfast_machines::queue::{LostBatch, QueueCommand, QueueReply, RestoredChunk};
-use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::{Machine, MachineVersion};
 
 use super::in_place_stream_restore as streams;

@@ -3,7 +3,7 @@
 //!
 //! As in RabbitMQ, a connection is blocked at its first publish after the alarm began. Clients can therefore still log
 //! in, acknowledge, purge and delete. If some virtual hosts have caused a memory alarm, only their connections are
-//! blocked ([`super::alarm_causes`]). A disk alarm blocks only those that publish to that disk
+//! blocked ([`super::vhosts_causing_alarms`]). A disk alarm blocks only those that publish to that disk
 //! ([`super::disk_alarm_scope`]).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,14 +13,14 @@ use holdfast_machines::ids::MemberId;
 use holdfast_machines::memory_accounts::MemoryAccounts;
 use holdfast_machines::time::{Duration, Instant};
 
-use crate::api::alarms::Alarms;
+use crate::api::alarm_types::Alarms;
 use crate::cluster::Cluster;
-use crate::cluster::alarm_causes::{BlockedVhosts, Causes};
 use crate::cluster::network::Network;
 use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::network::peers::Peers;
 use crate::cluster::replicas::worker_sharding::Hosts;
+use crate::cluster::vhosts_causing_alarms::{BlockedVhosts, Causes};
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::io::{Memory, Severity};

@@ -4,7 +4,7 @@ use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId};
 use holdfast_machines::meta::Placement;
 use holdfast_machines::planted_bug;
 
-use crate::api::alarms::Alarms;
+use crate::api::alarm_types::Alarms;
 use crate::cluster::Cluster;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,28 +14,28 @@
 //! | `time` | the time that the members agree on |
 //! | `slow_members` | which members are much slower than their peers |
 //! | `volume_usage` | the members' free space, and the sizes of their replicas |
-//! | `alarms`, `alarm_causes` | memory and disk alarms of this and other members |
+//! | `alarms`, `vhosts_causing_alarms` | memory and disk alarms of this and other members |
 //! | `disk_alarm_scope` | which messages wait for a disk alarm |
-//! | `effect_barrier` | holds back the effects of the groups led here for a backup, or for a point of the archive |
-//! | `serving_state` | whether clients are served: not once the archive is handed over or claimed |
+//! | `backup_effect_barrier` | holds back the effects of the groups led here for a backup, or for a point of the archive |
+//! | `stop_serving_on_takeover` | whether clients are served: not once the archive is handed over or claimed |
 //! | `pending_admin_requests` | the admin requests that wait for an answer |
 //! | `command_sequence` | numbered commands to a leader, repeated until confirmed |
 //! | `queue_command_trait` | how parts other than `clients` send commands to the groups of queues |
 
-mod alarm_causes;
 pub(crate) mod alarms;
+pub(crate) mod backup_effect_barrier;
 pub(crate) mod command_sequence;
 pub(crate) mod disk_alarm_scope;
-pub(crate) mod effect_barrier;
 pub(crate) mod membership;
 pub(crate) mod metadata;
 pub(crate) mod network;
 pub(crate) mod pending_admin_requests;
 pub(crate) mod queue_command_trait;
 pub(crate) mod replicas;
-pub(crate) mod serving_state;
 mod slow_members;
+pub(crate) mod stop_serving_on_takeover;
 pub(crate) mod time;
+mod vhosts_causing_alarms;
 pub(crate) mod volume_usage;
 
 use holdfast_journal::AnyReader;
@@ -44,15 +44,15 @@ use holdfast_machines::meta::{MetaCommand, MetaMachine};
 use holdfast_machines::time::Instant;
 
 use crate::cluster::alarms::AlarmState;
-use crate::cluster::effect_barrier::EffectBarrier;
+use crate::cluster::backup_effect_barrier::EffectBarrier;
 use crate::cluster::member_identity::Identity;
-use crate::cluster::membership::admissions::Admissions;
-use crate::cluster::membership::join::JoinState;
+use crate::cluster::membership::admit_and_declare_dead::Admissions;
+use crate::cluster::membership::bootstrap_and_join::JoinState;
 use crate::cluster::membership::local_identity::{AfterIdentity, LocalMember};
 use crate::cluster::membership::member_list::MemberView;
 use crate::cluster::membership::readiness::Readiness;
 use crate::cluster::metadata::freshness::Freshness;
-use crate::cluster::metadata::leader::MetaLeader;
+use crate::cluster::metadata::leader_leases_and_replies::MetaLeader;
 use crate::cluster::metadata::requests::MetadataRequests;
 use crate::cluster::network::Network;
 use crate::cluster::network::cloned_member_fencing::DuplicateProcesses;
@@ -60,8 +60,8 @@ use crate::cluster::pending_admin_requests::AdminRequests;
 use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::divergence::DivergedReplicas;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
-use crate::cluster::serving_state::ServingState;
 use crate::cluster::slow_members::SlowMemberDetector;
+use crate::cluster::stop_serving_on_takeover::ServingState;
 use crate::cluster::time::ClockMonitor;
 use crate::cluster::volume_usage::Volumes;
 use crate::command_waiters::Waiter;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cx::memory_budgets::Budgets;
 use crate::io::audit::AuditLevel;
-use crate::io::certificate_login::CertificateUsers;
+use crate::io::certificate_login_policy::CertificateUsers;
 
 #[derive(Clone, Debug)]
 pub struct MemberConfig {

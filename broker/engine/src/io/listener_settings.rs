@@ -5,7 +5,7 @@ use std::sync::Arc;
 use holdfast_kafka::topics::Address;
 pub use holdfast_session::mqtt_engine_calls::OfflineRules;
 
-use super::certificate_login::CertifiedUser;
+use super::certificate_login_policy::CertifiedUser;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {

@@ -12,7 +12,7 @@ use holdfast_machines::memory_accounts::MemoryAccounts;
 use holdfast_machines::time::Instant;
 
 use super::leader_query_handler::Requester;
-use super::work_throttle::WorkThrottle;
+use super::per_user_throttle::WorkThrottle;
 use crate::io::kafka_background_jobs::Holder;
 
 /// The bytes of large responses, of all coordinators here.

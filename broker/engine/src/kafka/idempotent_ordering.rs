@@ -13,7 +13,7 @@ use holdfast_machines::planted_bug;
 use holdfast_machines::queue::{BatchHeader, BatchSender, QueueReply};
 
 use super::close_reason::CloseReason;
-use super::cluster_memory_usage::ProducerStatus;
+use super::cluster_memory_per_user::ProducerStatus;
 use super::partition_writes::{Write, produce};
 use super::producer_expiry::{are_owned, is_known};
 use super::request_context::RequestContext;

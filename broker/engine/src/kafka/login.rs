@@ -20,8 +20,8 @@ use super::request_context::{RequestContext, User};
 use crate::clients::Clients;
 use crate::clients::gate::http_authorization;
 use crate::clients::logins::credentials::{LoginCredential, PresentedLogin};
-use crate::clients::logins::mqtt_login::candidates;
-use crate::cluster::serving_state;
+use crate::clients::logins::mqtt_identity_rules::candidates;
+use crate::cluster::stop_serving_on_takeover;
 use crate::io::kafka_background_jobs::Holder;
 use crate::io::listener_settings::ListenerClient;
 
@@ -124,7 +124,7 @@ impl Login {
         if context.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::KAFKA) {
             return Err(CloseReason::UpgradeUnfinished);
         }
-        if let Some(why) = serving_state::why_closed(context.cluster.metadata()) {
+        if let Some(why) = stop_serving_on_takeover::why_closed(context.cluster.metadata()) {
             return Err(CloseReason::Unavailable(why));
         }
         self.enter(context)?;

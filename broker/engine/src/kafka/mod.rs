@@ -13,8 +13,8 @@
 //! | `request_context` | what a request may use |
 //! | `partition_writes`, `in_flight_commands` | Produce and DeleteRecords; the commands that are under way |
 //! | `transaction_verification`, `transaction_markers`, `hanging_transactions` | transactions: their batches; their ends; those that no coordinator knows |
-//! | `txn_offsets_timeout` | a producer that is stuck before it sends its offsets |
-//! | `txn_coordinator_lookup` | a producer that has reconnected during a transaction |
+//! | `detect_stalled_txn_producer` | a producer that is stuck before it sends its offsets |
+//! | `delay_find_txn_coordinator` | a producer that has reconnected during a transaction |
 //! | `describe_producers` | DescribeProducers |
 //! | `produce_throttling` | quotas |
 //! | `fetch`, `list_offsets`, `describe_log_dirs` | Fetch; ListOffsets; DescribeLogDirs |
@@ -25,20 +25,22 @@
 //! | `idempotent_ordering`, `producer_expiry` | the order of idempotent producers' batches; when idle producers are forgotten |
 //! | `user_budgets`, `connection_eviction` | what connections hold, and whose turn it is; which of them are closed at a limit |
 //! | `coordinator_inbox` | the requests that wait for a coordinator |
-//! | `cluster_memory_usage`, `memory_usage`, `limit_warnings` | what producers and groups take on all members; for administrators; for the log |
-//! | `soft_memory_limit`, `work_throttle` | a memory account that may overshoot; work that is paced for each user |
+//! | `cluster_memory_per_user`, `memory_usage_per_user`, `limit_warnings` | what producers and groups take on all members; for administrators; for the log |
+//! | `soft_memory_limit`, `per_user_throttle` | a memory account that may overshoot; work that is paced for each user |
 
 mod authorization_preflight;
 mod close_reason;
-mod cluster_memory_usage;
+mod cluster_memory_per_user;
 mod connection;
 mod connection_eviction;
 mod consumer_lag;
 mod coordinator;
 mod coordinator_forwarding;
 mod coordinator_inbox;
+mod delay_find_txn_coordinator;
 mod describe_log_dirs;
 mod describe_producers;
+mod detect_stalled_txn_producer;
 mod fetch;
 mod hanging_transactions;
 mod idempotent_ordering;
@@ -47,9 +49,10 @@ mod leader_query_handler;
 mod limit_warnings;
 mod list_offsets;
 mod login;
-mod memory_usage;
+mod memory_usage_per_user;
 mod partition_writes;
 mod pending_queries;
+mod per_user_throttle;
 mod produce_throttling;
 mod producer_expiry;
 mod request_arrival_time;
@@ -59,10 +62,7 @@ mod soft_memory_limit;
 mod topic_requests;
 mod transaction_markers;
 mod transaction_verification;
-mod txn_coordinator_lookup;
-mod txn_offsets_timeout;
 mod user_budgets;
-mod work_throttle;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -11,7 +11,7 @@ use holdfast_machines::queue::{Producers, QueueCommand, Stream, UseTime};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
 
-use super::cluster_memory_usage::Usage;
+use super::cluster_memory_per_user::Usage;
 use super::leader_query_handler::machine_of;
 use super::pending_queries::leader_of;
 use crate::clients::Clients;

@@ -9,7 +9,7 @@ use holdfast_kafka::topics::{Catalog, View};
 use holdfast_machines::{Machine, MachineVersion};
 
 use super::close_reason::CloseReason;
-use super::cluster_memory_usage::Usage;
+use super::cluster_memory_per_user::Usage;
 use super::coordinator_inbox::ResponseThrottle;
 use super::in_flight_commands::InFlightCommands;
 use super::limit_warnings::{Warning, Warnings};

@@ -10,7 +10,7 @@ use holdfast_machines::codec::Message;
 use holdfast_machines::memory_accounts::Owner;
 use holdfast_machines::queue::{BatchSender, QueueCommand, TransactionalSender};
 
-use super::cluster_memory_usage::ProducerStatus;
+use super::cluster_memory_per_user::ProducerStatus;
 use super::in_flight_commands::{Sender, target_of};
 use super::leader_query_handler::may_respond;
 use super::request_context::KafkaShared;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_machines::memory_accounts::MemoryAccounts;
 
+use super::per_user_throttle::WorkThrottle;
 use super::soft_memory_limit::SoftLimitAccounts;
-use super::work_throttle::WorkThrottle;
 use crate::cx::memory_budgets::Budgets;
 use crate::io::ConnId;
 use crate::io::kafka_background_jobs::Holder;

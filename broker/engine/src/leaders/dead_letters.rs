@@ -38,7 +38,7 @@ use in_flight::{InFlightDeadLetters, StoredDeadLetter};
 use target_backlogs::Backlog;
 use x_death_headers::Death;
 
-use crate::amqp::arguments::arguments_of;
+use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::amqp::reply_address::{MAX_REPLY_NAMES, ReplyAddress};
 use crate::amqp::routing_headers::{CcRoutingKeys, property_of};
 use crate::cluster::Cluster;

@@ -7,7 +7,7 @@ use holdfast_machines::time::Stamp;
 use holdfast_machines::{Machine, MachineVersion, planted_bug};
 
 use crate::cluster::Cluster;
-use crate::cluster::serving_state::archive_record;
+use crate::cluster::stop_serving_on_takeover::archive_record;
 use crate::cluster::time::clocks::Clock;
 use crate::cx::Cx;
 use crate::leaders::Leaders;

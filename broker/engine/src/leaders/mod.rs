@@ -16,7 +16,7 @@
 //! | `dead_letters` | publishes dead letters to their dead-letter exchanges |
 //! | `expiry_timers` | entries that let messages and queues expire while nothing else happens |
 //! | `stream_entry_merging` | the rules of streams; packs their chunks |
-//! | `follower_entry_merging` | followers build the same packs, so that these need not be sent |
+//! | `merge_entries_on_followers` | followers build the same packs, so that these need not be sent |
 //! | `sparse_entry_repacking` | moves the last live messages out of old entries |
 //! | `topic_compaction` | compacts Kafka topics |
 //! | `entry_timestamps` | the time that entries get |
@@ -25,7 +25,7 @@
 //! | `disk_reads`, `message_peek` | read messages from the disk; show waiting messages to people |
 //! | `read_mqtt_retained` | pages of MQTT's retained messages |
 //! | `stream_end_offsets` | tells the gateways of readers where a stream ends |
-//! | `delivery_byte_budget` | limits how many bytes of messages a round sends |
+//! | `peer_delivery_budget` | limits how many bytes of messages a round sends |
 //! | `transient_queues`, `transient_exchange_cleanup` | queues without Raft; exchanges that end when all members are down |
 
 mod announce_and_resend;
@@ -34,16 +34,16 @@ mod cross_queue_batching;
 pub(crate) mod dead_letters;
 mod dead_member_cleanup;
 mod delivery_by_reference;
-mod delivery_byte_budget;
 pub(crate) mod disk_reads;
 mod entry_builder;
 mod entry_timestamps;
 mod expiry_timers;
-mod follower_entry_merging;
 pub(crate) mod head_timestamps;
+mod merge_entries_on_followers;
 pub(crate) mod message_peek;
 pub(crate) mod min_in_sync_replicas;
 pub(crate) mod oldest_message_age;
+mod peer_delivery_budget;
 mod proposal_linger;
 mod queue_reconciler;
 mod raft_proposals;
@@ -62,13 +62,13 @@ use std::collections::BTreeSet;
 use holdfast_machines::ids::RaftGroupId;
 
 use dead_letters::DeadLetters;
-use delivery_byte_budget::PushBudget;
 use disk_reads::Reads;
 use entry_timestamps::FallbackClocks;
 use expiry_timers::Deadlines;
 use head_timestamps::HeadTimestamps;
 use min_in_sync_replicas::InSyncTracker;
 use oldest_message_age::ArrivalTimes;
+use peer_delivery_budget::PushBudget;
 use proposal_linger::ProposalLinger;
 use raft_proposals::Leaderships;
 use stats_history::StatsHistory;
@@ -93,7 +93,7 @@ pub(crate) struct Leaders {
     pub(crate) misses: delivery_by_reference::Misses,
     packing: StreamPacker,
     repacking: sparse_entry_repacking::Repacker,
-    follower_packs: follower_entry_merging::FollowerPacks,
+    follower_packs: merge_entries_on_followers::FollowerPacks,
     pub(crate) cleaner: topic_compaction::LogCleaner,
     pub(crate) stream_ends: stream_end_offsets::StreamEnds,
     /// Groups led here whose version may have to be raised to that of the metadata.

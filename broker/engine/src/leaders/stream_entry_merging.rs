@@ -16,7 +16,7 @@ use crate::io::Severity;
 use crate::leaders::Leaders;
 use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::leaders::disk_reads::DeferredRequest;
-use crate::leaders::follower_entry_merging::{PackBuilders, is_worth_asking, stream_of};
+use crate::leaders::merge_entries_on_followers::{PackBuilders, is_worth_asking, stream_of};
 use crate::peer_protocol::stream_reads::StreamId;
 
 /// The most streams that are packed at the same time, one chunk each.

@@ -1,8 +1,8 @@
 //! Dispatches the connections of the Kafka, MQTT and STOMP listeners to the modules that serve these protocols.
 
 use crate::clients::connections::connection_info::Endpoint;
-use crate::clients::connections::origin::Caller;
-use crate::clients::logins::mqtt_login::LoginOrigin;
+use crate::clients::connections::external_or_internal::Caller;
+use crate::clients::logins::mqtt_identity_rules::LoginOrigin;
 use crate::io::ConnId;
 use crate::io::kafka_background_jobs::{JobOutcome, KafkaJobResult};
 use crate::io::listener_settings::{ListenerClient, Protocol};

@@ -8,7 +8,7 @@ use crate::admin::scatter_gather::IncomingReport;
 use crate::backup_recovery::queue_recovery::QueueRecovery;
 use crate::clients::consumers::{ConsumerAddress, MissedDeliveries, place_of};
 use crate::clients::publishers::direct_reply_to::ReplyOutcome;
-use crate::cluster::effect_barrier::EndedPause;
+use crate::cluster::backup_effect_barrier::EndedPause;
 use crate::cluster::metadata::freshness::lease_probe;
 use crate::cluster::network::handshake::Hello;
 use crate::cluster::network::loopback::{AppliedEffect, ToSelf};

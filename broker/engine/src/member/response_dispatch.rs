@@ -6,7 +6,7 @@ use holdfast_machines::queue::QueueReply;
 
 use crate::admin::AdminReply;
 use crate::admin::requests::admin_answered;
-use crate::cluster::membership::admissions;
+use crate::cluster::membership::admit_and_declare_dead;
 use crate::command_waiters::Waiter;
 use crate::io::Severity;
 use crate::member::Member;
@@ -35,9 +35,13 @@ impl Member {
             Waiter::ArchiveToken(token) => {
                 self.backup_recovery.archive.coordinator.token_committed(token, &self.cluster)
             }
-            Waiter::Admit(link) => {
-                admissions::admitted(link, reply, self.cluster.metadata(), &self.cluster.local, &mut self.cx)
-            }
+            Waiter::Admit(link) => admit_and_declare_dead::admitted(
+                link,
+                reply,
+                self.cluster.metadata(),
+                &self.cluster.local,
+                &mut self.cx,
+            ),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Updates the engine's modules when the cluster stops or resumes serving clients, for example in a handover to a
 //! standby cluster.
 //!
-//! [`crate::cluster::serving_state`] decides when.
+//! [`crate::cluster::stop_serving_on_takeover`] decides when.
 
-use crate::cluster::serving_state;
+use crate::cluster::stop_serving_on_takeover;
 use crate::member::Member;
 
 impl Member {
@@ -12,7 +12,7 @@ impl Member {
         if self.cluster.metadata().is_none() || self.cluster.freshness.is_replaying() {
             return;
         }
-        let closing = serving_state::closing(self.cluster.metadata());
+        let closing = stop_serving_on_takeover::closing(self.cluster.metadata());
         if closing.is_none() && self.clients.connections.is_draining_clients() {
             // Nobody could use the queues, so the time after which unused ones are deleted begins again.
             self.leaders.adopt_again(&mut self.cluster, &mut self.cx);

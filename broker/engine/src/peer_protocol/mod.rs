@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `raft_group_ids` | the group that has a queue; the incarnation of a term |
 //! | `backup_barrier`, `quorum_loss_report` | the messages about a backup's barrier; the reports for the recovery of queues |
-//! | `dead_letters` | the request for capacity in a full queue; how many letters are on their way |
+//! | `dead_letter_backpressure` | the request for capacity in a full queue; how many letters are on their way |
 //! | `stats_reports`, `shovel_status` | the questions and reports for the management API; those about shovels and federation |
 //! | `queue_browsing` | pages of messages for clients that browse a queue |
 //! | `stream_reads` | what the gateways of readers ask the leader and the replicas of a stream |
@@ -23,7 +23,7 @@
 pub(crate) mod archive_shipping;
 pub(crate) mod archive_status;
 pub(crate) mod backup_barrier;
-pub(crate) mod dead_letters;
+pub(crate) mod dead_letter_backpressure;
 pub(crate) mod health_samples;
 pub(crate) mod kafka;
 pub(crate) mod payload_references;

@@ -14,7 +14,7 @@ use holdfast_machines::meta::{MetaCommand, RaftGroupMetadata, Target};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::{CAUGHT_UP_LAG, MembershipChange, ProposeError, RaftGroupStatus};
 
-use crate::api::alarms::Alarms;
+use crate::api::alarm_types::Alarms;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::MoveStatus;
 use crate::cluster::network::peers::Peer;

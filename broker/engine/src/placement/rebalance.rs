@@ -22,7 +22,7 @@ use relocations::Relocations;
 use crate::api::{MoveReport, MoveState, RebalanceReport};
 use crate::cluster::Cluster;
 use crate::cluster::membership::member_list::MemberView;
-use crate::cluster::metadata::leases::RUN_OUT_AFTER;
+use crate::cluster::metadata::freshness_leases::RUN_OUT_AFTER;
 use crate::cluster::network::peer_message::{MoveStatus, PeerMessage};
 use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::command_waiters::Waiter;

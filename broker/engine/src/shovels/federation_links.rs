@@ -13,7 +13,7 @@ use holdfast_shovel::parameters::{self, InvalidParameter};
 use holdfast_shovel::status::Problem;
 use holdfast_shovel::uri::Uri;
 
-use crate::amqp::arguments::table_of;
+use crate::amqp::convert_arguments_and_errors::table_of;
 use crate::shovels::definitions::Definition;
 
 /// An upstream by its name, with the definition of each of its links.

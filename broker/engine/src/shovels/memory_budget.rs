@@ -8,7 +8,7 @@ use holdfast_machines::meta::{Binding, MetaMachine};
 use holdfast_shovel::link_config::{LinkKind, LinkName};
 use holdfast_shovel::status::Problem;
 
-use crate::amqp::arguments::table_of;
+use crate::amqp::convert_arguments_and_errors::table_of;
 
 /// A runner with its two connections.
 const LINK_BYTES: u64 = 48 << 10;

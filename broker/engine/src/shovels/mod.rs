@@ -9,7 +9,7 @@
 //! | `backlog_queues` | the queues of shovels from a local exchange |
 //! | `runner_lifecycle` | a runner, and when it is polled |
 //! | `connections` | its two connections: inner sessions, or connections that the driver makes |
-//! | `backpressure` | the budget for the messages that all links hold |
+//! | `shared_buffer_limit` | the budget for the messages that all links hold |
 //! | `memory_budget` | the budget for the links themselves, with their bindings |
 //! | `rate_limited_log`, `reports` | what links write to the log; their status and metrics |
 //!
@@ -17,7 +17,6 @@
 //! costs nothing in a round or a tick.
 
 mod backlog_queues;
-mod backpressure;
 mod connections;
 mod definitions;
 mod federation_links;
@@ -28,6 +27,7 @@ mod rate_limited_log;
 mod reconciler;
 mod reports;
 mod runner_lifecycle;
+mod shared_buffer_limit;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,11 +35,11 @@ use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::time::Instant;
 use holdfast_shovel::link_config::LinkName;
 
-use backpressure::LinkBackpressure;
 use connections::EndId;
 use definitions::Definitions;
 use reconciler::{LinkReconciler, PendingLink};
 use runner_lifecycle::{Run, RunId};
+use shared_buffer_limit::LinkBackpressure;
 
 #[derive(Default)]
 pub(crate) struct Shovels {

@@ -7,7 +7,7 @@ use holdfast_shovel::link_config::{LinkName, Plan};
 use holdfast_shovel::status::{Problem, State, Status};
 
 use crate::api::Vhosts;
-use crate::cluster::{Cluster, serving_state};
+use crate::cluster::{Cluster, stop_serving_on_takeover};
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::shovels::Shovels;
@@ -63,7 +63,7 @@ impl Shovels {
 }
 
 fn why_nobody_runs(cluster: &Cluster) -> Problem {
-    let (cause, advice) = match serving_state::closing(cluster.metadata()) {
+    let (cause, advice) = match stop_serving_on_takeover::closing(cluster.metadata()) {
         Some(_) => ("this cluster is handed over or superseded, and runs no links", "look at its successor"),
         None => (
             "no member runs the link: its local queue, or else the metadata, have no leader that answers",

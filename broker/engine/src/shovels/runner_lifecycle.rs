@@ -20,12 +20,12 @@ use crate::cluster::Cluster;
 use crate::command_waiters::Waiter;
 use crate::cx::Cx;
 use crate::io::Severity;
-use crate::shovels::backpressure::BufferedBytes;
 use crate::shovels::connections::{EndId, Ends};
 use crate::shovels::definitions::Definition;
 use crate::shovels::ownership::{LinkOwner, LocalQueue};
 use crate::shovels::permissions::LinkPermissions;
 use crate::shovels::rate_limited_log::LinkLog;
+use crate::shovels::shared_buffer_limit::BufferedBytes;
 use crate::shovels::{Shovels, federation_links};
 
 /// A runner that has not stopped by itself after this time is dropped.

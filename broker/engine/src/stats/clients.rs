@@ -2,8 +2,8 @@
 
 use holdfast_machines::field_table::{Arguments, Value};
 
-use crate::stats::extended_stats::{ClientDetails, ConsumerActivity, ConsumerDetails};
 use crate::stats::rate::Rate;
+use crate::stats::version_gated_stats::{ClientDetails, ConsumerActivity, ConsumerDetails};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientReport {

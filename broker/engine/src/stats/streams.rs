@@ -5,9 +5,9 @@
 
 use std::ops::AddAssign;
 
-use crate::stats::extended_stats::ConsumerActivity;
-use crate::stats::queues::LeaderQueueStats;
+use crate::stats::queues_and_exchanges::LeaderQueueStats;
 use crate::stats::rate::Rate;
+use crate::stats::version_gated_stats::ConsumerActivity;
 
 /// The readers of one stream at one member, or at several.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use holdfast_access::Identity;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{AdminAction, AdminError, ImportedObject, ManagementAction, TypedRequest, Vhosts};
 use holdfast_machines::MachineVersion;
 use holdfast_machines::field_table::Value;

@@ -451,7 +451,7 @@ const ONE_GATE: &[Reserved] = &[
             "engine/src/admin/management_requests.rs",
             "engine/src/admin/conditional_delete.rs",
             "engine/src/admin/message_flow_report.rs",
-            "engine/src/admin/queue_reports.rs",
+            "engine/src/admin/queue_and_policy_reports.rs",
         ],
         instead: "use `Member::led_queue` or `Member::led_stream`",
     },

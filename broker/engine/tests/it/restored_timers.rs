@@ -5,8 +5,8 @@ use holdfast_engine::admin::AdminAction;
 use holdfast_machines::MachineVersion;
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{MetaMachine, Vhost};
-use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
 
 use crate::delays_and_ack_timeouts::declare_exchange;
 use crate::test_cluster::{Cluster, bind, exchange};

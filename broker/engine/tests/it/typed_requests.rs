@@ -1,7 +1,7 @@
 //! The member answers each typed request with the reply that its type names.
 
 use holdfast_access::{Identity, Operation};
-use holdfast_engine::admin::typed_request::{self, manage};
+use holdfast_engine::admin::request_reply_pairs::{self, manage};
 use holdfast_engine::admin::{AdminReply, NameSelector, PathEnd, TypedRequest, Vhosts};
 use holdfast_engine::backup::BarrierRequest;
 use holdfast_engine::queue_recovery::QueueScope;
@@ -29,24 +29,24 @@ fn cluster_with_a_message() -> Cluster {
 #[test]
 fn requests_of_the_admin_api_get_their_replies() {
     let cluster = &mut cluster_with_a_message();
-    assert!(reply(cluster, typed_request::Health {}).quorum);
-    assert_eq!(reply(cluster, typed_request::Groups { limit: 1 }).len(), 1);
-    assert_eq!(reply(cluster, typed_request::Users {}).len(), 1);
-    assert_eq!(reply(cluster, typed_request::Members {}).len(), 3);
-    assert_eq!(reply(cluster, typed_request::Policies { kind: PolicyKind::User }), []);
-    assert_eq!(reply(cluster, typed_request::Queues { limit: 9 })[0].name, "q");
-    assert!(reply(cluster, typed_request::Rebalance {}).leaving.is_empty());
+    assert!(reply(cluster, request_reply_pairs::Health {}).quorum);
+    assert_eq!(reply(cluster, request_reply_pairs::Groups { limit: 1 }).len(), 1);
+    assert_eq!(reply(cluster, request_reply_pairs::Users {}).len(), 1);
+    assert_eq!(reply(cluster, request_reply_pairs::Members {}).len(), 3);
+    assert_eq!(reply(cluster, request_reply_pairs::Policies { kind: PolicyKind::User }), []);
+    assert_eq!(reply(cluster, request_reply_pairs::Queues { limit: 9 })[0].name, "q");
+    assert!(reply(cluster, request_reply_pairs::Rebalance {}).leaving.is_empty());
     let scope = QueueScope { even_if_away: false, queue: None };
-    assert!(reply(cluster, typed_request::PlanQueueRecovery { scope }).groups.is_empty());
+    assert!(reply(cluster, request_reply_pairs::PlanQueueRecovery { scope }).groups.is_empty());
     let request = BarrierRequest { id: "monday".into(), hold_seconds: 60, allow_partial: false };
-    assert_eq!(reply(cluster, typed_request::Barrier { request }).manifest.id, "monday");
-    assert_eq!(reply(cluster, typed_request::DrainLeaders { deadline_ms: 5000 }), 0);
+    assert_eq!(reply(cluster, request_reply_pairs::Barrier { request }).manifest.id, "monday");
+    assert_eq!(reply(cluster, request_reply_pairs::DrainLeaders { deadline_ms: 5000 }), 0);
 }
 
 #[test]
 fn requests_of_the_management_api_get_their_replies() {
     let cluster = &mut cluster_with_a_message();
-    let guest = reply(cluster, typed_request::Users {}).remove(0).name;
+    let guest = reply(cluster, request_reply_pairs::Users {}).remove(0).name;
     let (vhost, name, user) = (|| "/".to_owned(), || "q".to_owned(), || guest.clone());
     reply(cluster, manage::Caller { user: Identity::stored(&user(), &[]), vhosts: NameSelector::All });
     let access = reply(cluster, manage::Access {});
@@ -95,6 +95,6 @@ fn requests_of_the_management_api_get_their_replies() {
 
 #[test]
 fn a_reply_of_another_kind_is_an_error() {
-    assert!(typed_request::Health::reply(AdminReply::Done).is_err());
+    assert!(request_reply_pairs::Health::reply(AdminReply::Done).is_err());
     assert!(manage::Members::reply(AdminReply::Members(Vec::new())).is_err());
 }

@@ -4,7 +4,7 @@
 //! of a short queue, is part of the `CheckpointMark` record itself. Thousands of groups can therefore be created with one sync.
 //!
 //! A checkpoint file is valid only once a `CheckpointMark` record that names it is durable. The next start removes all other
-//! checkpoint files, unless a damaged disk may have lost the records that name them ([`crate::maintenance::orphan_checkpoints`]).
+//! checkpoint files, unless a damaged disk may have lost the records that name them ([`crate::maintenance::keep_orphan_checkpoints`]).
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::checksum::crc_around;

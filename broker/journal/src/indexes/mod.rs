@@ -2,18 +2,18 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `index_set` | a compact set |
+//! | `raft_index_set` | a compact set |
 //! | `range_set` | a set that is fast for runs of neighbours |
-//! | `block_map` | a map that is fast for runs of neighbours |
+//! | `log_index_map` | a map that is fast for runs of neighbours |
 //! | `consecutive_entries` | consecutive entries, handled together |
 //! | `live_set` | the live records of a group, with their sizes |
 //! | `payloads_after_compaction` | the bodies that remain after a compaction |
-//! | `large_map` | a map whose steps are counted in tests |
+//! | `no_scan_map` | a map whose steps are counted in tests |
 
-pub(crate) mod block_map;
 pub(crate) mod consecutive_entries;
-pub(crate) mod index_set;
-pub(crate) mod large_map;
 pub(crate) mod live_set;
+pub(crate) mod log_index_map;
+pub(crate) mod no_scan_map;
 pub(crate) mod payloads_after_compaction;
+pub(crate) mod raft_index_set;
 pub(crate) mod range_set;

@@ -1,6 +1,6 @@
 //! Sets of Raft indexes, stored as ranges. They are small and fast for long runs of neighbours.
 
-use crate::indexes::large_map::LargeMap;
+use crate::indexes::no_scan_map::LargeMap;
 
 /// Ascending, disjoint ranges with excluded ends. The live indexes of a long queue are often a single range. Comparing
 /// ten million indexes then costs next to nothing.

@@ -12,7 +12,7 @@ use crate::disk::filesystem::FileSystem;
 use crate::format::checkpoint::{checkpoint_name, mark_for};
 use crate::format::record::{CheckpointMark, Record};
 use crate::format::segment::segment_name;
-use crate::maintenance::orphan_checkpoints::OrphanCheckpoints;
+use crate::maintenance::keep_orphan_checkpoints::OrphanCheckpoints;
 use crate::maintenance::task::{CheckpointFile, TaskKind};
 use crate::types::{Batch, Checkpoint, CheckpointStored, JournalError, Op, RaftGroupKey};
 use crate::writing::writer::{Journal, added_bytes};

@@ -16,9 +16,9 @@
 //! | `segment_reuse` | uses the files of dead segments again |
 //! | `spare_file_cleanup` | slowly frees those that are not needed |
 //! | `scrub` | looks for damage in sealed segments |
-//! | `scrub_checkpoints` | looks for damage in checkpoints |
+//! | `scrub_checkpoint_files` | looks for damage in checkpoints |
 //! | `scrub_progress` | lets a scrub resume after a restart |
-//! | `orphan_checkpoints` | checkpoint files that no record names |
+//! | `keep_orphan_checkpoints` | checkpoint files that no record names |
 
 pub(crate) mod accounting;
 pub(crate) mod background_checkpoints;
@@ -26,13 +26,13 @@ pub(crate) mod cold_segment;
 pub(crate) mod defragmentation;
 pub(crate) mod disk_pressure;
 pub(crate) mod gc_planning;
-pub(crate) mod orphan_checkpoints;
+pub(crate) mod keep_orphan_checkpoints;
 pub(crate) mod preallocation;
 pub(crate) mod relocate_live_bodies;
 pub(crate) mod relocation_reports;
 pub(crate) mod scheduler;
 pub(crate) mod scrub;
-pub(crate) mod scrub_checkpoints;
+pub(crate) mod scrub_checkpoint_files;
 pub(crate) mod scrub_progress;
 pub(crate) mod segment_reuse;
 pub(crate) mod spare_file_cleanup;

@@ -1,13 +1,13 @@
 //! Rereads the journal's completed segments in the background, to detect disk corruption while other replicas can still
 //! repair it.
 //!
-//! Checkpoint files are read after the segments ([`crate::maintenance::scrub_checkpoints`]).
+//! Checkpoint files are read after the segments ([`crate::maintenance::scrub_checkpoint_files`]).
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::footer::Footer;
 use crate::format::record::Kind;
 use crate::format::segment::{SealedSegment, segment_name};
-use crate::maintenance::scrub_checkpoints::CheckpointPlace;
+use crate::maintenance::scrub_checkpoint_files::CheckpointPlace;
 use crate::maintenance::scrub_progress::{PROGRESS_FILE, ScrubProgress};
 use crate::maintenance::task::TaskKind;
 use crate::reading::reader::ReadableSegment;

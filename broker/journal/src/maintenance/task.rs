@@ -11,7 +11,7 @@ use crate::maintenance::cold_segment::{ColdFile, Copied};
 use crate::maintenance::preallocation::{Piece, SpareSegment};
 use crate::maintenance::relocate_live_bodies::LiveBody;
 use crate::maintenance::scrub::{ScrubPlace, Scrubbed, scrub};
-use crate::maintenance::scrub_checkpoints::{CheckpointPlace, CheckpointScrubbed, scrub_checkpoint};
+use crate::maintenance::scrub_checkpoint_files::{CheckpointPlace, CheckpointScrubbed, scrub_checkpoint};
 use crate::maintenance::scrub_progress::ScrubProgress;
 use crate::maintenance::segment_reuse::{Reclaimed, reclaim};
 use crate::maintenance::spare_file_cleanup::shrink;

@@ -4,7 +4,7 @@ use super::{Recovery, UnreadableFiles};
 use crate::disk::filesystem::FileSystem;
 use crate::disk::member_identity;
 use crate::format::segment::{SealedSegment, segment_name, segment_number};
-use crate::maintenance::orphan_checkpoints;
+use crate::maintenance::keep_orphan_checkpoints;
 use crate::reading::reader::JournalReader;
 use crate::recovery::inspection::{Inspection, InspectionDepth, SegmentReport};
 use crate::types::{Finding, JournalConfig, JournalError};
@@ -33,7 +33,7 @@ impl<F: FileSystem> Recovery<F> {
         let replay = std::mem::take(&mut recovery.replay);
         let forgetful = replay.has_unattributed_loss();
         let mut groups = replay.finish(fs);
-        orphan_checkpoints::find_checkpoints(fs, &names, &mut groups);
+        keep_orphan_checkpoints::find_checkpoints(fs, &names, &mut groups);
         let segments = recovery.kept.values().map(|sealed| recovery.segment_report(sealed)).collect();
         let reader = JournalReader::new(std::mem::take(&mut recovery.segments));
         let found = Inspection {

@@ -15,7 +15,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `newest_segment` | the newest segment, which may end in a torn write |
-//! | `older_segments` | what older segments can tell about damage |
+//! | `older_segment_fallback` | what older segments can tell about damage |
 //! | `unreadable_files` | files that the disk could not read |
 //! | `replay` | finds what each group has on disk |
 //! | `dry_run` | the steps of a start that change nothing |
@@ -24,7 +24,7 @@
 mod dry_run;
 pub(crate) mod inspection;
 mod newest_segment;
-mod older_segments;
+mod older_segment_fallback;
 pub(crate) mod replay;
 mod unreadable_files;
 
@@ -39,9 +39,9 @@ use crate::format::footer::{Footer, is_elsewhere};
 use crate::format::record::{CheckpointMark, Record, corrupt_record};
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name, segment_number};
 use crate::indexes::consecutive_entries::EntryRun;
-use crate::indexes::large_map::LargeMap;
+use crate::indexes::no_scan_map::LargeMap;
 use crate::maintenance::accounting::{Accounting, JOURNAL_KEY};
-use crate::maintenance::orphan_checkpoints;
+use crate::maintenance::keep_orphan_checkpoints;
 use crate::maintenance::task;
 use crate::reading::low_memory_scan::{CondensedScan, ScanRest};
 use crate::reading::reader::{JournalReader, ReadableSegment, Segments};
@@ -170,7 +170,7 @@ impl<F: FileSystem> Recovery<F> {
         let mut records = self.first_records(&groups);
         let marked: BTreeSet<String> = marks.iter().filter_map(|(key, mark)| checkpoint_name(*key, mark)).collect();
         checkpoints.retain(|name| !marked.contains(name));
-        let orphans = orphan_checkpoints::take_needed(&mut checkpoints, &groups);
+        let orphans = keep_orphan_checkpoints::take_needed(&mut checkpoints, &groups);
         self.leftovers.extend(checkpoints);
         let reader = JournalReader::new(std::mem::take(&mut self.segments));
         let is_unread = |number: &u32| self.unread_files.has(&segment_name(*number));

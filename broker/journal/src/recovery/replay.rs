@@ -5,8 +5,8 @@ use crate::format::checkpoint;
 use crate::format::record::{
     CheckpointMark, HardStatePayload, Kind, ListedGroup, Record, Summary, corruption_of, indexes_of,
 };
-use crate::indexes::block_map::BlockMap;
 use crate::indexes::consecutive_entries::EntryRun;
+use crate::indexes::log_index_map::BlockMap;
 use crate::indexes::range_set::RangeSet;
 use crate::maintenance::accounting::JOURNAL_KEY;
 use crate::types::{Corruption, HardState, Location, RaftGroupKey, RecoveredEntry, RecoveredGroup};

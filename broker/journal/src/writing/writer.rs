@@ -11,11 +11,11 @@ use crate::format::record::{
     corrupt_record, indexes_record,
 };
 use crate::format::segment::{SealedSegment, SegmentHeader, align_up, segment_name};
-use crate::indexes::large_map::LargeMap;
+use crate::indexes::no_scan_map::LargeMap;
 use crate::indexes::payloads_after_compaction::KeptBodies;
 use crate::indexes::range_set::RangeSet;
 use crate::maintenance::accounting::Accounting;
-use crate::maintenance::orphan_checkpoints::OrphanCheckpoints;
+use crate::maintenance::keep_orphan_checkpoints::OrphanCheckpoints;
 use crate::maintenance::scheduler::Scheduler;
 use crate::maintenance::task;
 use crate::reading::reader::{JournalReader, ReadableSegment};

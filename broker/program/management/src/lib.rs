@@ -50,8 +50,8 @@ use serde_json::Value as Json;
 use tower::ServiceExt;
 
 use crate::monitoring::certificate_expiry::{TlsListener, tls_listeners};
-use crate::requests::admission::{Admission, admit};
 use crate::requests::authentication::RefusedCallers;
+use crate::requests::authorize_and_limit_writes::{Admission, admit};
 use crate::responses::errors::Refusal;
 
 #[derive(Clone)]
@@ -113,8 +113,8 @@ fn router(management: Arc<Management>) -> Router {
         .merge(topology::queues::router())
         .merge(topology::super_streams::router())
         .merge(messages::publish_get_purge::router())
-        .merge(clients::memory_usage::router())
-        .merge(streams::lists::router())
+        .merge(clients::tenant_memory_usage::router())
+        .merge(streams::list_streams_and_consumers::router())
         .merge(streams::read_seek_trim::router())
         .merge(streams::topic_config::router())
         .merge(clients::connections::router())
@@ -126,7 +126,7 @@ fn router(management: Arc<Management>) -> Router {
         .merge(settings::feature_flags::router())
         .merge(links::status::router())
         .merge(links::restart_pause_delete::router())
-        .merge(links::ownership_transfer::router())
+        .merge(links::transfer_to_user::router())
         .merge(monitoring::zones_and_routing_preview::router())
         .merge(monitoring::console_info::router())
         .merge(monitoring::archive_status::router())

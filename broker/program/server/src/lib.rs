@@ -18,7 +18,7 @@ pub mod admin;
 pub mod archive;
 pub mod backup;
 pub mod canary;
-pub mod clock;
+pub mod clock_and_randomness;
 pub mod config;
 pub mod fatal_error;
 pub mod monitoring;

@@ -23,7 +23,7 @@ use crate::archive::source::{Source, SourceContext};
 use crate::backup::restore_from_files;
 use crate::backup::retain_files_until_copied::HoldManager;
 use crate::canary::{self, Canary, CanaryLogin};
-use crate::clock::{Clock, random_u64, random_u128, wall_ms};
+use crate::clock_and_randomness::{Clock, random_u64, random_u128, wall_ms};
 use crate::config::archive::ArchiveConfig;
 use crate::config::listeners::ExtraListener;
 use crate::config::{ClientTls, Config, Listen, host_and_port};
@@ -33,7 +33,7 @@ use crate::monitoring::http_request_audit::audit_admin;
 use crate::monitoring::log_output;
 use crate::monitoring::memory::{self, Watermark};
 use crate::monitoring::metrics::NodeMetrics;
-use crate::monitoring::probes;
+use crate::monitoring::probe_and_metrics_routes;
 use crate::monitoring::queue_metrics;
 use crate::monitoring::resource_usage;
 use crate::monitoring::startup_progress::{LateRoutes, Startup};
@@ -144,7 +144,7 @@ fn run_from<F: Future<Output = Result<(), Failure>> + Send + 'static>(
     let is_blank = !belongs_to_a_cluster(&recovered);
     restore_from_files::clean_up_at_start(data_dir.path(), is_blank)?;
     if let Some(own) = membership_of(&recovered) {
-        recovery::data_dirs::clean_up_at_start(data_dir.path(), own.cluster_epoch);
+        recovery::force_recover_data_dirs::clean_up_at_start(data_dir.path(), own.cluster_epoch);
     }
     let opened = CancellationToken::new();
     let open = opened.clone();
@@ -532,7 +532,7 @@ impl Process<'_> {
             workers: self.workers(),
             holds_version: self.config.canary.is_some_and(|canary| canary.hold_machine_version),
             recover_after: self.config.recover_after(),
-            recovered_with: recovery::data_dirs::recovered_with(self.data_dir.path()),
+            recovered_with: recovery::force_recover_data_dirs::recovered_with(self.data_dir.path()),
             anonymous_user: self.config.clients.as_ref().and_then(|clients| clients.anonymous_user.clone()),
             anonymous_password: self.config.clients.as_ref().and_then(|clients| clients.anonymous_password.clone()),
             accepts_tokens: self.config.accepts_tokens(),
@@ -619,7 +619,7 @@ impl Process<'_> {
             let router = http_server::share_port(router.layer(axum::middleware::from_fn(audit_admin)), management);
             listeners.admin_routes.get_or_init(|| router);
         }
-        let probes = probes::router(inbox.clone(), metrics.clone(), clock, disk.clone());
+        let probes = probe_and_metrics_routes::router(inbox.clone(), metrics.clone(), clock, disk.clone());
         listeners.http_routes.get_or_init(|| probes.merge(queue_metrics::router(inbox.clone(), metrics.clone(), disk)));
         Ok(())
     }

@@ -12,11 +12,11 @@ use holdfast_session::adapter::{Event, ProtocolAdapter, Session, Step};
 use holdfast_session::{Needs, Refusal};
 
 use crate::codec::{EMPTY_FRAME, Frame, Kind, MAX_DEPTH, SASL_HEADER};
-use crate::control_requests::Requests;
 use crate::error::{Amqp1Error, required, unexpected, unsupported};
 use crate::handshake::{Admission, MAX_FRAME_BYTES};
 use crate::inbound_links::Inbound;
 use crate::link_lifecycle::Link;
+use crate::management_and_txn_requests::Requests;
 use crate::outbound_links::Outbound;
 use crate::session_flow_control::Transport;
 use crate::transactions::Transactions;

@@ -48,7 +48,7 @@
 //! | `session_flow_control` | sessions, their windows, and the frames that leave |
 //! | `link_lifecycle`, `consumer_sources` | `attach` and `detach`; the queues and filters of consumers |
 //! | `inbound_links`, `outbound_links` | transfers from the client; transfers to it, with credit, drains and outcomes |
-//! | `control_requests`, `management`, `transactions` | messages to the broker itself, and their two kinds |
+//! | `management_and_txn_requests`, `management`, `transactions` | messages to the broker itself, and their two kinds |
 
 /// Forwards to `holdfast_machines::planted_bug!`. This crate depends on that one only with the feature `mutants`.
 macro_rules! planted_bug {
@@ -62,12 +62,12 @@ mod address;
 pub mod codec;
 mod connection;
 mod consumer_sources;
-mod control_requests;
 mod error;
 mod handshake;
 mod inbound_links;
 mod link_lifecycle;
 mod management;
+mod management_and_txn_requests;
 mod message;
 mod outbound_links;
 mod session_flow_control;

@@ -20,9 +20,9 @@ use holdfast_session::{Outcome, Refusal};
 
 use crate::codec::{Kind, OutValue, Value};
 use crate::connection::Amqp1;
-use crate::control_requests::MAX_REQUESTS;
 use crate::error::{Amqp1Error, invalid, over_limit, required};
 use crate::link_lifecycle::Attach;
+use crate::management_and_txn_requests::MAX_REQUESTS;
 use crate::session_flow_control::{Lane, LinkNumbers, Transport, Unsettled};
 use crate::transactions::TransactionId;
 

@@ -20,9 +20,9 @@ use holdfast_session::{Outcome, Refusal};
 
 use crate::codec::{Kind, OutValue, Value};
 use crate::connection::RECORD_BYTES;
-use crate::control_requests::RequestOutcome;
 use crate::error::{Amqp1Error, invalid, over_limit, unsupported};
 use crate::inbound_links::Publication;
+use crate::management_and_txn_requests::RequestOutcome;
 use crate::session_flow_control::{ACCEPTED, Unsettled, max_channels};
 
 /// Tells the client that its commit has become a rollback (§4.5.8).

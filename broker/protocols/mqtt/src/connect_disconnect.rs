@@ -17,7 +17,7 @@ use crate::delivery::MAX_IN_FLIGHT;
 use crate::message_conversion::to_message;
 use crate::publish::{MAX_ALIASES, RECEIVE_MAXIMUM};
 use crate::reason_codes::{MqttError, Reason};
-use crate::topic::is_clean;
+use crate::topics_to_routing_keys::is_clean;
 
 /// With it, the name of the session's queue has 255 bytes.
 const MAX_CLIENT_ID_BYTES: usize = 233;

@@ -19,7 +19,7 @@ use crate::connection::{Mqtt, QUEUE_CHANNEL, RETAINED_CHANNEL, Stage};
 use crate::durability_barrier::Traffic;
 use crate::message_conversion::{Stored, from_message};
 use crate::subscriptions::Options;
-use crate::topic::{matches, pattern_of, shared};
+use crate::topics_to_routing_keys::{matches, pattern_of, shared};
 
 /// The most unacknowledged deliveries, whatever the client's Receive Maximum is.
 pub(crate) const MAX_IN_FLIGHT: u16 = 128;

@@ -37,9 +37,9 @@
 //! | file | holds |
 //! |---|---|
 //! | `codec`, `packet_fixups`, `reason_codes` | packets of all versions as those of version 5; reason codes |
-//! | `topic`, `message_conversion` | topics as routing keys; `PUBLISH` as a stored message |
+//! | `topics_to_routing_keys`, `message_conversion` | topics as routing keys; `PUBLISH` as a stored message |
 //! | `connection`, `connect_disconnect` | the order of packets and their tasks; `CONNECT` and `DISCONNECT` |
-//! | `publish`, `pending_publishes`, `inbound_qos2` | messages from the client; those that wait to be routed; their QoS 2 |
+//! | `publish`, `publishes_awaiting_routing`, `inbound_qos2` | messages from the client; those that wait to be routed; their QoS 2 |
 //! | `subscriptions`, `delivery` | `SUBSCRIBE`; live and retained messages to the client |
 //! | `durability_barrier` | packets that wait until packet ids are durable |
 //! | `blocked_publisher` | the packets that are still read during an alarm |
@@ -54,12 +54,12 @@ mod durability_barrier;
 mod inbound_qos2;
 mod message_conversion;
 mod packet_fixups;
-mod pending_publishes;
 mod publish;
+mod publishes_awaiting_routing;
 mod reason_codes;
 mod subscriptions;
 mod sys_topics;
-mod topic;
+mod topics_to_routing_keys;
 
 #[cfg(test)]
 #[path = "../tests/unit/tables.rs"]
@@ -68,4 +68,4 @@ mod tables;
 pub use connection::{Limits, Mqtt};
 pub use message_conversion::QOS as QOS_HEADER;
 pub use subscriptions::is_owed_by_binding;
-pub use topic::swap;
+pub use topics_to_routing_keys::swap;

@@ -12,7 +12,7 @@ use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{PublishProperties, QoS, UserProperties};
 
 use crate::reason_codes::{MqttError, Reason};
-use crate::topic::{is_brokers, is_clean, is_topic, swap};
+use crate::topics_to_routing_keys::{is_brokers, is_clean, is_topic, swap};
 
 /// Left out for QoS 1, so that the usual message needs no headers.
 pub const QOS: &str = "x-mqtt-publish-qos";

@@ -12,7 +12,7 @@ use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason, Publis
 use crate::connection::{Mqtt, PUBLISH_CHANNEL, Task};
 use crate::inbound_qos2::Exchanges;
 use crate::message_conversion::to_message;
-use crate::pending_publishes::{Next, PublishQueue, Waiting};
+use crate::publishes_awaiting_routing::{Next, PublishQueue, Waiting};
 use crate::reason_codes::{MqttError, Reason};
 
 /// Announced in `CONNACK`. It is enforced only for QoS 2, whose state the client could otherwise grow without end.

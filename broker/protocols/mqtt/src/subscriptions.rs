@@ -18,7 +18,7 @@ use crate::connection::{CONTROL_CHANNEL, FIRST_SHARED_CHANNEL, Mqtt, QUEUE_CHANN
 use crate::delivery::MAX_IN_FLIGHT;
 use crate::message_conversion::qos_of;
 use crate::reason_codes::{MqttError, Reason};
-use crate::topic::{Shared, filter_of, is_filter, matches, pattern_of, shared, swap};
+use crate::topics_to_routing_keys::{Shared, filter_of, is_filter, matches, pattern_of, shared, swap};
 
 const MAX_SUBSCRIPTIONS: usize = 1000;
 /// Unless all its subscribers unsubscribe, a group's queue expires when it has had no consumer for this long.

@@ -9,7 +9,7 @@ use rmqtt_codec::v5::{PublishProperties, QoS};
 
 use crate::connection::{Mqtt, SYS_CHANNEL};
 use crate::durability_barrier::Traffic;
-use crate::topic::matches;
+use crate::topics_to_routing_keys::matches;
 
 const VERSION: &str = "$SYS/broker/version";
 const UPTIME: &str = "$SYS/broker/uptime";

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, Method, MethodId, Properties, ReplyCode, ShortStr};
 
 use crate::adapter::amqp1_links::{LinkEvent, LinkInput};
-use crate::amqp1_origin_header::without_origin;
+use crate::amqp1_preserved_fields::without_origin;
 use crate::confirms::Confirms;
 use crate::frame_assembly::{Assembly, Content, Input, PUBLISH};
 use crate::header_truncation::truncate_to_fit;

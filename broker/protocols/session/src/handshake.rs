@@ -149,7 +149,7 @@ impl Connection {
         self.shared.client.subscription_qos
     }
 
-    /// For a client that passes messages on: see [`crate::amqp1_origin_header`].
+    /// For a client that passes messages on: see [`crate::amqp1_preserved_fields`].
     pub fn deliver_origins(&mut self) {
         self.shared.client.needs.original_form = true;
     }

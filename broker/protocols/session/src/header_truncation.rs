@@ -14,7 +14,7 @@ const KEYS: &str = "routing-keys";
 type Cut = fn(&FieldTable, usize) -> FieldTable;
 
 const CUTS: [Cut; 7] = [
-    |headers, _| headers.without(crate::amqp1_origin_header::ORIGIN_HEADER),
+    |headers, _| headers.without(crate::amqp1_preserved_fields::ORIGIN_HEADER),
     without_oldest_deaths,
     without_copied_keys,
     |headers, _| without(headers, |name| name.starts_with("x-first-death-") || name.starts_with("x-last-death-")),

@@ -6,7 +6,7 @@
 //! client's order.
 
 pub mod adapter;
-pub mod amqp1_origin_header;
+pub mod amqp1_preserved_fields;
 mod channel;
 mod channel_errors;
 mod channel_methods;
@@ -24,7 +24,7 @@ mod heartbeat;
 mod management_view;
 pub mod mqtt_engine_calls;
 mod outbox;
-mod protocol_requirements;
+mod per_protocol_flags;
 mod sasl;
 mod unacked;
 
@@ -36,4 +36,4 @@ pub use engine_requests::{
 };
 pub use error::AmqpError;
 pub use management_view::{ChannelView, ConsumerView, HandshakeView};
-pub use protocol_requirements::Needs;
+pub use per_protocol_flags::Needs;

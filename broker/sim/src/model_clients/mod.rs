@@ -21,7 +21,7 @@
 //! | `amqp_transactions` | a client program: the only user of several queues, in transactions |
 //! | `job_worker` | a client program: a worker without confirms, under quotas |
 //! | `feature_combinations`, `possible_queue_states` | a client program: the only user of queues with several features at once; what it knows of them |
-//! | `binding_churn`, `publish_routing` | one creates and removes routes, others publish along these routes through any member |
+//! | `queue_and_binding_churn`, `publish_routing` | one creates and removes routes, others publish along these routes through any member |
 //! | `shared_prefetch` | several consumers that share queues and prefetches |
 //! | `rpc_client`, `rpc_server` | some ask, and get the answers without a queue; others answer |
 //! | `dead_letters` | dead letters with several targets |
@@ -32,7 +32,6 @@
 pub mod amqp_api;
 mod amqp_connection;
 mod amqp_transactions;
-mod binding_churn;
 mod consumer_prefetch;
 mod consumer_timeout;
 mod dead_letters;
@@ -45,6 +44,7 @@ mod message_ttl;
 mod named_stream_consumer;
 mod possible_queue_states;
 mod publish_routing;
+mod queue_and_binding_churn;
 mod queue_expiry;
 mod queue_model;
 mod queue_operations;
@@ -142,7 +142,7 @@ impl ModelClient {
         let amqp = Amqp::over(wire.clone());
         let life: ProgramFuture = match program {
             Program::Owner => Box::pin(queue_operations::live(amqp)),
-            Program::Binder => Box::pin(binding_churn::live(amqp, shared_model)),
+            Program::Binder => Box::pin(queue_and_binding_churn::live(amqp, shared_model)),
             Program::Router => Box::pin(publish_routing::live(amqp, shared_model)),
             Program::Sharers => Box::pin(shared_prefetch::live(amqp)),
             Program::Expiring => Box::pin(message_ttl::live(amqp)),

@@ -113,7 +113,7 @@ fn run(
     world.trace.live = live;
     let played = crate::broker_assertions::judge(world.play(), mutation);
     let lines = || world.trace.lines().map(str::to_owned).collect();
-    played.map_err(|Violation(what)| (crate::expected_panics::with_locations(what), lines()))?;
+    played.map_err(|Violation(what)| (crate::silence_expected_panics::with_locations(what), lines()))?;
     Ok(world.outcome)
 }
 

@@ -7,7 +7,7 @@ use holdfast_shovel::status::State;
 
 use super::cluster_pair::Regions;
 use super::link_faults::{LinkFault, LinkRole, MemberFault, NO_LIMIT, inject, limit};
-use super::message_flows::{Link, Region, TAPPED};
+use super::topologies::{Link, Region, TAPPED};
 use super::{PROGRESS_WITHIN_US, settle};
 use crate::Violation;
 use crate::client::Role;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_engine::admin::{AdminAction, LinkReport, ManagementAction, Vhosts};
 use holdfast_machines::ids::RaftGroupId;
 
-use super::message_flows::{Flow, Region};
+use super::topologies::{Flow, Region};
 use super::wan::{Machine, Wan};
 use crate::Violation;
 use crate::broker_process::Process;

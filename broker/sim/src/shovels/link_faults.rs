@@ -5,7 +5,7 @@ use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::ApplyTo;
 
 use super::cluster_pair::Regions;
-use super::message_flows::{self, GATE, Kind, Link, Region};
+use super::topologies::{self, GATE, Kind, Link, Region};
 use super::wan::{ACCEPTOR, DIALLER, Machine, Partition};
 use crate::Violation;
 use crate::fault_injection::{self, Fault, FaultTarget};
@@ -120,7 +120,7 @@ pub fn inject(regions: &mut Regions, fault: &LinkFault) -> Result<(), Violation>
             request(regions, Machine { region: Region::of(queue), member }, action);
         }
         LinkFault::OpenGate { member } => {
-            request(regions, Machine { region: Region::of(GATE), member }, message_flows::open_gate());
+            request(regions, Machine { region: Region::of(GATE), member }, topologies::open_gate());
         }
     }
     Ok(())
@@ -161,7 +161,7 @@ pub fn limit(regions: &Regions, queue: &str, length: i64) -> AdminAction {
     if let Some(link) = links.find(|link| link.kind == Kind::FederatedQueue && link.to == queue) {
         definition.0.push(("federation-upstream".into(), Value::string(link.name)));
     }
-    message_flows::policy(queue, ApplyTo::Queues, definition)
+    topologies::policy(queue, ApplyTo::Queues, definition)
 }
 
 /// Ends all faults, and lets every destination take messages. Bytes that are late stay so.
@@ -182,7 +182,7 @@ pub fn heal(regions: &mut Regions) -> Result<(), Violation> {
             regions.admin_request(Region::of(queue), &action)?;
         }
         if flow.has_gate() {
-            regions.admin_request(Region::of(GATE), &message_flows::open_gate())?;
+            regions.admin_request(Region::of(GATE), &topologies::open_gate())?;
         }
     }
     Ok(())

@@ -5,7 +5,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `message_flows` | the ways that messages can take, and how each is set up |
+//! | `topologies` | the ways that messages can take, and how each is set up |
 //! | `run_plan` | which flows and faults a seed has |
 //! | `link_faults` | the faults of links, and of the members that have a part in them |
 //! | `cluster_pair` | both clusters in one virtual time; tells the ledgers of destinations what sources have confirmed |
@@ -15,15 +15,15 @@
 mod backlog;
 mod cluster_pair;
 mod link_faults;
-mod message_flows;
 mod run_plan;
+mod topologies;
 mod wan;
 
 use holdfast_shovel::status::State;
 
 pub use link_faults::LinkFault;
-pub(crate) use message_flows::policy;
 pub use run_plan::plan;
+pub(crate) use topologies::policy;
 
 use crate::Violation;
 use crate::client::{Client, Role};
@@ -35,7 +35,7 @@ use crate::rng::Rng;
 use crate::run::{Failure, Summary, Watch};
 use crate::run_plan::{Plan, SECOND_US};
 use cluster_pair::Regions;
-use message_flows::{Flow, Region};
+use topologies::{Flow, Region};
 
 /// After the faults, a run fails if no missing message arrives for this long. A silent connection is given up after
 /// three heartbeats of 5 s at most, and its messages return once the boot that held them has ended.
@@ -48,7 +48,7 @@ const PROGRESS_WITHIN_US: u64 = 40 * SECOND_US;
 pub fn play(seed: u64, plan: &Plan, mutation: Option<Mutation>, live: Option<Watch>) -> Result<Summary, Box<Failure>> {
     crate::mutants::plant(mutation);
     let fail = |what, trace| {
-        Box::new(Failure { seed, what: crate::expected_panics::with_locations(what), trace, drawn: Vec::new() })
+        Box::new(Failure { seed, what: crate::silence_expected_panics::with_locations(what), trace, drawn: Vec::new() })
     };
     let mut rng = Rng::new(seed);
     let mut regions = Regions::new(&mut rng, plan, mutation, live).map_err(|Violation(what)| fail(what, Vec::new()))?;

@@ -3,7 +3,7 @@
 //! The seed's last digit selects one flow, and chance adds up to two others.
 
 use super::link_faults::{LinkFault, LinkRole, MemberFault, NO_LIMIT};
-use super::message_flows::{FLOWS, Flow, Link, Region};
+use super::topologies::{FLOWS, Flow, Link, Region};
 use crate::client::Role;
 use crate::fault_injection::{Fault, TimedFault};
 use crate::faults::mixed_faults;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use holdfast_engine::{ConnId, Input, Output, RemoteCommand, RemoteEvent, RemoteId};
 use holdfast_shovel::status::Problem;
 
-use super::message_flows::Region;
+use super::topologies::Region;
 use crate::rng::Rng;
 use crate::world::{Event, FIRST_INBOUND_CONNECTION, MEMBERS, Outbound, World};
 

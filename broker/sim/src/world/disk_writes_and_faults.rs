@@ -76,7 +76,7 @@ impl World {
     /// Once a disk is damaged or fails to read, raft-rs may panic about an entry that it cannot get.
     pub(super) fn expect_panics(&self) {
         if self.damaged.or(self.rot.member).is_some() {
-            crate::expected_panics::expect();
+            crate::silence_expected_panics::expect();
         }
     }
 

@@ -8,7 +8,7 @@ mod external_users;
 mod gate;
 mod http_authorization;
 mod identity;
-mod identity_error;
+mod identity_mapping_error;
 mod jwks;
 mod jwt;
 mod jwt_claims;
@@ -28,7 +28,7 @@ pub use http_authorization::{
     ObjectKind, RequestedAccess,
 };
 pub use identity::{Identity, PermissionSource, Source};
-pub use identity_error::IdentityError;
+pub use identity_mapping_error::IdentityError;
 pub use jwks::{KeySet, KeySetError};
 pub use jwt::{MAX_TOKEN_BYTES, Token, TokenError};
 pub use jwt_claims::{ScopeRules, TokenRules, excerpt};

@@ -5,9 +5,9 @@
 
 pub mod codec;
 pub mod command_deduplication;
-mod dense_map;
 pub mod field_table;
 pub mod ids;
+pub mod in_place_restore_requests;
 pub mod invariant;
 pub mod machine;
 pub mod memory_accounts;
@@ -16,8 +16,8 @@ pub mod meta;
 pub mod mutants;
 pub mod packed_map;
 mod planted_bug;
+mod prefix_compressed_map;
 pub mod queue;
-pub mod restore_steps;
 mod router;
 mod snapshot;
 pub mod time;

@@ -60,8 +60,8 @@ pub use api::{
     ProposeError, RaftGroupSpec, RaftGroupStatus, Role, TransferError, group_key, is_machine_payload,
 };
 pub use archive::export::{Content, ExportBudget, LogExtent, MachineAt, PinId, Record, StatePiece};
-pub use archive::log_positions::ReplicaPosition;
 pub use archive::log_retention::RetainedForArchive;
+pub use archive::report_log_positions::ReplicaPosition;
 pub use config::HostConfig;
 pub use envelope::{ENVELOPE_VERSION, Envelope, EnvelopeError};
 pub use host::Host;

@@ -12,7 +12,6 @@
 mod archive;
 mod backup;
 mod canary;
-mod client_facing_settings;
 mod disk_capacity;
 mod health;
 mod live_settings;
@@ -25,6 +24,7 @@ mod recovery;
 mod restore;
 mod restore_from_archive;
 mod slow_members;
+mod standby_settings_comparison;
 mod users;
 
 pub use archive::{
@@ -33,7 +33,6 @@ pub use archive::{
 };
 pub use backup::{Barrier, BarrierRequest, BarrierTotals, Hold, HoldRenewal, Holds, MissingRaftGroup};
 pub use canary::{CANARY_FEATURE, Canary, CanaryState};
-pub use client_facing_settings::{Profile, Profiles};
 pub use disk_capacity::{MemberData, SpaceShortage};
 pub use health::{
     Alarm, CatchingUp, Failover, Health, KnownMember, MemberState, ProviderHealth, RaftGroupCounts, ZoneFault,
@@ -55,4 +54,5 @@ pub use restore::{
 };
 pub use restore_from_archive::{ApplySourceRequest, SourceOrder, SourceProblem, SourceProgress, SourceStage, Until};
 pub use slow_members::{SLOW_MEMBERS_FEATURE, SlowCause, SlowMember};
+pub use standby_settings_comparison::{Profile, Profiles};
 pub use users::{Credentials, Password, User, Users};

@@ -12,7 +12,7 @@ use k8s_openapi::{
 use super::stateful_set::CONFIG_FILE;
 use crate::{
     api::v1alpha1::{BROKER_CONTAINER, WhenUnsatisfiable},
-    cluster_view::{validate::ValidatedCluster, zone_placement::Placement},
+    cluster_view::{validate::ValidatedCluster, zone_assignment::Placement},
     pods::{
         env_and_volumes::{PodParts, secret_source, volume_mount},
         pod_template::{DATA_PATH, TLS_PATH, broker_container, security_context},

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{AdditionalService, NodePorts, OPTIONAL_ANNOTATION, SERVING_LABEL, ServiceSpec},
-    cluster_view::service_exposure,
+    cluster_view::validate_services,
 };
 
 /// The account has no token, because brokers never call the Kubernetes API.
@@ -92,7 +92,7 @@ pub fn additional(cluster: &ValidatedCluster, service: &AdditionalService) -> Op
     };
     let spec = (!ports.is_empty()).then(|| serving(cluster, &settings, ports))?;
     let mut object = optional(cluster, cluster.names.additional_service(&service.name), spec);
-    service_exposure::metadata(service, &mut Vec::new()).add_to(&mut object.body);
+    validate_services::metadata(service, &mut Vec::new()).add_to(&mut object.body);
     Some(object)
 }
 

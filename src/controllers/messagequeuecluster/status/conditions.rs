@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::super::{
-    canary, diverged_replicas,
+    canary_results, diverged_replicas,
     observe::{MemberFacts, ObservedCluster},
     plan::{BootstrapGuard, ClusterPlan},
     validate::ValidatedCluster,
@@ -11,7 +11,7 @@ use super::super::{
 use crate::{
     api::v1alpha1::{ConditionType, DeletionPolicy, MAX_REPLICAS, Reason},
     broker_admin::{AdminError, MemberState},
-    cluster_view::service_exposure,
+    cluster_view::validate_services,
     formats::pluralize::{counted, there_are},
     reconciler::{
         blocked_reason::Blocker,
@@ -81,12 +81,12 @@ pub fn all(inputs: &ConditionInputs<'_>) -> Vec<(ConditionType, ConditionState)>
         (ConditionType::Stalled, stalled(inputs)),
         (ConditionType::Paused, paused(inputs)),
         (ConditionType::MaintenancePending, inputs.cluster.and_then(|it| it.deferred.condition.clone())),
-        (ConditionType::CanaryHealthy, inputs.cluster.and_then(|it| canary::healthy(it, inputs.observed))),
+        (ConditionType::CanaryHealthy, inputs.cluster.and_then(|it| canary_results::healthy(it, inputs.observed))),
         (ConditionType::AuthenticationHealthy, authentication::healthy(inputs)),
         (ConditionType::MemberSlow, slow_members::any(inputs)),
         (ConditionType::BackupHealthy, backups::healthy(&inputs.observed.schedules)),
         (ConditionType::BackupVerified, backups::verified(&inputs.observed.schedules)),
-        (ConditionType::ExposureWarning, inputs.cluster.and_then(|it| service_exposure::warning(&it.listeners))),
+        (ConditionType::ExposureWarning, inputs.cluster.and_then(|it| validate_services::warning(&it.listeners))),
     ];
     let sometimes = sometimes.into_iter().filter_map(|(type_, v)| Some((type_, v?)));
     always.into_iter().chain(sometimes).chain(inputs.archives.conditions.iter().cloned()).collect()
@@ -186,7 +186,7 @@ fn refused(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reaso
     first
         .map(|b| (b.reason, b.message.clone()))
         .or_else(|| p.archives.stalled())
-        .or_else(|| canary::rolled_back(cluster, p.plan))
+        .or_else(|| canary_results::rolled_back(cluster, p.plan))
 }
 
 /// Does the decision stay held back until a person acts?
@@ -544,7 +544,8 @@ fn attention(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     if !unplanned.is_empty() && !p.waking {
         return Some((Reason::MembersNotReady, members_not_ready(p, cluster, &unplanned)));
     }
-    if let Some(failing) = canary::healthy(cluster, p.observed).filter(|it| it.status == ConditionStatus::False) {
+    if let Some(failing) = canary_results::healthy(cluster, p.observed).filter(|it| it.status == ConditionStatus::False)
+    {
         return Some((failing.reason, failing.message));
     }
     if let Some(full) = transient_queues_full(p.observed) {

@@ -10,7 +10,7 @@ use super::{
         observe::{MemberFacts, MembershipState, ObservedCluster},
         validate::ValidatedCluster,
     },
-    progress::{SKEW, TIMEOUT},
+    rollout_progress::{SKEW, TIMEOUT},
 };
 use crate::{
     api::v1alpha1::{ConditionType, Decision, DecisionOutcome, MessageQueueClusterStatus, Reason},

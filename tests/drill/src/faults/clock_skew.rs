@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use holdfast_e2e::kubernetes::eventually;
-use holdfast_server::clock::{utc, wall_ms};
+use holdfast_server::clock_and_randomness::{utc, wall_ms};
 
 use crate::broker_process::Member;
 use crate::run::Run;

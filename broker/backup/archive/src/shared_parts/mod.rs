@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_machines::ids::{Incarnation, RaftGroupId};
 
-use crate::encoding::codec_struct;
+use crate::index_page_encoding::codec_struct;
 use crate::{Digest, Head, Page, Part, object_names};
 pub use find_reusable::{EarlierParts, Inventory};
 pub use garbage_collection::Sweep;

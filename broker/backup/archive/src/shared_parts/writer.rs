@@ -9,8 +9,8 @@ use holdfast_machines::queue::QueueMachine;
 
 use super::fingerprint::{Hash, index_hashes, key_prefix};
 use super::{EarlierParts, PartId, SharedPart, SharedState, ends_of};
+use crate::compress_and_encrypt::seal_as;
 use crate::data_object_writer::append;
-use crate::encryption::seal_as;
 use crate::{Digest, Error, FORMAT, Keys, Part, Salt, Sealed};
 
 /// A new part has about this fraction of what precedes it. Retention changes a stream's oldest part and packing its

@@ -6,7 +6,7 @@
 //! | `disk_inventory` | reads what one stopped member's disk has of each group |
 //! | `plan` | decides from all inventories which copy each group continues from, and what would be lost |
 //! | `replica_selection`, `plan_error` | chooses one group's copy; why there is no plan |
-//! | `interrupted_plan` | finds what was confirmed since a recovery was interrupted, and would be lost by finishing it |
+//! | `data_loss_on_resume` | finds what was confirmed since a recovery was interrupted, and would be lost by finishing it |
 //! | `rebuild_journal` | carries out one disk's part of the plan: writes a new journal beside the old one |
 //!
 //! The cluster is always recovered as a whole, because nothing is served without a majority of group 0. The recovery
@@ -25,7 +25,7 @@
 //!
 //! 1. *The "lost" members still run somewhere*, have a majority of the old incarnation, and confirm messages. The
 //!    survivors cannot see that. The plan names the absent members, and the person who applies it asserts that they are
-//!    off. A stale member stops as soon as it meets a member of the new epoch (`cluster/membership/epochs.rs`).
+//!    off. A stale member stops as soon as it meets a member of the new epoch (`cluster/membership/forced_recovery_fencing.rs`).
 //!    `minClusterEpoch` in its configuration stops it even earlier. The Kubernetes operator sets this value before it
 //!    lets volumes come back.
 //! 2. *The same cluster is recovered twice*, from different disks and to the same epoch. Each recovery has its own
@@ -42,18 +42,18 @@
 //! 7. *The old journal comes back under the new identity*, or the reverse. This cannot happen, because both are in one
 //!    directory, which is exchanged as a whole.
 
+mod data_loss_on_resume;
 mod disk_inventory;
-mod interrupted_plan;
 mod plan;
 mod plan_error;
 mod rebuild_journal;
 mod replica_selection;
 
+pub use data_loss_on_resume::has_rejoined;
 pub use disk_inventory::{
     CopyInventory, DiskInventory, InventoryError, MetadataInventory, PlacedGroup, Replica, take_inventory,
 };
 pub use holdfast_manifests::forced_recovery_types::{GroupIncarnation, Outcome, Position, QueueInventory};
-pub use interrupted_plan::has_rejoined;
 pub use plan::{DiskPart, FoundCopy, GroupPlan, Plan, Role, name_of, plan};
 pub use plan_error::PlanError;
 pub use rebuild_journal::{RebuildError, rebuild};

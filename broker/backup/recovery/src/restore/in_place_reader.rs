@@ -10,9 +10,9 @@ use holdfast_journal::{
 use holdfast_machines::AnyMachine;
 use holdfast_machines::codec::message_at;
 use holdfast_machines::ids::{MessageRef, QueueId};
+use holdfast_machines::in_place_restore_requests::RestoredMessage;
 use holdfast_machines::meta::MetaMachine;
 use holdfast_machines::queue::QueueMachine;
-use holdfast_machines::restore_steps::RestoredMessage;
 use holdfast_manifests::manifest::{FileEntry, GroupEntry, Manifest, StateEntry};
 use holdfast_replica::{RaftGroupCopy, group_key};
 

@@ -17,7 +17,7 @@ use holdfast_replica::group_key;
 
 use super::{Backup, HoldCommand, HoldResult};
 use crate::cluster::Cluster;
-use crate::cluster::effect_barrier::{Engagement, places_now};
+use crate::cluster::backup_effect_barrier::{Engagement, places_now};
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::network::peers::Peers;
 use crate::cluster::replicas::Replicas;

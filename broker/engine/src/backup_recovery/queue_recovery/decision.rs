@@ -1,7 +1,7 @@
 //! On the metadata leader: decides whether queues that have lost quorum continue from one surviving replica each.
 //!
 //! A queue may regain its majority at any time, and the messages that it then confirms must not be lost. Its group is
-//! therefore fenced first: new leases do not count for it ([`crate::cluster::metadata::leases`]). Once the earlier
+//! therefore fenced first: new leases do not count for it ([`crate::cluster::metadata::freshness_leases`]). Once the earlier
 //! leases have expired, no member confirms or delivers anything of the queue. Then all members are asked again for
 //! their copies. A queue that has its majority again, or would now continue from another copy, is left alone. For the
 //! others, the leader proposes the command that begins their next incarnations.
@@ -23,7 +23,7 @@ use super::{Purpose, QueueRecovery, ReplicaInventory};
 use crate::api::queue_recovery_types::{QueuePlan, QueueScope};
 use crate::backup_recovery::queue_recovery::silent_in;
 use crate::cluster::Cluster;
-use crate::cluster::metadata::leases::RUN_OUT_AFTER;
+use crate::cluster::metadata::freshness_leases::RUN_OUT_AFTER;
 use crate::cluster::network::Network;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;

@@ -36,7 +36,7 @@ use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::backup_recovery::queue_recovery::plan_execution::begin_incarnations;
 use crate::cluster::Cluster;
 use crate::cluster::membership::member_list::MemberView;
-use crate::cluster::metadata::leases::first_round;
+use crate::cluster::metadata::freshness_leases::first_round;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::pending_admin_requests::need_metadata;
 use crate::cx::Cx;

@@ -7,7 +7,7 @@ use holdfast_machines::meta::{Destination, QueueType};
 use holdfast_session::adapter::amqp1_links::{Declaration, LinkCall, ListedBinding, QueueAttributes};
 use holdfast_session::{Call, Refusal, Reply};
 
-use crate::amqp::arguments::{refusal_of, table_of};
+use crate::amqp::convert_arguments_and_errors::{refusal_of, table_of};
 use crate::clients::gate::ClientGate;
 use crate::cluster::Cluster;
 use crate::peer_protocol::raft_group_ids::group_of;

@@ -18,7 +18,7 @@ use holdfast_shovel::federation::CONNECTION_NAME;
 use sha2::{Digest, Sha256};
 
 use crate::clients::Connections;
-use crate::clients::connections::in_flight::InFlight;
+use crate::clients::connections::pending_publishes_and_acks::InFlight;
 use crate::clients::connections::session_state::Client;
 use crate::clients::consumers::place_of;
 use crate::cluster::Cluster;

@@ -13,7 +13,7 @@ use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::TRACE_EXCHANGE;
 use holdfast_machines::queue::{Delivery, QueueCommand};
 
-use crate::amqp::arguments::arguments_of;
+use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::amqp::routing_headers::{CcRoutingKeys, OVERHEAD_BYTES, detached};
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::flow_control::is_full_transient;

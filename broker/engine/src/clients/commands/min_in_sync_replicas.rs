@@ -7,7 +7,7 @@ use holdfast_machines::time::Duration;
 
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
-use crate::cluster::metadata::leases::LEASE;
+use crate::cluster::metadata::freshness_leases::LEASE;
 use crate::cluster::network::peers::Peer;
 use crate::command_waiters::Tracked;
 use crate::cx::Cx;

@@ -3,22 +3,22 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `sequence_table`, `orphan_cleanup` | the sequence to each group; what ended sessions leave in it |
+//! | `sequences_by_raft_group`, `drop_unsent_after_disconnect` | the sequence to each group; what ended sessions leave in it |
 //! | `fan_out_pacing` | the budget under which the copies of a message leave |
 //! | `background_throttle` | sequences for which no client waits share a few slots |
-//! | `congestion_control` | slows publishers to the pace of their queues |
+//! | `publisher_backpressure` | slows publishers to the pace of their queues |
 //! | `min_in_sync_replicas` | refuses publishes that would have too few copies |
 //! | `firehose` | copies of messages, for message tracing |
-//! | `client_drain` | closes all clients of a cluster that is handed over or superseded |
+//! | `drain_for_cluster_takeover` | closes all clients of a cluster that is handed over or superseded |
 
 mod background_throttle;
-pub(super) mod client_drain;
-mod congestion_control;
+pub(super) mod drain_for_cluster_takeover;
+mod drop_unsent_after_disconnect;
 pub(crate) mod fan_out_pacing;
 pub(super) mod firehose;
 pub(crate) mod min_in_sync_replicas;
-mod orphan_cleanup;
-mod sequence_table;
+mod publisher_backpressure;
+mod sequences_by_raft_group;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,7 @@ use holdfast_machines::queue::QueueCommand;
 use holdfast_machines::time::Instant;
 
 use crate::clients::commands::fan_out_pacing::FanOutPacing;
-use crate::clients::commands::sequence_table::Sequences;
+use crate::clients::commands::sequences_by_raft_group::Sequences;
 use crate::cluster::Cluster;
 use crate::cluster::command_sequence::{Attachment, GatewaySequence};
 use crate::cluster::network::loopback::ToSelf;
@@ -49,7 +49,7 @@ pub(crate) struct Commands {
     pub(super) in_sync: BTreeMap<RaftGroupId, (u64, u32, Instant)>,
     pub(super) pacing: FanOutPacing,
     pub(super) background: background_throttle::BackgroundSends,
-    congestion: congestion_control::Congestion,
+    congestion: publisher_backpressure::Congestion,
     /// The bytes of copies for message tracing that are under way.
     pub(super) traces_bytes: usize,
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use holdfast_access::Identity;
 use holdfast_machines::meta::{AccessEra, MetaMachine};
 
+use crate::clients::connections::external_or_internal::Caller;
 use crate::clients::connections::memory_accounting::MemoryCharge;
-use crate::clients::connections::origin::Caller;
 use crate::clients::connections::traffic_stats::Traffic;
-use crate::clients::logins::mqtt_login::LoginOrigin;
+use crate::clients::logins::mqtt_identity_rules::LoginOrigin;
 use crate::cx::Cx;
 use crate::io::{ConnId, Output, PasswordToken};
 use crate::stats::SocketDetails;

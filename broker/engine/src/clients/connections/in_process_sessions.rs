@@ -9,7 +9,7 @@ use holdfast_access::Identity;
 
 use crate::clients::Connections;
 use crate::clients::connections::connection_info::Endpoint;
-use crate::clients::connections::origin::Caller;
+use crate::clients::connections::external_or_internal::Caller;
 use crate::clients::connections::session_state::Client;
 use crate::cluster::Cluster;
 use crate::cx::Cx;

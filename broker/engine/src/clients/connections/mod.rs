@@ -4,10 +4,10 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `connection_info`, `origin` | what each connection has, whatever its protocol; where it comes from |
+//! | `connection_info`, `external_or_internal` | what each connection has, whatever its protocol; where it comes from |
 //! | `session_state`, `session_table` | a connection with a session; all of them, and those that ticks visit |
 //! | `non_amqp_connections`, `in_process_sessions` | connections without a session; those without a socket |
-//! | `in_flight` | a channel's publishes and settlements that have not ended |
+//! | `pending_publishes_and_acks` | a channel's publishes and settlements that have not ended |
 //! | `close` | ends that the broker causes |
 //! | `deadline_queue` | the deadlines of idle sessions and of consumers |
 //! | `flow_control` | byte budgets that all connections share |
@@ -19,12 +19,12 @@ mod close;
 mod connection_counts;
 pub(crate) mod connection_info;
 pub(super) mod deadline_queue;
+pub(crate) mod external_or_internal;
 pub(super) mod flow_control;
-pub(super) mod in_flight;
 pub(crate) mod in_process_sessions;
 pub(crate) mod memory_accounting;
 pub(crate) mod non_amqp_connections;
-pub(crate) mod origin;
+pub(super) mod pending_publishes_and_acks;
 pub(crate) mod session_state;
 mod session_table;
 mod top_k_counters;
@@ -34,7 +34,7 @@ use std::collections::BTreeSet;
 
 use holdfast_session::ChannelId;
 
-use crate::clients::commands::client_drain::ClientDrain;
+use crate::clients::commands::drain_for_cluster_takeover::ClientDrain;
 use crate::clients::connections::connection_counts::ConnectionCounters;
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::flow_control::FlowControl;

@@ -10,7 +10,7 @@ use holdfast_session::Refusal;
 
 use crate::clients::connections::connection_counts::ConnectionCounters;
 use crate::clients::connections::connection_info::Endpoint;
-use crate::clients::connections::origin::Caller;
+use crate::clients::connections::external_or_internal::Caller;
 use crate::cx::Cx;
 use crate::io::{ConnId, Output};
 

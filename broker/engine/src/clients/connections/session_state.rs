@@ -14,20 +14,20 @@ use crate::clients::adapters::shovel_deduplication::{Forwarder, version_for_link
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::flow_control::{FanOut, ResponseBacklog};
-use crate::clients::connections::in_flight::InFlight;
 use crate::clients::connections::in_process_sessions::Principal;
+use crate::clients::connections::pending_publishes_and_acks::InFlight;
 use crate::clients::connections::traffic_stats::ChannelTraffic;
 use crate::clients::consumers::shared_prefetch::SharedPrefetch;
-use crate::clients::consumers::unacked_deliveries::UnsettledDeliveries;
+use crate::clients::consumers::unacked_count::UnsettledDeliveries;
 use crate::clients::consumers::{BACKLOG_BYTES, Consumer};
 use crate::clients::publishers::direct_reply_to::ReplyConsumer;
 use crate::clients::publishers::transactions::Commit;
-use crate::clients::quotas::wait_queue::QuotaWaitQueue;
+use crate::clients::quotas::throttled_publish_queue::QuotaWaitQueue;
 use crate::cluster::Cluster;
 use crate::cluster::disk_alarm_scope::Destination;
 use crate::cx::Cx;
 use crate::io::ConnId;
-use crate::io::certificate_login::CertifiedUser;
+use crate::io::certificate_login_policy::CertifiedUser;
 
 #[derive(Debug, Default)]
 pub(crate) struct Channel {

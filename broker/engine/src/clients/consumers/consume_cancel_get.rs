@@ -7,7 +7,7 @@ use holdfast_machines::queue::{Grouping, QueueCommand};
 use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
-use crate::amqp::arguments::arguments_of;
+use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::adapters::shovel_deduplication::ConsumerMarks;
 use crate::clients::connections::ClientChannel;

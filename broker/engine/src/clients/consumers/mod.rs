@@ -4,7 +4,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `consume_cancel_get`, `acknowledgements`, `cancellation` | the life of a consumer |
-//! | `unacked_deliveries` | how much each channel holds |
+//! | `unacked_count` | how much each channel holds |
 //! | `queue_browser` | pages of messages that stay in their queue |
 //! | `link_credit` | credit from the client, and drains |
 //! | `local_replica_reads` | deliveries whose messages come from this member's own replica |
@@ -21,7 +21,7 @@ pub(crate) mod local_replica_reads;
 mod planted_bugs;
 pub(super) mod queue_browser;
 pub(super) mod shared_prefetch;
-pub(super) mod unacked_deliveries;
+pub(super) mod unacked_count;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -10,7 +10,7 @@ use crate::clients::Clients;
 use crate::clients::adapters::amqp1_metadata_requests;
 use crate::clients::gate::required_permissions::PermissionCheck;
 use crate::clients::gate::{ClientGate, http_authorization};
-use crate::clients::topology::{exchanges, queue_declare_and_purge};
+use crate::clients::topology::{exchanges_and_bindings, queue_declare_and_purge};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::ConnId;
@@ -115,7 +115,7 @@ impl Preflight<'_> {
                     gate,
                 ));
             }
-            PermissionCheck::ExchangeOrBinding => drop(exchanges::admit(call, gate)),
+            PermissionCheck::ExchangeOrBinding => drop(exchanges_and_bindings::admit(call, gate)),
             PermissionCheck::Publishes(publishes) => publishes.iter().for_each(|publish| self.publish(publish)),
             PermissionCheck::Link(call) => drop(amqp1_metadata_requests::reply_to(call.clone(), gate, self.cluster)),
             PermissionCheck::Mqtt(call) => self.clients.mqtt.preflight_call(call, gate),

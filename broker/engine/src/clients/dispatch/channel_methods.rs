@@ -9,7 +9,7 @@ use holdfast_machines::queue::{QueueCommand, QueueReply};
 use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
-use crate::amqp::arguments::refusal_of;
+use crate::amqp::convert_arguments_and_errors::refusal_of;
 use crate::clients::Clients;
 use crate::clients::adapters::amqp1_metadata_requests;
 use crate::clients::connections::ClientChannel;
@@ -17,7 +17,7 @@ use crate::clients::connections::flow_control::next_get;
 use crate::clients::consumers::{link_credit, queue_browser, session_delivery};
 use crate::clients::topology::queue_declare_and_purge::{ask_to_declare, declared};
 use crate::clients::topology::queue_deletion::delete_from_metadata;
-use crate::clients::topology::{exchanges, queue_declare_and_purge};
+use crate::clients::topology::{exchanges_and_bindings, queue_declare_and_purge};
 use crate::cluster::Cluster;
 use crate::command_waiters::{Continuation, PendingDelete, Waiter};
 use crate::cx::Cx;
@@ -83,7 +83,7 @@ impl Clients {
         }
         match call {
             Call::DeclareExchange { name, passive: true, .. } => {
-                exchanges::check_exists(name.as_str(), gate?)?;
+                exchanges_and_bindings::check_exists(name.as_str(), gate?)?;
                 self.connections.reply(conn, channel, Reply::Done, cx);
                 Ok(())
             }
@@ -93,7 +93,7 @@ impl Clients {
             | Call::UnbindExchange { .. }
             | Call::BindQueue { .. }
             | Call::UnbindQueue { .. } => {
-                exchanges::admit(call, gate?)?.propose(conn, channel, &mut self.connections, cluster, cx)
+                exchanges_and_bindings::admit(call, gate?)?.propose(conn, channel, &mut self.connections, cluster, cx)
             }
             Call::DeclareQueue { ref name, .. } => {
                 if self.publishers.declare_replies(conn, channel, name.as_str(), &mut self.connections, cluster, cx) {

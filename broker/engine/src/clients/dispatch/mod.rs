@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `request_loop`, `deferred_requests` | the requests of sessions; those that wait for fresh metadata |
 //! | `authorization_preflight` | what the HTTP back end must decide before a request is served |
-//! | `quota_scheduler` | the requests that wait for quotas |
+//! | `resume_throttled_connections` | the requests that wait for quotas |
 //! | `channel_methods` | synchronous methods, and their replies |
 //! | `queue_responses` | confirms, replies and deliveries from groups |
 //! | `pending_work` | work that takes several rounds |
@@ -18,6 +18,6 @@ mod channel_methods;
 mod deferred_requests;
 mod pending_work;
 mod queue_responses;
-pub(crate) mod quota_scheduler;
 mod request_loop;
+pub(crate) mod resume_throttled_connections;
 mod teardown;

@@ -12,7 +12,7 @@ use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::mqtt_engine_calls::{Connect, MqttCall};
 use holdfast_session::{Call, Refusal, Reply};
 
-use crate::amqp::arguments::arguments_of;
+use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::clients::Connections;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::connection_info::Endpoint;

@@ -20,7 +20,7 @@ use holdfast_machines::meta::MetaMachine;
 use holdfast_machines::{Publication, RouteError};
 use holdfast_session::{Call, Refusal};
 
-use crate::amqp::arguments::refusal_of;
+use crate::amqp::convert_arguments_and_errors::refusal_of;
 use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::Connections;
 use crate::clients::adapters::mqtt::offline_qos0::skip_absent;

@@ -24,7 +24,7 @@ pub(in crate::clients) enum PermissionCheck<'a> {
         name: &'a str,
         arguments: &'a FieldTable,
     },
-    /// `exchanges::admit`.
+    /// `exchanges_and_bindings::admit`.
     ExchangeOrBinding,
     /// `Publishers::route`, for each.
     Publishes(&'a [Publish]),

@@ -7,7 +7,7 @@ use holdfast_machines::meta::UserInfo;
 use holdfast_session::{Credentials, Mechanism};
 
 use crate::cx::Cx;
-use crate::io::certificate_login::{CertificateUsers, CertifiedUser};
+use crate::io::certificate_login_policy::{CertificateUsers, CertifiedUser};
 
 pub(crate) struct PresentedLogin {
     pub name: String,

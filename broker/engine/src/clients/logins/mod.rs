@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `admission_control` | new connections that wait for earlier logins |
 //! | `credentials` | what a client offers for its name |
-//! | `mqtt_login` | the login names and client ids of MQTT |
+//! | `mqtt_identity_rules` | the login names and client ids of MQTT |
 //! | `token_expiry` | renewal and expiry of a connection's token |
 //! | `refusal_log` | the log lines about refused logins |
 //! | `connection_limits` | how many connections and channels a user or a virtual host may have |
@@ -13,7 +13,7 @@
 mod admission_control;
 mod connection_limits;
 pub(crate) mod credentials;
-pub(crate) mod mqtt_login;
+pub(crate) mod mqtt_identity_rules;
 pub(crate) mod refusal_log;
 mod token_expiry;
 
@@ -35,7 +35,7 @@ use crate::clients::connections::non_amqp_connections::RawConnectionEvent;
 use crate::clients::connections::session_state::Client;
 use crate::clients::logins::credentials::{CredentialCheck, LoginCredential, PresentedLogin};
 use crate::clients::logins::refusal_log::RefusedLogins;
-use crate::cluster::{Cluster, serving_state};
+use crate::cluster::{Cluster, stop_serving_on_takeover};
 use crate::cx::Cx;
 use crate::io::audit::{AuditLevel, AuditOutcome, AuditRecord};
 use crate::io::{ConnId, Output, PasswordToken, Severity};
@@ -84,8 +84,9 @@ impl Logins {
             return connections.logged_in(conn, true, cx);
         }
         let session = connections.connected.get_mut(&conn).zip(cluster.metadata());
-        let client_id =
-            session.and_then(|(client, meta)| mqtt_login::resolve_mqtt_login(client, &mut name, &credential, meta, cx));
+        let client_id = session.and_then(|(client, meta)| {
+            mqtt_identity_rules::resolve_mqtt_login(client, &mut name, &credential, meta, cx)
+        });
         let vhost = connections.connected.get(&conn).and_then(|it| it.session.vhost()).map(|it| it.as_str().to_owned());
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
         let origin = Origin { address: endpoint.peer.parse().ok().as_ref().map(SocketAddr::ip), vhost, client_id };
@@ -169,7 +170,7 @@ impl Logins {
         cluster: &Cluster,
         cx: &mut Cx,
     ) {
-        if let Some(why) = serving_state::why_closed(cluster.metadata()) {
+        if let Some(why) = stop_serving_on_takeover::why_closed(cluster.metadata()) {
             return connections.vhost_opened(conn, Err(Refusal::new(ReplyCode::ConnectionForced, why)), cx);
         }
         if let Some(required) = connections.connected.get(&conn).and_then(|client| client.requirement)
@@ -183,7 +184,7 @@ impl Logins {
         let is_full = connections.len() > max && connections.entered >= max;
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
         let is_full = is_full && !endpoint.caller.is_link();
-        let objection = cluster.metadata().and_then(|meta| mqtt_login::client_id_refusal(endpoint, meta));
+        let objection = cluster.metadata().and_then(|meta| mqtt_identity_rules::client_id_refusal(endpoint, meta));
         let user = &endpoint.identity;
         let result = match cluster.metadata() {
             Some(meta) if meta.vhost(vhost).is_none() => Err(format!("vhost '{vhost}' not found")),

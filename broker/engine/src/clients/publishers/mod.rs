@@ -6,14 +6,14 @@
 //! | `transactions` | commits |
 //! | `closed_queues` | rejects publishes to queues that the operator is about to delete |
 //! | `direct_reply_to` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
-//! | `message_move_target` | the messages that the management API moves |
+//! | `resolve_move_destination` | the messages that the management API moves |
 //! | `planted_bugs` | bugs for the simulator to find |
 
 mod closed_queues;
 pub(crate) mod direct_reply_to;
-mod message_move_target;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
+mod resolve_move_destination;
 pub(super) mod transactions;
 
 use std::borrow::Cow;
@@ -30,7 +30,7 @@ use holdfast_machines::queue::{Provenance, QueueCommand};
 use holdfast_machines::{Machine, MachineVersion, Publication, RouteError, planted_bug};
 use holdfast_session::{ChannelId, Publish, Refusal};
 
-use crate::amqp::arguments::arguments_of;
+use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::amqp::routing_headers::{CcRoutingKeys, OVERHEAD_BYTES, detached, property_of};
 use crate::clients::adapters::mqtt::stored_mark;
 use crate::clients::commands::firehose::Event;
@@ -42,10 +42,10 @@ use crate::clients::publishers::closed_queues::QueueClosures;
 use crate::clients::publishers::direct_reply_to::{
     DirectReplyResult, OfferedReplies, PendingReplyDeclare, check_reply_names,
 };
-use crate::clients::publishers::message_move_target::target_of_move;
+use crate::clients::publishers::resolve_move_destination::target_of_move;
 use crate::clients::publishers::transactions::PendingCommit;
 use crate::clients::quotas::Quotas;
-use crate::clients::quotas::wait_queue::bytes_of;
+use crate::clients::quotas::throttled_publish_queue::bytes_of;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
 use crate::cluster::disk_alarm_scope::Destination;
@@ -525,5 +525,5 @@ fn check_copies_to_sessions(publish: &Publish, copies: &CcRoutingKeys, gate: Cli
 }
 
 fn refusal_of(error: RouteError, vhost: &str, exchange: &str) -> Refusal {
-    crate::amqp::arguments::refusal_of(error.refusal(vhost, exchange))
+    crate::amqp::convert_arguments_and_errors::refusal_of(error.refusal(vhost, exchange))
 }

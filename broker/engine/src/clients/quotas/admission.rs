@@ -1,16 +1,16 @@
 //! Checks a client's request against the rate and storage quotas, and decides whether the request proceeds, waits or is
 //! rejected.
 //!
-//! In a full virtual host, a publish without [headroom](super::storage_headroom) is rejected if its client can be told so and go
+//! In a full virtual host, a publish without [headroom](super::consumer_storage_overdraft) is rejected if its client can be told so and go
 //! on. Other publishes are blocked, unless they are in the way of what could free capacity.
 
 use holdfast_machines::memory_accounts::Owner;
 use holdfast_session::mqtt_engine_calls::{MqttCall, Retain};
 use holdfast_session::{Call, Request};
 
-use super::shutdown_flush::MAX_FLUSHED_BYTES;
-use super::storage_headroom::{StorageDemand, WorkerPublish};
-use super::wait_queue::{bytes_of, message_bytes};
+use super::consumer_storage_overdraft::{StorageDemand, WorkerPublish};
+use super::flush_publishes_on_shutdown::MAX_FLUSHED_BYTES;
+use super::throttled_publish_queue::{bytes_of, message_bytes};
 use super::{SlotOutcome, Verdict};
 use crate::clients::connections::session_state::Client;
 use crate::clients::{Connections, Publishers};

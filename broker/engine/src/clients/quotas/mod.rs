@@ -1,26 +1,26 @@
 //! Enforces the publish rate and storage quotas of virtual hosts and users, for all protocols.
 //!
 //! A publish asks for a [`Verdict`], and is charged once it is accepted. Connections that must wait are served in round
-//! robin (`dispatch/quota_scheduler.rs`).
+//! robin (`dispatch/resume_throttled_connections.rs`).
 //!
 //! | file | holds |
 //! |---|---|
 //! | `rate_limits`, `token_bucket` | the two rates; how members share one |
-//! | `storage`, `storage_headroom` | stored bytes; how far workers may exceed them |
-//! | `admission`, `wait_queue` | what happens to a session's request; the requests that wait |
+//! | `storage`, `consumer_storage_overdraft` | stored bytes; how far workers may exceed them |
+//! | `admission`, `throttled_publish_queue` | what happens to a session's request; the requests that wait |
 //! | `rejection` | how a client is told of a full virtual host |
-//! | `shutdown_flush` | what waits when all clients must leave |
+//! | `flush_publishes_on_shutdown` | what waits when all clients must leave |
 //! | `non_amqp_throttling` | waiting for connections without a session |
 
 pub(super) mod admission;
+mod consumer_storage_overdraft;
+mod flush_publishes_on_shutdown;
 mod non_amqp_throttling;
 mod rate_limits;
 mod rejection;
-mod shutdown_flush;
 mod storage;
-mod storage_headroom;
+pub(super) mod throttled_publish_queue;
 mod token_bucket;
-pub(super) mod wait_queue;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -36,9 +36,9 @@ use crate::cx::Cx;
 use crate::io::{ConnId, Severity};
 use crate::peer_protocol::quotas::{Amount, QuotaMessage};
 use crate::stats::QuotaUse;
+use flush_publishes_on_shutdown::ShutdownFlush;
 use non_amqp_throttling::ThrottleTicket;
 use rate_limits::RateLimits;
-use shutdown_flush::ShutdownFlush;
 use storage::StorageQuotas;
 
 const WARN_EVERY: Duration = Duration::from_secs(60);

@@ -12,7 +12,7 @@ use holdfast_machines::meta::{MetaMachine, Quotas};
 use holdfast_machines::queue::QueueMachine;
 use holdfast_machines::time::{Duration, Instant};
 
-use super::storage_headroom::WorkerPublish;
+use super::consumer_storage_overdraft::WorkerPublish;
 use super::{Warning, broadcast};
 use crate::clients::Commands;
 use crate::cluster::Cluster;

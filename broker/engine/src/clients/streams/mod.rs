@@ -12,7 +12,7 @@
 //! | `management_api_reads` | messages from an offset or a time, for the management API |
 //! | `kafka_cursors`, `kafka_batch_decoder` | the cursors of Kafka connections; Kafka batches for all other readers |
 //! | `cursors` | gives a cursor its next messages, or lets its reader wait for them |
-//! | `offset_lookup` | asks the leader where a reader begins and where the stream ends |
+//! | `start_and_end_offsets` | asks the leader where a reader begins and where the stream ends |
 //! | `replica_fetcher` | chooses the replica from which messages are read |
 //! | `local_replica_reads` | reads this member's replica, for its own readers and for other gateways |
 //! | `reader_stats` | the numbers of readers, and where each one is |
@@ -29,13 +29,13 @@ mod local_replica_reads;
 mod management_api_reads;
 pub(crate) mod memory_limits;
 mod named_consumers;
-mod offset_lookup;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
 mod read_cache;
 mod reader_stats;
 mod replica_fetcher;
 mod shovel_unread_count;
+mod start_and_end_offsets;
 
 use std::collections::BTreeMap;
 

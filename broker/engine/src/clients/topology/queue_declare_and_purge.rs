@@ -8,7 +8,7 @@ use holdfast_machines::meta::{MetaCommand, MetaMachine, QueueType};
 use holdfast_machines::queue::QueueCommand;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
-use crate::amqp::arguments::{arguments_of, refusal_of};
+use crate::amqp::convert_arguments_and_errors::{arguments_of, refusal_of};
 use crate::clients::gate::{ClientGate, PermittedQueue};
 use crate::clients::streams::refuse_for_stream;
 use crate::clients::topology::declare_limits::{charged, check_capacity_for_queue};

@@ -20,7 +20,7 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
-use crate::amqp::arguments::refusal_of;
+use crate::amqp::convert_arguments_and_errors::refusal_of;
 use crate::clients::connections::ClientChannel;
 use crate::clients::gate::PermittedQueue;
 use crate::clients::{Commands, Connections};
@@ -28,7 +28,7 @@ use crate::cluster::Cluster;
 use crate::command_waiters::{Continuation, PendingDelete, Waiter};
 use crate::cx::Cx;
 use crate::io::{ConnId, Severity};
-use crate::peer_protocol::dead_letters::{count_of, wait_for_capacity};
+use crate::peer_protocol::dead_letter_backpressure::{count_of, wait_for_capacity};
 
 /// How long a queue's group has for a delete. Groups elect a leader much faster, and clients wait longer.
 const DELETE_WITHIN: Duration = Duration::from_secs(10);

@@ -4,7 +4,7 @@
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
 
 use crate::cluster::Cluster;
-use crate::cluster::metadata::leases::LeaseHolder;
+use crate::cluster::metadata::freshness_leases::LeaseHolder;
 use crate::cluster::network::Network;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;
@@ -52,7 +52,7 @@ impl Freshness {
     }
 
     /// Tells whether confirms and deliveries of the group may be sent to clients. They may not while the group is
-    /// fenced ([`crate::cluster::metadata::leases`]), because the group may have to continue from a single copy.
+    /// fenced ([`crate::cluster::metadata::freshness_leases`]), because the group may have to continue from a single copy.
     pub(crate) fn lease_fresh_for(&self, group: RaftGroupId, cx: &Cx) -> bool {
         self.lease.fresh_for(group, cx.now, self.applied)
     }

@@ -15,7 +15,7 @@ use holdfast_machines::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
 use crate::cluster::member_identity::LastBoot;
-use crate::cluster::membership::admissions::ENDED_AFTER;
+use crate::cluster::membership::admit_and_declare_dead::ENDED_AFTER;
 use crate::cluster::membership::local_identity::{AfterIdentity, LocalMember};
 use crate::cluster::network::cloned_member_detection::{IdentitySuspicion, Incumbent, KnownPeer, SeenAt};
 use crate::cluster::network::handshake::{DiskProgress, Hello, Provenance};

@@ -8,7 +8,7 @@ use holdfast_replica::EnvelopeError;
 
 use crate::cluster::Cluster;
 use crate::cluster::member_identity::MemberUuid;
-use crate::cluster::membership::epochs::other_epoch;
+use crate::cluster::membership::forced_recovery_fencing::other_epoch;
 use crate::cluster::membership::local_identity::LocalMember;
 use crate::cluster::membership::version_checks::too_old;
 use crate::cluster::network::handshake::{Hello, PROTOCOL_VERSION};

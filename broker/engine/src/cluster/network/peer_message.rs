@@ -11,15 +11,15 @@ use holdfast_machines::meta::MetaEffect;
 use holdfast_machines::queue::{QueueCapacity, QueueEffect};
 
 use crate::amqp::reply_address::ReplyAddress;
-use crate::api::alarms::Alarms;
-use crate::cluster::alarm_causes::Causes;
+use crate::api::alarm_types::Alarms;
 use crate::cluster::network::handshake::{DiskProgress, Hello, incarnation, put_incarnation};
 use crate::cluster::network::peers::Lane;
 use crate::cluster::time::ClockQuery;
+use crate::cluster::vhosts_causing_alarms::Causes;
 use crate::peer_protocol::archive_shipping::ShipMessage;
 use crate::peer_protocol::archive_status::{BroadcastAck, StatusBroadcast};
 use crate::peer_protocol::backup_barrier::BarrierMessage;
-use crate::peer_protocol::dead_letters::CapacityRequest;
+use crate::peer_protocol::dead_letter_backpressure::CapacityRequest;
 use crate::peer_protocol::health_samples::HealthSampleReport;
 use crate::peer_protocol::kafka::KafkaMessage;
 use crate::peer_protocol::payload_references::{PackMessage, ReferenceMessage};

@@ -7,7 +7,7 @@ use holdfast_machines::ids::{BootId, MemberId};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{MachineVersion, impossible, invariant};
 
-use crate::api::alarms::Alarms;
+use crate::api::alarm_types::Alarms;
 use crate::cluster::network::handshake::Hello;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::io::{LinkId, LinkOrigin, Output};

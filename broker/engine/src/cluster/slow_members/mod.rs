@@ -7,11 +7,11 @@
 //! |---|---|
 //! | `health_sampler` | this member's measurements of one second |
 //! | `peer_comparison` | the verdict about that second |
-//! | `diagnosis` | from many verdicts: slow, recovered, or only under a heavy load |
+//! | `self_diagnosis` | from many verdicts: slow, recovered, or only under a heavy load |
 
-mod diagnosis;
 mod health_sampler;
 mod peer_comparison;
+mod self_diagnosis;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,9 +26,9 @@ use crate::cx::Cx;
 use crate::io::Severity;
 use crate::io::resource_usage::ResourceUsage;
 use crate::peer_protocol::health_samples::{Cause, HealthSample, HealthSampleReport, SlowFinding, SpeedStatus};
-use diagnosis::Diagnosis;
 use health_sampler::HealthSampler;
 use peer_comparison::compare;
+use self_diagnosis::Diagnosis;
 
 /// Older measurements of a peer are not compared.
 const COMPARED_FOR: Duration = Duration::from_secs(3);

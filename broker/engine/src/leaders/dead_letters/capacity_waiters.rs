@@ -12,7 +12,7 @@ use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::leaders::dead_letters::DeadLetterPublisher;
-use crate::peer_protocol::dead_letters::CapacityRequest;
+use crate::peer_protocol::dead_letter_backpressure::CapacityRequest;
 
 /// A question that was not repeated for this long is dropped.
 const KEPT_FOR: Duration = Duration::from_secs(3);

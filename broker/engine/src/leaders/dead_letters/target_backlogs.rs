@@ -21,7 +21,7 @@ use crate::io::Severity;
 use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::leaders::dead_letters::capacity_waiters::{known_leader_of, reaches_leader_of};
 use crate::leaders::disk_reads::DeferredRequest;
-use crate::peer_protocol::dead_letters::CapacityRequest;
+use crate::peer_protocol::dead_letter_backpressure::CapacityRequest;
 
 /// The most bytes of unanswered offers to one queue, so that it leaves capacity for the letters to other queues.
 const OFFERED_BYTES: usize = OWN_BYTES / 4;

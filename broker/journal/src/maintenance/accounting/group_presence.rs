@@ -1,6 +1,6 @@
 //! Tracks which Raft groups have records in which segments, whether live or dead.
 
-use crate::indexes::large_map::LargeMap;
+use crate::indexes::no_scan_map::LargeMap;
 use crate::types::RaftGroupKey;
 use std::collections::BTreeMap;
 

@@ -3,8 +3,8 @@
 use super::segment_usage::SegmentTable;
 use crate::format::record::{CheckpointMark, Summary};
 use crate::indexes::consecutive_entries::EntryRun;
-use crate::indexes::index_set::IndexSet;
 use crate::indexes::live_set::{LiveSet, Piece, RecordSize};
+use crate::indexes::raft_index_set::IndexSet;
 use crate::indexes::range_set::RangeSet;
 use crate::types::{Corruption, HardState};
 use std::collections::BTreeMap;

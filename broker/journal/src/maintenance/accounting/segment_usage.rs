@@ -2,7 +2,7 @@
 //!
 //! Running totals and ordered sets answer each query without walking all segments.
 
-use crate::indexes::large_map::LargeMap;
+use crate::indexes::no_scan_map::LargeMap;
 use std::collections::BTreeSet;
 use std::ops::Range;
 

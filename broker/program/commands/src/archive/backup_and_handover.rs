@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use holdfast_admin::{ArchiveBackupRequest, HandOver, HandOverRequest, HandOverStage, Superseded, calls};
-use holdfast_server::clock::wall_ms;
+use holdfast_server::clock_and_randomness::wall_ms;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use tokio::time::{Instant, sleep};
 

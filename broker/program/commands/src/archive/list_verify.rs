@@ -90,7 +90,7 @@ fn as_text(head: &Head) -> Vec<(&'static str, String)> {
         ArchiveOwnership::Claimed { claim, tail_archived } => {
             let how = promotion_name(claim.promotion);
             lines.push(("superseded", format!("by {:?} ({how}), from {}", claim.name, text(claim.point))));
-            lines.push(("fenced by", format!("record {}", super::check_demotion::record_name(claim))));
+            lines.push(("fenced by", format!("record {}", super::check_safe_to_demote::record_name(claim))));
             let tail = head.newest.filter(|newest| newest.point > claim.point.point);
             let tail = match (tail, tail_archived) {
                 _ if claim.promotion == Promotion::Switchover => "none: nothing durable was lost".into(),
@@ -113,7 +113,7 @@ fn as_json(head: &Head) -> Value {
     let superseded = match &head.ownership {
         ArchiveOwnership::Claimed { claim, tail_archived } => json!({
             "by": claim.name,
-            "fencingRecord": super::check_demotion::record_name(claim),
+            "fencingRecord": super::check_safe_to_demote::record_name(claim),
             "promotion": promotion_name(claim.promotion),
             "point": point(claim.point),
             "tailArchived": tail_archived,

@@ -7,15 +7,15 @@
 //! | `check_recovery_point` | what a restore says about its point, and when it refuses one |
 //! | `list_verify` | `archive list` and `archive verify`, which read only the store |
 //! | `backup_and_handover` | `archive backup`, `release` and `hand-over`, which ask the cluster that writes the archive |
-//! | `check_demotion` | `archive check-demotion`: may a former primary drop its data? |
+//! | `check_safe_to_demote` | `archive check-demotion`: may a former primary drop its data? |
 //! | `standby` | `standby status`, `promote` and `cancel` |
 //! | `restore_in_place` | `restore queue` and `restore vhost` with `--archive` |
 //! | `restore_lost_messages`, `report_unrestored_messages` | `restore lost-messages`; what it appends only on request |
 //! | `work_dir` | where they keep what they have read |
 
 mod backup_and_handover;
-mod check_demotion;
 pub(crate) mod check_recovery_point;
+mod check_safe_to_demote;
 mod list_verify;
 pub(crate) mod options;
 mod report_unrestored_messages;
@@ -49,7 +49,7 @@ pub enum ArchiveCommand {
     /// Make a running cluster close its clients and store a last point, so that a standby takes over without a loss.
     HandOver(backup_and_handover::HandOverArgs),
     /// Check that a former primary can drop its data and follow its successor. It only reads the two archives.
-    CheckDemotion(check_demotion::CheckArgs),
+    CheckDemotion(check_safe_to_demote::CheckArgs),
 }
 
 /// Runs the command.
@@ -62,7 +62,7 @@ pub fn archive(command: &ArchiveCommand) -> Result<(), Failure> {
         ArchiveCommand::Verify(args) => list_verify::verify(args),
         ArchiveCommand::Backup(args) => small_runtime()?.block_on(backup_and_handover::backup(args)),
         ArchiveCommand::Release(args) => small_runtime()?.block_on(backup_and_handover::release(args)),
-        ArchiveCommand::CheckDemotion(args) => check_demotion::check(args),
+        ArchiveCommand::CheckDemotion(args) => check_safe_to_demote::check(args),
         ArchiveCommand::HandOver(args) => small_runtime()?.block_on(backup_and_handover::hand_over(args)),
     }
 }

@@ -7,7 +7,7 @@ use clap::Args;
 use holdfast_archive::{Archive, ArchiveOwnership, Error, Head, Keys, Plan, PointRef, Salvaged, Target, time_text};
 use holdfast_recovery::restore::SourceError;
 use holdfast_server::backup::restore_from_archive::failure_of;
-use holdfast_server::clock::wall_ms;
+use holdfast_server::clock_and_randomness::wall_ms;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_store::{AddressingStyle, Credentials, Encryption, ReadRetry, Settings, SettingsError};
 use jiff::Timestamp;

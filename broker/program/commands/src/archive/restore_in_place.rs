@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_archive::{Archive, ArchiveOwnership, Head, Plan, Promotion, Target, time_text};
 use holdfast_journal::{JournalReader, RealFileSystem};
 use holdfast_machines::ids::{QueueId, RaftGroupId};
+use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget};
 use holdfast_machines::meta::{MetaMachine, Placement, QueueInfo, StreamLayout, Vhost};
-use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget};
 use holdfast_recovery::restore::{ArchivedGroup, OpenQueue, metadata_at, read_groups};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
@@ -22,8 +22,8 @@ use super::queues_text;
 use super::work_dir::WorkDir;
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};
 use crate::backup::restore_in_place::{Scope, SourceArgs, vhost_of};
+use crate::backup::select_streams_to_restore::{self, SkippedStreams};
 use crate::backup::stream_restore::{self, StreamRestorer};
-use crate::backup::stream_selection::{self, SkippedStreams};
 use crate::cluster_client::small_runtime;
 
 /// Separates the parts of an id. An argument of a command cannot contain it.
@@ -77,14 +77,14 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
     let allow_partial = args.origin.target.allow_partial;
     ChosenPoint::new(&plan, &meta, |_| false).accept(allow_partial)?;
     let mut content = vhost_of(&meta, scope.vhost, &source).map_err(not_at_that_time)?;
-    let mut layout = stream_selection::layout_of(&meta, scope);
+    let mut layout = select_streams_to_restore::layout_of(&meta, scope);
     let names = layout.streams.iter().map(|stream| stream.name.clone()).collect();
     let left_out = runtime.block_on(SkippedStreams::of(names, args, scope, &mut loader))?;
     if left_out.is_some() {
         layout.streams.clear();
         SkippedStreams::remove_exchanges(&mut content, &meta, scope.vhost);
     }
-    stream_selection::check(&layout, &meta)?;
+    select_streams_to_restore::check(&layout, &meta)?;
     let is_topic = scope.queue.is_some() && !layout.streams.is_empty();
     let wanted = if is_topic { Vec::new() } else { wanted(&meta, scope, &source)? };
     let kafka_groups = meta.consumer_groups_queue(scope.vhost).filter(|_| !layout.streams.is_empty());

@@ -5,7 +5,7 @@ pub(crate) mod restore_client;
 mod restore_from_files;
 pub(crate) mod restore_in_place;
 pub(crate) mod restore_push;
+pub(crate) mod select_streams_to_restore;
 mod source_options;
 pub(crate) mod stream_restore;
-pub(crate) mod stream_selection;
 pub(crate) mod verify;

@@ -15,7 +15,7 @@ use holdfast_recovery::restore::{HoldCopy, NewCluster, Restored, metadata_at};
 use holdfast_server::backup::open_backup_files::{hold_in, member_of, sha256_hex};
 use holdfast_server::backup::restore_from_archive;
 use holdfast_server::backup::restore_from_files::{RestoreRecord, clean_up, install, prepare, refuse_used};
-use holdfast_server::clock::{random_u64, random_u128};
+use holdfast_server::clock_and_randomness::{random_u64, random_u128};
 use holdfast_server::config::{host_and_port, without_scheme};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::storage::data_dir::DataDir;

@@ -7,16 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_engine::backup::{GroupEntry, Manifest, QueueEntry};
 use holdfast_journal::RealFileSystem;
 use holdfast_machines::ids::QueueId;
+use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget};
 use holdfast_machines::meta::{InternalQueue, MetaMachine, Placement, StreamLayout};
-use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget};
 use holdfast_recovery::restore::{HoldCopy, OpenCopy, RestoreError, some_queues, usable};
 use holdfast_server::backup::open_backup_files::{hold_in, member_of};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};
 use crate::backup::restore_in_place::{Scope, SourceArgs, vhost_of};
+use crate::backup::select_streams_to_restore::{self, SkippedStreams};
 use crate::backup::stream_restore::{self, StreamRestorer};
-use crate::backup::stream_selection::{self, SkippedStreams};
 
 /// A queue of the backup, and its new name.
 struct QueueToRestore<'a> {
@@ -128,8 +128,8 @@ fn layout(
     meta: &MetaMachine,
     scope: &Scope<'_>,
 ) -> Result<StreamLayout, Failure> {
-    let mut layout = stream_selection::layout_of(meta, scope);
-    stream_selection::check(&layout, meta)?;
+    let mut layout = select_streams_to_restore::layout_of(meta, scope);
+    select_streams_to_restore::check(&layout, meta)?;
     // Without Kafka's groups, nobody knows which of the open transactions were committed.
     let groups = meta.consumer_groups_queue(scope.vhost).filter(|_| !layout.streams.is_empty());
     let needed = layout.streams.iter().map(|stream| stream.original).chain(groups).filter_map(|id| meta.queue(id));

@@ -5,8 +5,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use holdfast_machines::in_place_restore_requests::RestoreTarget;
 use holdfast_machines::meta::{MetaMachine, QueueInfo, QueueKindRules, RestoreRule, Vhost, name_in_restored_vhost};
-use holdfast_machines::restore_steps::RestoreTarget;
 use holdfast_server::admin::restore_in_place::name_problem;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::Value;
@@ -308,7 +308,7 @@ mod tests {
     use axum::http::StatusCode;
     use axum::{Json, Router, routing::post};
     use clap::FromArgMatches;
-    use holdfast_machines::restore_steps::RestoreStep;
+    use holdfast_machines::in_place_restore_requests::RestoreStep;
     use hyper::body::Bytes;
     use serde_json::json;
     use tokio::net::TcpListener;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 
-use holdfast_server::clock::random_u64;
+use holdfast_server::clock_and_randomness::random_u64;
 use holdfast_server::config::listeners::{KAFKA, ListenerConfig, ListenerKind};
-use holdfast_server::config::shovels::ShovelsConfig;
+use holdfast_server::config::shovel_allowlists::ShovelsConfig;
 use holdfast_server::config::{Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, TlsFiles};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::network::fd_budget::max_clients;
@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::DevArgs;
 use super::archive_options::Archives;
-use super::protocol_listeners;
+use super::mqtt_stomp_listeners;
 
 /// Distance from the AMQP ports to those of links, admin API and probes. There are fewer than ten members, so the
 /// ranges do not overlap.
@@ -53,7 +53,7 @@ pub struct MemberPlan {
     pub http: SocketAddr,
     /// RabbitMQ's management API.
     pub management: SocketAddr,
-    pub listeners: protocol_listeners::PlannedListeners,
+    pub listeners: mqtt_stomp_listeners::PlannedListeners,
     pub config_file: PathBuf,
     pub data_dir: PathBuf,
 }
@@ -86,7 +86,7 @@ impl Layout {
         for member in &members {
             let tls = ca.issue(&member.name, &hosts)?;
             let mut config = member.config(tls, &cluster_id, args.workers, definitions.take());
-            protocol_listeners::add_to(&mut config, &member.listeners);
+            mqtt_stomp_listeners::add_to(&mut config, &member.listeners);
             (config.archive, config.source) = (archives.own.clone(), source.take());
             let anonymous_user = args.listen.is_loopback().then(|| "guest".to_owned());
             config.clients.get_or_insert_default().anonymous_user.clone_from(&anonymous_user);
@@ -239,7 +239,7 @@ fn plan_member(args: &DevArgs, first: u16, dir: &Path, number: u16) -> Result<Me
         peer: port(PEER_OFFSET, "peer")?,
         admin: port(ADMIN_OFFSET, "admin")?,
         http: port(HTTP_OFFSET, "http")?,
-        listeners: protocol_listeners::plan(args, port, optional_port)?,
+        listeners: mqtt_stomp_listeners::plan(args, port, optional_port)?,
         management: match RABBITMQ_PORTS {
             (amqp, management) if amqp == first => free(SocketAddr::new(args.listen, management + number), MANAGEMENT)?,
             _ => port(MANAGEMENT_OFFSET, MANAGEMENT)?,

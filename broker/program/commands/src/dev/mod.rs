@@ -5,7 +5,7 @@ mod client_addresses;
 mod cluster_layout;
 mod example_commands;
 mod member_logs;
-mod protocol_listeners;
+mod mqtt_stomp_listeners;
 mod supervisor;
 
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use holdfast_server::config::shovels::ShovelsConfig;
+use holdfast_server::config::shovel_allowlists::ShovelsConfig;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::storage::data_dir::DataDir;
 
@@ -47,7 +47,7 @@ pub struct DevArgs {
     pub respawn: bool,
     /// Listeners that must start, separated by commas, on ports counted from --port. MQTT and STOMP also start
     /// without it, if their ports are free. Without a login, their clients on loopback are `guest`.
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = protocol_listeners::names())]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = mqtt_stomp_listeners::names())]
     pub listeners: Vec<String>,
     #[command(flatten)]
     archives: ArchiveArgs,

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use holdfast_access::MQTT_ONLY_TAG;
 use holdfast_machines::meta::{Permission, TOPICS_EXCHANGE};
-use holdfast_server::config::text_decoding;
+use holdfast_server::config::utf8_utf16_decoding;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::{Value, json};
 
@@ -65,7 +65,8 @@ fn read<T: Default>(path: Option<&Path>, parse: impl FnOnce(&str) -> Result<T, R
     let Some(path) = path else { return Ok(T::default()) };
     let failure = |why: String, remedy| Failure::new(ExitKind::Data, format!("{}:{why}", path.display()), remedy);
     let bytes = std::fs::read(path).map_err(|error| failure(format!(" {error}"), "check its name and permissions"))?;
-    let text = text_decoding::decode(&bytes).map_err(|why| failure(format!(" {why}"), "save the file as UTF-8"))?;
+    let text =
+        utf8_utf16_decoding::decode(&bytes).map_err(|why| failure(format!(" {why}"), "save the file as UTF-8"))?;
     if text.lines().any(|line| line.trim_ascii().contains('\r')) {
         return Err(failure(" its lines end with CR alone".into(), "save the file with LF or CRLF"));
     }

@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use holdfast_admin::RawResponse;
-use holdfast_server::config::text_decoding;
+use holdfast_server::config::utf8_utf16_decoding;
 use http::Request;
 use serde_json::Value as Json;
 
@@ -33,8 +33,8 @@ async fn import(api: &Api, file: &str) -> Result<(), CommandError> {
         }
         _ => (file, std::fs::read(file)),
     };
-    let text =
-        text_decoding::decode(&bytes.map_err(|error| cannot(name, &error))?).map_err(|error| cannot(name, &error))?;
+    let text = utf8_utf16_decoding::decode(&bytes.map_err(|error| cannot(name, &error))?)
+        .map_err(|error| cannot(name, &error))?;
     if text.trim().is_empty() {
         return Err(CommandError::usage(format!(
             "{name} is empty: name a file, or write definitions to the standard input"

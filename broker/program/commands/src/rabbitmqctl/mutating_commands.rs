@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use holdfast_admin::{CallError, QueueAction, WantedWatermark, calls};
-use holdfast_server::clock::random_u64;
+use holdfast_server::clock_and_randomness::random_u64;
 use holdfast_server::security::passwords::salted_sha256;
 use http::Method;
 use serde_json::{Value as Json, json};

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
 use holdfast_recovery::forced_recovery::{FoundCopy, GroupPlan, Outcome, Plan, PlanError, QueueInventory, Role};
-use holdfast_server::clock::{random_u64, utc};
-use holdfast_server::config::text_decoding;
+use holdfast_server::clock_and_randomness::{random_u64, utc};
+use holdfast_server::config::utf8_utf16_decoding;
 use holdfast_server::fatal_error::{ExitKind, Failure};
-use holdfast_server::recovery::data_dirs::{DirInventory, OLD_JOURNAL, StoppedDir};
+use holdfast_server::recovery::force_recover_data_dirs::{DirInventory, OLD_JOURNAL, StoppedDir};
 use holdfast_server::recovery::plan::{HashedPlan, nonce_of};
 use serde_json::{Value, json};
 
@@ -306,7 +306,7 @@ fn read_inventory(path: &Path) -> Result<DirInventory, Failure> {
         Failure::new(ExitKind::Data, problem, "make it again with `holdfast-broker recover survey DIR`")
     };
     let bytes = std::fs::read(path).map_err(|error| failure(&error))?;
-    let text = text_decoding::decode(&bytes).map_err(|error| failure(&error))?;
+    let text = utf8_utf16_decoding::decode(&bytes).map_err(|error| failure(&error))?;
     serde_json::from_str(&text).map_err(|error| failure(&error))
 }
 

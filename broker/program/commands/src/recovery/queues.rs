@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use holdfast_admin::{AdminClient, Call, CallError, QueueRecovery, QueueRecoveryPlan, calls};
 use holdfast_engine::queue_recovery::{DamagedQueue, QueuePlan, RaftGroupRecoveryPlan};
 use holdfast_recovery::forced_recovery::Outcome;
-use holdfast_server::clock::utc;
+use holdfast_server::clock_and_randomness::utc;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::json;
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use holdfast_server::config::{Environment, text_decoding};
+use holdfast_server::config::{Environment, utf8_utf16_decoding};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
 use crate::rabbitmqctl::plugins::{BUILT_IN, listeners_of};
@@ -204,7 +204,7 @@ pub(super) fn files_in(folder: &Path, extension: &str) -> Result<Vec<PathBuf>, F
 
 pub(super) fn read_text(file: &Path) -> Result<String, Failure> {
     let bytes = std::fs::read(file).map_err(|error| unreadable(file, &error))?;
-    text_decoding::decode(&bytes)
+    utf8_utf16_decoding::decode(&bytes)
         .map_err(|why| Failure::new(ExitKind::Config, format!("{}: {why}", file.display()), "save the file as UTF-8"))
 }
 

@@ -29,7 +29,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, value_parser};
 use holdfast_server::config::audit::AuditConfig;
 use holdfast_server::config::listeners::ListenerConfig;
-use holdfast_server::config::shovels::ShovelsConfig;
+use holdfast_server::config::shovel_allowlists::ShovelsConfig;
 use holdfast_server::config::{
     Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, authentication,
 };

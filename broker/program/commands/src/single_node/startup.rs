@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use holdfast_admin::{Bootstrap, Credentials, ExpectedMember, Health, calls};
 use holdfast_machines::MachineVersion;
-use holdfast_server::clock::random_u64;
+use holdfast_server::clock_and_randomness::random_u64;
 use holdfast_server::config::Config;
 use holdfast_server::fatal_error::Failure;
 use http::Method;

@@ -7,7 +7,7 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::routing::get;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{
     ChannelPlace, ChannelReport, ClientReport, ClientsReport, ConsumerActivity, ConsumerReport, ManagementAction,
     PathEnd,

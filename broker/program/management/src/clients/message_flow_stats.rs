@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd, Rate};
 use serde_json::{Value as Json, json};
 

@@ -2,5 +2,5 @@
 
 pub(crate) mod close_connections;
 pub(crate) mod connections;
-pub(crate) mod memory_usage;
 mod message_flow_stats;
+pub(crate) mod tenant_memory_usage;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::HeaderMap;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, DryRun, ManagementAction, TypedRequest};
 use holdfast_machines::meta::MetaMachine;
 use serde_json::{Value as Json, json};

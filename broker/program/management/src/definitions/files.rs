@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use futures::stream;
-use holdfast_server::config::text_decoding;
+use holdfast_server::config::utf8_utf16_decoding;
 
 use crate::Management;
 use crate::definitions::importer::Import;
@@ -25,7 +25,7 @@ enum UnusableFile {
     #[error(transparent)]
     Unreadable(#[from] std::io::Error),
     #[error(transparent)]
-    NotText(#[from] text_decoding::NotText),
+    NotText(#[from] utf8_utf16_decoding::NotText),
     #[error(transparent)]
     Invalid(#[from] InvalidDefinitions),
     #[error(transparent)]
@@ -50,7 +50,7 @@ pub(crate) async fn from_request(headers: &HeaderMap, body: Bytes) -> Result<Def
 /// Reads definitions in UTF-8 or UTF-16. Nothing at all is an empty document, as in RabbitMQ.
 async fn read(bytes: Bytes) -> Result<Definitions, UnusableFile> {
     let read = move || {
-        let text = text_decoding::decode(&bytes)?;
+        let text = utf8_utf16_decoding::decode(&bytes)?;
         Ok(Definitions::new(if text.is_empty() { "{}".to_owned() } else { text })?)
     };
     // That can take seconds.

@@ -15,10 +15,10 @@ use holdfast_machines::meta::{Component, Pause, PolicyKind, TopicPermission, Vho
 use serde_json::{Map, Value as Json, json};
 
 use crate::definitions::fail_closed_permissions::{self, RejectedRestrictions, is_vhost_limits};
-use crate::definitions::guest_user::{self, GuestAccess};
 use crate::definitions::lazy_parser::Definitions;
-use crate::definitions::mqtt_user_conflicts::NameClashes;
+use crate::definitions::mosquitto_username_conflicts::NameClashes;
 use crate::definitions::object_parser::{declared, has_list, read, text};
+use crate::definitions::restrict_guest_to_localhost::{self, GuestAccess};
 use crate::requests::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
@@ -354,7 +354,7 @@ impl Import {
         // They follow the topic permissions.
         extras.permissions.clear();
         let user = user.into_user(name, read(object)?, &self.management).await?;
-        if let Some(access) = guest_user::restrict(&self.management, &user).await? {
+        if let Some(access) = restrict_guest_to_localhost::restrict(&self.management, &user).await? {
             self.guest.get_or_init(|| access);
         }
         self.management.put_user(user, extras).await

@@ -4,11 +4,11 @@
 mod dry_run;
 mod fail_closed_permissions;
 pub(crate) mod files;
-mod guest_user;
 mod importer;
 pub(crate) mod lazy_parser;
-mod mqtt_user_conflicts;
+mod mosquitto_username_conflicts;
 mod object_parser;
+mod restrict_guest_to_localhost;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //! shown only to administrators and to the user who set the parameter.
 
 use holdfast_access::Identity;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{ManagementAction, Vhosts};
 use holdfast_machines::meta::{Author, Component, LinkCommand, LinkParameter, ParameterName, Pause};
 use holdfast_shovel::egress_guard::AuthorRole;

@@ -2,7 +2,7 @@
 //! shovel connects.
 
 use holdfast_amqp_codec::FieldValue;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{AdminAction, DryRun, ImportedObject, ManagementAction};
 use holdfast_machines::meta::{Component, ParameterName, interval_ms};
 use holdfast_shovel::link_config::{AckMode, BrokerObject, End, Plan, Shovel};

@@ -13,15 +13,15 @@ use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, Properties, ShortStr};
 use holdfast_engine::admin::WaitingMessage;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_machines::meta::{QueueInfo, QueueOperation, TOPICS_EXCHANGE};
 use holdfast_machines::queue::Grouping;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use crate::messages::amqp_session::{AmqpSession, Content, short};
-use crate::messages::batch_consume_publish::{Destination, PublishOutcome, UnackedMessage};
 use crate::messages::message_group_order::{MessageGroup, MessageGroupOrder, rounds};
+use crate::messages::move_in_batches::{Destination, PublishOutcome, UnackedMessage};
 use crate::messages::moved_message_routing::{self, Mover};
 use crate::messages::publish_get_purge::{payload_of, properties_json};
 use crate::messages::select_by_id::{SelectedMessages, id_of, without_count};

@@ -12,7 +12,7 @@ use holdfast_machines::meta;
 use holdfast_machines::queue::GroupBy;
 
 use crate::messages::amqp_session::Content;
-use crate::messages::batch_consume_publish::Destination;
+use crate::messages::move_in_batches::Destination;
 use crate::messages::moved_message_routing::Mover;
 use crate::responses::errors::Refusal;
 

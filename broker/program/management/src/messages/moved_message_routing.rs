@@ -10,7 +10,7 @@ use holdfast_machines::meta::{QueueKindRules, TOPICS_EXCHANGE};
 
 use crate::Management;
 use crate::messages::amqp_session::{AmqpSession, Content};
-use crate::messages::batch_consume_publish::{Destination, PublishOutcome, UnackedMessage};
+use crate::messages::move_in_batches::{Destination, PublishOutcome, UnackedMessage};
 use crate::requests::authentication::Caller;
 use crate::responses::errors::Refusal;
 

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
 use crate::messages::amqp_session::{AmqpSession, Content, short};
-use crate::messages::batch_consume_publish::{Destination, PublishOutcome};
+use crate::messages::move_in_batches::{Destination, PublishOutcome};
 use crate::requests::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::extract::{Path, State};
-use holdfast_server::clock::utc;
+use holdfast_server::clock_and_randomness::utc;
 use holdfast_server::config::{Config, Listen};
 use holdfast_server::security::tls::CertificateExpiries;
 use serde_json::{Value as Json, json};

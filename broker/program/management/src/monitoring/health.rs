@@ -10,7 +10,7 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use holdfast_amqp_codec::{FieldTable, Method, Properties};
 use holdfast_engine::admin::HandOverStage;
-use holdfast_engine::admin::{Alarm, Vhosts, typed_request};
+use holdfast_engine::admin::{Alarm, Vhosts, request_reply_pairs};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_server::network::listen::listener_protocol;
 use serde_json::{Value as Json, json};
@@ -126,7 +126,7 @@ async fn is_quorum_critical(State(management): Shared, _: Caller) -> ApiResult {
     let (member, live) = (management.member.as_str(), management.reachable_members().await?);
     let mut critical = Vec::new();
     // The first group is that of the metadata.
-    let groups = management.ask(typed_request::Groups { limit: 1 }).await?;
+    let groups = management.ask(request_reply_pairs::Groups { limit: 1 }).await?;
     let metadata = groups.iter().filter(|group| group.id == RaftGroupId::META.0).flat_map(|group| &group.replicas);
     if needs(member, metadata.filter(|it| it.voter).map(|it| it.name.as_str()), &live) {
         critical.push(json!({ "name": "metadata of the cluster", "virtual_host": null, "type": "metadata" }));

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::typed_request::manage;
-use holdfast_engine::admin::{Health, LeaderQueueStats, MemberCounters, Rate, typed_request};
+use holdfast_engine::admin::request_reply_pairs::manage;
+use holdfast_engine::admin::{Health, LeaderQueueStats, MemberCounters, Rate, request_reply_pairs};
 use holdfast_server::RABBITMQ_VERSION;
 use serde_json::{Map, Value as Json, json};
 
@@ -30,7 +30,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
 
 impl Management {
     pub(crate) async fn health(&self) -> Result<Health, Refusal> {
-        self.ask(typed_request::Health {}).await
+        self.ask(request_reply_pairs::Health {}).await
     }
 
     /// The names and counters of the members that answer.

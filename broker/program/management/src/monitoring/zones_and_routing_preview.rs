@@ -11,7 +11,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{MembersReport, RepairReport, StreamDiskUsage, ZoneRisk};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};

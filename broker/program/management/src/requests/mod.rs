@@ -1,8 +1,8 @@
 //! Checks that run before a management API request reaches its handler: authentication, CSRF protection, and memory
 //! limits for the body.
 
-pub(crate) mod admission;
 pub(crate) mod authentication;
+pub(crate) mod authorize_and_limit_writes;
 mod body_limits;
 pub(crate) mod csrf;
 mod external_authorization;

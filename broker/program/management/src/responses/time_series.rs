@@ -2,7 +2,7 @@
 //! with `lengths_age` and `lengths_incr`, or `msg_rates_age` and `msg_rates_incr`: how far back, and how far apart, in
 //! seconds.
 
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{LeaderQueueStats, Sample};
 use serde_json::{Value as Json, json};
 

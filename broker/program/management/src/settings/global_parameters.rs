@@ -8,7 +8,7 @@ use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_access::LoopbackUsers;
 use holdfast_engine::PLAIN_TEXT_PARAMETER;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{GlobalParametersReport, ManagementAction};
 use holdfast_machines::meta::CLUSTER_NAME;
 use serde_json::{Map, Value as Json, json};

@@ -6,7 +6,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::{AdminAction, PolicyReport, typed_request};
+use holdfast_engine::admin::{AdminAction, PolicyReport, request_reply_pairs};
 use holdfast_machines::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_server::admin::policies_and_queues::{definition_of, policy as policy_json};
 use serde::Deserialize;
@@ -67,7 +67,7 @@ impl PolicyBody {
 
 impl Management {
     pub(crate) async fn policies(&self, kind: PolicyKind) -> Result<Vec<PolicyReport>, Refusal> {
-        self.ask(typed_request::Policies { kind }).await
+        self.ask(request_reply_pairs::Policies { kind }).await
     }
 }
 

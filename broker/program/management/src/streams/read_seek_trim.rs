@@ -9,7 +9,7 @@ use axum::extract::{Path, State};
 use axum::routing::{get, post, put};
 use holdfast_access::Identity;
 use holdfast_amqp_codec::Properties;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{StreamChange, StreamPageMessage, StreamStart};
 use serde_json::{Map, Value as Json, json};
 

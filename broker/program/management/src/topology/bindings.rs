@@ -11,7 +11,7 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use holdfast_amqp_codec::{Method, ShortStr};
 use holdfast_engine::admin::Vhosts;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_machines::codec::Codec;
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::meta::{Binding, Destination};

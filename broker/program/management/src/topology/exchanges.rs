@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_amqp_codec::Method;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{ExchangeDetail, PathEnd, Vhosts};
 use serde_json::Value as Json;
 

@@ -10,10 +10,10 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use holdfast_amqp_codec::Method;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{
     AdminAction, Growth, KnownMember, LeaderQueueStats, PathEnd, QueueAction, QueueDetail, QueueName, QueueUsage, Rate,
-    VhostTotals, Vhosts, typed_request,
+    VhostTotals, Vhosts, request_reply_pairs,
 };
 use holdfast_machines::meta::QueueType;
 use holdfast_server::threads::runtimes::long_work;
@@ -25,7 +25,7 @@ use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, rate_json, whole};
 use crate::responses::pagination::{Listing, QueryParams, flag, long_list, long_list_permit, needs, one};
-use crate::streams::lists::write_stream;
+use crate::streams::list_streams_and_consumers::write_stream;
 use crate::{ApiResult, Management, Shared, done, parse, put};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
@@ -54,7 +54,7 @@ impl Management {
     }
 
     pub(crate) async fn members(&self) -> Result<Vec<KnownMember>, Refusal> {
-        self.ask(typed_request::Members {}).await
+        self.ask(request_reply_pairs::Members {}).await
     }
 
     /// The names of the members that can be reached.

@@ -6,7 +6,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{delete, get, put};
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{ManagementAction, NameSelector, Tenant, VhostReport};
 use holdfast_machines::meta::{Limits, QueueType, Quotas, TopicPermission, VhostDetails};
 use serde::Deserialize;

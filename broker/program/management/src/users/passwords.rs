@@ -2,7 +2,7 @@
 //! those credentials for export.
 
 use holdfast_access::scram::Verifier;
-use holdfast_engine::admin::typed_request;
+use holdfast_engine::admin::request_reply_pairs;
 use holdfast_machines::meta::StoredPassword;
 use holdfast_server::security::passwords;
 use serde::Deserialize;
@@ -33,7 +33,7 @@ impl PasswordFields {
         let knows_password = self.password.is_some() || self.scram_password.is_some();
         let makes_verifiers = knows_password
             && management.offers_scram
-            && management.ask_member(typed_request::Health {}).await?.stores_verifiers;
+            && management.ask_member(request_reply_pairs::Health {}).await?.stores_verifiers;
         let work = move || {
             let hash = self.hash()?;
             match self.password.or(self.scram_password) {

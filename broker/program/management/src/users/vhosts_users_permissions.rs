@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use axum::routing::{get, post};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{
     AccessReport, AdminAction, ManagementAction, NameSelector, PermissionRecord, VhostReport, VhostTotals,
 };
@@ -330,7 +330,7 @@ async fn delete_permission(
 }
 
 async fn hash_password(_: Caller, Path(password): Path<String>) -> ApiResult {
-    let salt = holdfast_server::clock::random_u64().map_err(|_| Refusal::unexpected_reply())? as u32;
+    let salt = holdfast_server::clock_and_randomness::random_u64().map_err(|_| Refusal::unexpected_reply())? as u32;
     answer(json!({ "ok": STANDARD.encode(passwords::salted_sha256(salt.to_be_bytes(), password.as_bytes())) }))
 }
 

@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use holdfast_admin::{ArchiveBackupRequest, HandOverRequest, calls};
-use holdfast_engine::admin::{AdminAction, typed_request};
+use holdfast_engine::admin::{AdminAction, request_reply_pairs};
 
 use super::routes::{Admin, Shared, parse};
 use super::typed_handlers::{CallResult, Serve, done, reply_in_full};
@@ -18,7 +18,7 @@ pub(super) fn router() -> Router<Arc<Admin>> {
 }
 
 async fn get_status(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::GetArchive> {
-    reply_in_full(admin.ask(&headers, typed_request::ArchiveStatus {}).await?)
+    reply_in_full(admin.ask(&headers, request_reply_pairs::ArchiveStatus {}).await?)
 }
 
 async fn put_backup(
@@ -28,7 +28,7 @@ async fn put_backup(
     body: Bytes,
 ) -> CallResult<calls::PutArchiveBackup> {
     let ArchiveBackupRequest { allow_partial } = if body.is_empty() { Default::default() } else { parse(&body)? };
-    reply_in_full(admin.ask(&headers, typed_request::ArchiveBackup { name, allow_partial }).await?)
+    reply_in_full(admin.ask(&headers, request_reply_pairs::ArchiveBackup { name, allow_partial }).await?)
 }
 
 async fn release_backup(

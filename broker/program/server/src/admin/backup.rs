@@ -20,14 +20,14 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use holdfast_admin::{Barrier, BarrierTotals, Hold, HoldRenewal, Holds, calls};
-use holdfast_engine::admin::{AdminErrorKind, typed_request};
+use holdfast_engine::admin::{AdminErrorKind, request_reply_pairs};
 use holdfast_engine::backup::{BarrierReport, BarrierRequest, Manifest, Totals, is_hold_name};
 use holdfast_recovery::holds::HoldRecord;
 
 use super::routes::{Admin, parse};
 use super::typed_handlers::{CallResult, Refusal, Serve, done, reply};
 use crate::backup::retain_files_until_copied::{HoldManager, HoldState};
-use crate::clock::wall_ms;
+use crate::clock_and_randomness::wall_ms;
 use crate::storage::disk_metrics::MeasuredFiles;
 use crate::threads::event_loop_inbox::Inbox;
 
@@ -67,7 +67,7 @@ async fn begin(State(backup): Shared, headers: HeaderMap, body: Bytes) -> CallRe
         }
     }
     let BarrierReport { manifest, manifest_sha256, .. } =
-        backup.admin.ask(&headers, typed_request::Barrier { request }).await?;
+        backup.admin.ask(&headers, request_reply_pairs::Barrier { request }).await?;
     reply(barrier(manifest, manifest_sha256))
 }
 
@@ -105,7 +105,7 @@ fn holder_sets(manifest: &Manifest) -> BTreeSet<&[String]> {
 /// Refuses the request of an operator process that another one has replaced: its `X-Holdfast-Token` is outdated. The
 /// engine checks this token in every request, so any request will do. The health in the answer is not used.
 async fn check_token(backup: &Backup, headers: &HeaderMap) -> Result<(), Refusal> {
-    backup.admin.ask(headers, typed_request::Health {}).await.map(drop)
+    backup.admin.ask(headers, request_reply_pairs::Health {}).await.map(drop)
 }
 
 fn failed(error: &std::io::Error) -> Refusal {

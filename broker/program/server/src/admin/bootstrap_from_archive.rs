@@ -17,7 +17,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::{Extension, Router};
 use holdfast_admin::{ApplySourceRequest, SourceOrder, SourceStage, calls};
-use holdfast_engine::admin::{AdminErrorKind, typed_request};
+use holdfast_engine::admin::{AdminErrorKind, request_reply_pairs};
 
 use super::restore::{conflict, new_cluster, new_user};
 use super::routes::{Admin, Shared, parse, token};
@@ -48,7 +48,7 @@ pub(super) async fn check_bootstrap(
         return Err(reads_an_archive());
     }
     match &source.own_archive {
-        Some(own) if admin.ask(headers, typed_request::Health {}).await?.cluster_id.is_none() => {
+        Some(own) if admin.ask(headers, request_reply_pairs::Health {}).await?.cluster_id.is_none() => {
             own.refuse_taken(false).await.map_err(Refusal)
         }
         _ => Ok(()),
@@ -74,7 +74,7 @@ async fn read(
     body: Bytes,
 ) -> CallResult<calls::ReadSource> {
     let order: SourceOrder = parse(&body)?;
-    let (health, before) = (admin.ask(&headers, typed_request::Health {}).await?, source.progress());
+    let (health, before) = (admin.ask(&headers, request_reply_pairs::Health {}).await?, source.progress());
     let is_bootstrapped_by_it =
         before.stage == SourceStage::Done && before.order.as_ref().is_some_and(|it| it.until == order.until);
     if is_bootstrapped_by_it || before.order.as_ref() == Some(&order) {
@@ -94,7 +94,7 @@ async fn apply(
     body: Bytes,
 ) -> CallResult<calls::ApplySource> {
     let ApplySourceRequest { mut bootstrap, promotion, name, allow_partial } = parse(&body)?;
-    let (health, before) = (admin.ask(&headers, typed_request::Health {}).await?, source.progress());
+    let (health, before) = (admin.ask(&headers, request_reply_pairs::Health {}).await?, source.progress());
     if before.cluster_id.as_ref() == Some(&bootstrap.cluster_id) {
         return reply(before);
     }
@@ -127,7 +127,7 @@ async fn discard(
     Extension(source): Extension<Source>,
     headers: HeaderMap,
 ) -> CallResult<calls::DiscardSource> {
-    admin.ask(&headers, typed_request::Health {}).await?;
+    admin.ask(&headers, request_reply_pairs::Health {}).await?;
     if source.progress().stage != SourceStage::Done {
         source.ask(Request::Discard).await.map_err(Refusal)?;
     }

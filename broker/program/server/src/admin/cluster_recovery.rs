@@ -16,7 +16,7 @@
 //! | `POST /v1/recovery/apply` | the same body: carries out this member's part. This is quick if the part was prepared and the member has been frozen since |
 //!
 //! Members that have carried out their part continue in the new epoch at once. Each of the others pauses as soon as it
-//! meets such a member (`engine/src/cluster/membership/epochs.rs`). An interrupted recovery can therefore be continued
+//! meets such a member (`engine/src/cluster/membership/forced_recovery_fencing.rs`). An interrupted recovery can therefore be continued
 //! at any time: new inventories lead to the plan that was begun.
 
 use std::path::PathBuf;
@@ -28,13 +28,13 @@ use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::HeaderMap;
 use holdfast_admin::{Freeze, Frozen, PartDone, PartRequest, PlanRequest, calls};
-use holdfast_engine::admin::{AdminErrorKind, typed_request};
+use holdfast_engine::admin::{AdminErrorKind, request_reply_pairs};
 use holdfast_recovery::forced_recovery::PlanError;
 
 use super::routes::{Admin, parse};
 use super::typed_handlers::{CallResult, Refusal, Serve, panicked, reply, reply_in_full};
 use crate::fatal_error::{ExitKind, Failure};
-use crate::recovery::data_dirs::{DirInventory, StoppedDir};
+use crate::recovery::force_recover_data_dirs::{DirInventory, StoppedDir};
 use crate::recovery::plan::HashedPlan;
 use crate::storage::journal_pause::{PauseError, WorkPause};
 use crate::storage::journal_thread::JournalPauser;
@@ -111,7 +111,7 @@ fn busy() -> Refusal {
 impl Recovery {
     /// A member with a majority needs no recovery, and must not be paused unless that was requested.
     async fn refuse_quorum(&self, headers: &HeaderMap, asked_for: bool) -> Result<(), Refusal> {
-        match self.admin.ask(headers, typed_request::Health {}).await?.quorum && !asked_for {
+        match self.admin.ask(headers, request_reply_pairs::Health {}).await?.quorum && !asked_for {
             true => Err(conflict(
                 "this member is in touch with a majority: there is nothing to recover",
                 "a recovery is for members whose majority is gone for good; if a queue has lost its own, freeze all members \

@@ -8,7 +8,8 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::HeaderMap;
 use holdfast_admin::{Call, Done, ListedPolicy, Policies, Policy, Queue, Queues, calls};
 use holdfast_engine::admin::{
-    AdminAction, AdminErrorKind, ManagementAction, PolicyReport as Listed, QueueAction, QueueReport, typed_request,
+    AdminAction, AdminErrorKind, ManagementAction, PolicyReport as Listed, QueueAction, QueueReport,
+    request_reply_pairs,
 };
 use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::{ApplyTo, ClosedQueues, NewPolicy, PolicyKind};
@@ -83,7 +84,7 @@ async fn delete_policy<P: PolicyCalls>(
 }
 
 async fn get_policies<P: PolicyCalls>(State(admin): Shared, headers: HeaderMap) -> CallResult<P::Get> {
-    let policies = admin.ask(&headers, typed_request::Policies { kind: P::KIND }).await?;
+    let policies = admin.ask(&headers, request_reply_pairs::Policies { kind: P::KIND }).await?;
     reply(Policies { policies: policies.iter().map(listed).collect() })
 }
 
@@ -94,7 +95,7 @@ async fn get_queues(
 ) -> CallResult<calls::GetQueues> {
     let limit = limit_of(query.as_deref(), QUEUES_LIMIT)?;
     // Requests one queue more than it returns, to find out whether there are more.
-    let queues = admin.ask(&headers, typed_request::Queues { limit: limit.saturating_add(1) }).await?;
+    let queues = admin.ask(&headers, request_reply_pairs::Queues { limit: limit.saturating_add(1) }).await?;
     reply(Queues { truncated: queues.len() > limit, queues: queues.into_iter().take(limit).map(queue).collect() })
 }
 

@@ -13,7 +13,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use holdfast_admin::{QueueRecovery, QueueRecoveryPlan, calls};
-use holdfast_engine::admin::{AdminAction, AdminErrorKind, typed_request};
+use holdfast_engine::admin::{AdminAction, AdminErrorKind, request_reply_pairs};
 use holdfast_engine::queue_recovery::{QueueScope, RaftGroupRecoveryPlan};
 use serde_json::json;
 
@@ -38,7 +38,7 @@ pub(super) fn router() -> Router<Arc<Admin>> {
 
 async fn plan(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::PlanQueueRecovery> {
     let body = if body.is_empty() { QueueRecovery::default() } else { parse(&body)? };
-    let plan = admin.ask(&headers, typed_request::PlanQueueRecovery { scope: scope(&body)? }).await?;
+    let plan = admin.ask(&headers, request_reply_pairs::PlanQueueRecovery { scope: scope(&body)? }).await?;
     reply(QueueRecoveryPlan {
         plan_hash: plan.hash(),
         needed: !plan.groups.is_empty() || !plan.damaged.is_empty(),

@@ -20,7 +20,7 @@ use axum::{Extension, Router};
 use holdfast_admin::{
     Bootstrap, Call, Credentials, ReceivedFile, ReceivedFiles, RestoreProgress, RestoreState as Stage, calls,
 };
-use holdfast_engine::admin::{AdminErrorKind, Health, typed_request};
+use holdfast_engine::admin::{AdminErrorKind, Health, request_reply_pairs};
 use holdfast_engine::backup::FileEntry;
 use holdfast_engine::member_identity::MemberUuid;
 use holdfast_machines::meta::NewUser;
@@ -34,7 +34,7 @@ use crate::archive::source::Source;
 use crate::backup::archive_restore_state::Orders;
 use crate::backup::restore_from_files::{self, RestoreRecord};
 use crate::backup::restore_staging::{IncomingFile, SendDecision, StagedRestore, StagingError};
-use crate::clock::{random_u64, random_u128};
+use crate::clock_and_randomness::{random_u64, random_u128};
 use crate::fatal_error::{ExitKind, Failure};
 use crate::storage::journal_pause::PauseError;
 use crate::storage::journal_thread::JournalPauser;
@@ -229,7 +229,7 @@ impl Restore {
 
     /// Returns the health of this member. Refuses the token of an operator process that has lost its lease.
     async fn health(&self, headers: &HeaderMap) -> Result<Health, Refusal> {
-        self.admin.ask(headers, typed_request::Health {}).await
+        self.admin.ask(headers, request_reply_pairs::Health {}).await
     }
 
     /// Refuses a member that is in a cluster.

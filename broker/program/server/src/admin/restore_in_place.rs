@@ -13,11 +13,11 @@ use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, State};
 use axum::http::HeaderMap;
 use holdfast_admin::{RestoreId, calls};
-use holdfast_engine::admin::{AdminErrorKind, typed_request};
+use holdfast_engine::admin::{AdminErrorKind, request_reply_pairs};
 use holdfast_machines::codec::Codec;
+use holdfast_machines::in_place_restore_requests::RestoreStep;
 use holdfast_machines::meta::StreamRestoreCommand;
 use holdfast_machines::queue::LostBatch;
-use holdfast_machines::restore_steps::RestoreStep;
 
 use super::routes::{Admin, Shared};
 use super::typed_handlers::{CallResult, Refusal, Serve, reply, reply_in_full};
@@ -73,7 +73,7 @@ async fn step(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResu
         Refusal::new(AdminErrorKind::BadRequest, error, "use `holdfast-broker restore queue` of the same version")
     })?;
     check_names(&step)?;
-    reply(admin.ask(&headers, typed_request::RestoreStep(step)).await?)
+    reply(admin.ask(&headers, request_reply_pairs::RestoreStep(step)).await?)
 }
 
 async fn append_lost(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::AppendLost> {
@@ -81,7 +81,7 @@ async fn append_lost(State(admin): Shared, headers: HeaderMap, body: Bytes) -> C
         let hint = "use `holdfast-broker restore lost-messages` of the same version";
         Refusal::new(AdminErrorKind::BadRequest, format!("the body is not a batch of messages: {error}"), hint)
     })?;
-    reply_in_full(admin.ask(&headers, typed_request::AppendLost { batch }).await?)
+    reply_in_full(admin.ask(&headers, request_reply_pairs::AppendLost { batch }).await?)
 }
 
 async fn of_queue(
@@ -89,7 +89,7 @@ async fn of_queue(
     headers: HeaderMap,
     Path((vhost, name)): Path<(String, String)>,
 ) -> CallResult<calls::GetQueueRestore> {
-    reply(RestoreId { id: admin.ask(&headers, typed_request::RestoreId { vhost, name }).await? })
+    reply(RestoreId { id: admin.ask(&headers, request_reply_pairs::RestoreId { vhost, name }).await? })
 }
 
 async fn of_vhost(
@@ -97,5 +97,5 @@ async fn of_vhost(
     headers: HeaderMap,
     Path(vhost): Path<String>,
 ) -> CallResult<calls::GetVhostRestore> {
-    reply(RestoreId { id: admin.ask(&headers, typed_request::RestoreId { vhost, name: String::new() }).await? })
+    reply(RestoreId { id: admin.ask(&headers, request_reply_pairs::RestoreId { vhost, name: String::new() }).await? })
 }

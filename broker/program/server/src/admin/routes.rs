@@ -13,7 +13,7 @@ use holdfast_admin::{
 };
 use holdfast_engine::admin::{
     AdminAction, AdminErrorKind, ExpectedMember, KnownMember, ManagementAction, TypedRequest, UserCredentials,
-    UserReport, typed_request,
+    UserReport, request_reply_pairs,
 };
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::LinkCommand;
@@ -117,7 +117,8 @@ async fn get_health(
     headers: HeaderMap,
 ) -> CallResult<calls::GetHealth> {
     let disk = disk.get().await;
-    let health = with_process(admin.ask(&headers, typed_request::Health {}).await?, env!("CARGO_PKG_VERSION"), disk);
+    let health =
+        with_process(admin.ask(&headers, request_reply_pairs::Health {}).await?, env!("CARGO_PKG_VERSION"), disk);
     let identity_providers = metrics.as_ref().map(|it| it.providers.health()).unwrap_or_default();
     let served_certificate = metrics.as_ref().and_then(|it| it.served_certificate.borrow().clone());
     let canary = metrics.and_then(|metrics| Some(metrics.canary.get()?.report()));
@@ -172,7 +173,7 @@ async fn get_groups(
     RawQuery(query): RawQuery,
 ) -> CallResult<calls::GetGroups> {
     let limit = limit_of(query.as_deref(), GROUPS_LIMIT)?;
-    let groups = admin.ask(&headers, typed_request::Groups { limit }).await?;
+    let groups = admin.ask(&headers, request_reply_pairs::Groups { limit }).await?;
     reply(RaftGroupList { groups })
 }
 
@@ -196,7 +197,7 @@ async fn transfer(
 
 async fn drain_leaders(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::DrainLeaders> {
     let body = if body.is_empty() { Drain::default() } else { parse(&body)? };
-    let remaining = admin.ask(&headers, typed_request::DrainLeaders { deadline_ms: body.deadline_ms }).await?;
+    let remaining = admin.ask(&headers, request_reply_pairs::DrainLeaders { deadline_ms: body.deadline_ms }).await?;
     reply(Drained { remaining: remaining as u64 })
 }
 
@@ -212,7 +213,7 @@ async fn put_user(
 }
 
 async fn get_users(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::GetUsers> {
-    let users = admin.ask(&headers, typed_request::Users {}).await?;
+    let users = admin.ask(&headers, request_reply_pairs::Users {}).await?;
     let user = |UserReport { name, tags, vhosts }| User { name, tags, vhosts };
     reply(Users { users: users.into_iter().map(user).collect() })
 }
@@ -227,7 +228,7 @@ async fn delete_user(
 }
 
 async fn get_members(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::GetMembers> {
-    let members = admin.ask(&headers, typed_request::Members {}).await?;
+    let members = admin.ask(&headers, request_reply_pairs::Members {}).await?;
     reply(KnownMembers { members })
 }
 
@@ -253,7 +254,7 @@ pub(super) fn expected(
 async fn put_members(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::PutMembers> {
     let body: ExpectedMembers = parse(&body)?;
     let known = match body.members.iter().any(|member| member.zone.is_none()) {
-        true => admin.ask(&headers, typed_request::Members {}).await?,
+        true => admin.ask(&headers, request_reply_pairs::Members {}).await?,
         false => Vec::new(),
     };
     let members = expected(body.members, &known)?;
@@ -286,7 +287,7 @@ async fn remove_member(
 }
 
 async fn get_rebalance(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::GetRebalance> {
-    reply(admin.ask(&headers, typed_request::Rebalance {}).await?)
+    reply(admin.ask(&headers, request_reply_pairs::Rebalance {}).await?)
 }
 
 async fn release_machine_version(State(admin): Shared, headers: HeaderMap) -> CallResult<calls::ReleaseMachineVersion> {

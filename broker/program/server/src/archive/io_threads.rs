@@ -11,7 +11,7 @@ use holdfast_engine::{ArchiveJob, ArchiveLane, Input};
 use holdfast_journal::EntryReader;
 
 use crate::archive::lazy_open::Opener;
-use crate::clock::random_u128;
+use crate::clock_and_randomness::random_u128;
 use crate::config::archive::ArchiveConfig;
 use crate::threads::event_loop_inbox::{Arrival, Lane};
 

@@ -150,7 +150,7 @@ impl Record {
             message: None,
             promotion: bootstrap.promotion,
             cluster_id: Some(bootstrap.cluster_id.clone()),
-            founded_at_ms: Some(crate::clock::wall_ms()),
+            founded_at_ms: Some(crate::clock_and_randomness::wall_ms()),
             unfenced,
             ..progress
         };

@@ -8,7 +8,7 @@ use holdfast_journal::{HoldingFileSystem, RealFileSystem};
 use holdfast_recovery::holds::{HOLD, MANIFEST, read_record};
 use sha2::{Digest, Sha256};
 
-use crate::config::text_decoding;
+use crate::config::utf8_utf16_decoding;
 use crate::fatal_error::{ExitKind, Failure};
 use crate::storage::data_dir::JOURNAL;
 
@@ -33,7 +33,7 @@ pub fn read_manifest(path: &Path, sha256: Option<&str>) -> Result<(Manifest, Vec
         Failure::new(ExitKind::Data, format!("the manifest {}: {why}", path.display()), "use another copy of it")
     };
     // Backups write UTF-8. If the file was saved in another encoding, it is converted, and has the same checksum again.
-    let bytes = text_decoding::decode(&bytes).map_err(|why| damaged(why.to_string()))?.into_bytes();
+    let bytes = utf8_utf16_decoding::decode(&bytes).map_err(|why| damaged(why.to_string()))?.into_bytes();
     let found = sha256_hex(&bytes);
     if let Some(expected) = sha256.filter(|expected| !expected.eq_ignore_ascii_case(&found)) {
         return Err(damaged(format!("its SHA-256 is {found}, and should be {expected}")));

@@ -16,7 +16,7 @@ use holdfast_recovery::restore::{
 
 use super::archive_restore_state::{BootstrapOrder, Orders, Record, progress_of};
 use super::restore_from_files::{REPLACED, clean_up, clear_away, to_failure};
-use crate::clock::random_u64;
+use crate::clock_and_randomness::random_u64;
 use crate::fatal_error::{ExitKind, Failure};
 use crate::storage::journal_replacement::replace_journal;
 

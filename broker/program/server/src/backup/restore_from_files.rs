@@ -16,7 +16,7 @@ use holdfast_recovery::restore::{Coverage, HoldCopy, NewCluster, RestoreError, R
 use serde::{Deserialize, Serialize};
 
 use crate::backup::restore_staging::StagedRestore;
-use crate::clock::random_u64;
+use crate::clock_and_randomness::random_u64;
 use crate::fatal_error::{ExitKind, Failure};
 use crate::storage::data_dir::JOURNAL;
 use crate::storage::journal_replacement::replace_journal;

@@ -21,7 +21,7 @@ use holdfast_recovery::holds::{
 use tokio::sync::oneshot;
 
 use crate::backup::scan_files_for_manifest::{self, HoldRelease};
-use crate::clock::wall_ms;
+use crate::clock_and_randomness::wall_ms;
 use crate::threads::event_loop_inbox::{Arrival, Lane};
 
 /// How often expired holds are looked for.

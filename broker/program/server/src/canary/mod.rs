@@ -16,7 +16,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_engine::admin::{AdminAction, CanaryNeeds, CanaryReadiness, TypedRequest, typed_request};
+use holdfast_engine::admin::{AdminAction, CanaryNeeds, CanaryReadiness, TypedRequest, request_reply_pairs};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::connector::Listener;
@@ -118,7 +118,7 @@ impl Canary {
     }
 
     async fn readiness(&self) -> Result<CanaryReadiness, ProbeError> {
-        self.ask(typed_request::CanaryReadiness { needs: self.needs() }).await
+        self.ask(request_reply_pairs::CanaryReadiness { needs: self.needs() }).await
     }
 
     /// An alarm, a shutdown or a hand-over may have begun during the probe.
@@ -137,7 +137,7 @@ pub(crate) async fn remove_leftovers(inbox: Inbox) {
     let needs = CanaryNeeds::Nothing;
     loop {
         sleep(LEFTOVERS_POLL).await;
-        match inbox.ask(None, typed_request::CanaryReadiness { needs }).await {
+        match inbox.ask(None, request_reply_pairs::CanaryReadiness { needs }).await {
             Ok(Ok(CanaryReadiness::Ready(_))) | Err(_) => return,
             Ok(Ok(CanaryReadiness::Unprepared)) => drop(inbox.ask(None, AdminAction::PrepareCanary { needs }).await),
             Ok(_) => {}

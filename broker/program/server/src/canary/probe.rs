@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::connector::Socket;
 use super::{CanaryLogin, Outcome};
-use crate::clock::wall_ms;
+use crate::clock_and_randomness::wall_ms;
 
 const CHANNEL: u16 = 1;
 

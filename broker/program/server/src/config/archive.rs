@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::config::Environment;
-use crate::config::yaml_errors::{ConfigError, Node, without_value};
+use crate::config::parse_yaml::{ConfigError, Node, without_value};
 use crate::fatal_error::{ExitKind, Failure};
 
 const DAY_MS: u64 = 24 * 3600 * 1000;

@@ -5,7 +5,7 @@
 use holdfast_engine::AuditLevel;
 use serde::{Deserialize, Serialize};
 
-use crate::config::yaml_errors::ConfigError;
+use crate::config::parse_yaml::ConfigError;
 use crate::config::{Config, Environment};
 use crate::fatal_error::{ExitKind, Failure};
 

@@ -10,7 +10,7 @@ use holdfast_admin::authentication_config::{
 use holdfast_engine::MemberConfig;
 
 use crate::config::archive::section_of;
-use crate::config::yaml_errors::{ConfigError, Node};
+use crate::config::parse_yaml::{ConfigError, Node};
 use crate::config::{Config, Environment};
 use crate::fatal_error::{ExitKind, Failure};
 

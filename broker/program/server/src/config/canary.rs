@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::yaml_errors::{ConfigError, Node};
+use crate::config::parse_yaml::{ConfigError, Node};
 use crate::config::{Listen, Listeners};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

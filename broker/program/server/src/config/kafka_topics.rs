@@ -5,7 +5,7 @@ use holdfast_machines::meta::MAX_PARTITIONS;
 use serde::{Deserialize, Serialize};
 
 use super::archive::section_of;
-use super::yaml_errors::ConfigError;
+use super::parse_yaml::ConfigError;
 use super::{Config, Environment};
 
 /// Has the section in JSON, and replaces it.

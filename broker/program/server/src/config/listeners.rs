@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::config::archive::section_of;
-use crate::config::yaml_errors::{ConfigError, Node};
+use crate::config::parse_yaml::{ConfigError, Node};
 use crate::config::{Config, Environment, Listen};
 use crate::fatal_error::{ExitKind, Failure};
 

@@ -17,13 +17,13 @@ pub mod authentication;
 pub mod canary;
 pub mod kafka_topics;
 pub mod listeners;
+mod parse_yaml;
 pub mod peer_compression_env;
 pub mod proxy_protocol;
 pub(crate) mod reloadable;
-pub mod shovels;
-mod yaml_errors;
+pub mod shovel_allowlists;
 
-pub use holdfast_store::text_decoding;
+pub use holdfast_store::utf8_utf16_decoding;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
@@ -42,8 +42,8 @@ use serde_json::Value;
 
 use crate::config::archive::{ArchiveConfig, SourceConfig};
 use crate::config::canary::CanaryConfig;
-use crate::config::shovels::ShovelsConfig;
-use crate::config::yaml_errors::{ConfigError, Node};
+use crate::config::parse_yaml::{ConfigError, Node};
+use crate::config::shovel_allowlists::ShovelsConfig;
 use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::logging::LogLevel;
 
@@ -433,7 +433,7 @@ impl Config {
                 "check the path given with --config, and that this user may read the file",
             )
         })?;
-        let text = text_decoding::decode(&bytes)
+        let text = utf8_utf16_decoding::decode(&bytes)
             .map_err(|problem| ConfigError::new(problem.to_string(), "save the file as UTF-8"));
         text.and_then(|text| Self::parse_with(&text, environment, limits)).map_err(|complaint| complaint.of_file(path))
     }

@@ -5,7 +5,7 @@
 use holdfast_engine::Compression;
 
 use crate::config::Environment;
-use crate::config::yaml_errors::ConfigError;
+use crate::config::parse_yaml::ConfigError;
 use crate::fatal_error::{ExitKind, Failure};
 
 pub const VARIABLE: &str = "HOLDFAST_PEER_COMPRESSION";

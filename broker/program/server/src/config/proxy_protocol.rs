@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::config::archive::section_of;
-use crate::config::yaml_errors::ConfigError;
+use crate::config::parse_yaml::ConfigError;
 use crate::config::{Config, Environment};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -218,7 +218,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
     }
     m.providers.register(&mut registry);
     if let Some(point_ms) = m.standby_point() {
-        let lag = ConstGauge::new(crate::clock::wall_ms().saturating_sub(point_ms) as f64 / 1000.0);
+        let lag = ConstGauge::new(crate::clock_and_randomness::wall_ms().saturating_sub(point_ms) as f64 / 1000.0);
         registry.register_with_unit(
             "holdfast_standby_lag",
             "Age of the point that this standby has",

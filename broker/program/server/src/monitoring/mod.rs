@@ -9,7 +9,7 @@ pub mod logging;
 pub mod memory;
 pub(crate) mod metrics;
 mod peer_metrics;
-pub(crate) mod probes;
+pub(crate) mod probe_and_metrics_routes;
 pub(crate) mod queue_metrics;
 mod quota_metrics;
 pub(crate) mod resource_usage;

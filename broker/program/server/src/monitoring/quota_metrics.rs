@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_engine::admin::QuotaUse;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 
 use crate::monitoring::queue_metrics::escaped;
 use crate::threads::event_loop_inbox::Inbox;

@@ -35,7 +35,7 @@ use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use crate::clock::random_u64;
+use crate::clock_and_randomness::random_u64;
 use crate::config::host_and_port;
 use crate::network::dead_connections::until_dead;
 use crate::network::listen::accept;

@@ -6,7 +6,7 @@ use holdfast_recovery::forced_recovery::{DiskInventory, GroupPlan, Plan, PlanErr
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::recovery::data_dirs::{DirInventory, OLD_JOURNAL, Record};
+use crate::recovery::force_recover_data_dirs::{DirInventory, OLD_JOURNAL, Record};
 
 /// A plan, and the hash that is needed to carry it out.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use holdfast_access::{Identity, LoginAttempt, LoginRefusal};
 use holdfast_engine::admin::NameSelector;
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_machines::meta::UserInfo;
 use tokio::time::{Instant, sleep_until};
 

@@ -15,7 +15,7 @@ use rustls::{ClientConfig, ServerConfig};
 use tokio::sync::watch;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::clock::utc;
+use crate::clock_and_randomness::utc;
 use crate::config::{ClientTls, TlsFiles};
 use crate::fatal_error::Failure;
 use crate::monitoring::metrics::NodeMetrics;

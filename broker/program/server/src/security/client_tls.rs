@@ -10,7 +10,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};
 
-use crate::config::text_decoding;
+use crate::config::utf8_utf16_decoding;
 use crate::config::{CertificateLogin, ClientTls};
 use crate::fatal_error::Failure;
 use crate::security::tls::{CertificateExpiries, bad, certificates, expiries, fingerprint, mismatch, provider};
@@ -26,7 +26,7 @@ pub struct ClientPem {
 impl ClientPem {
     /// Reads the files. An error names its file.
     pub fn read(files: &ClientTls) -> Result<Self, Failure> {
-        let text = |bytes: Vec<u8>| text_decoding::decode(&bytes).map_or(bytes, String::into_bytes);
+        let text = |bytes: Vec<u8>| utf8_utf16_decoding::decode(&bytes).map_or(bytes, String::into_bytes);
         let read = |path: &Path| std::fs::read(path).map(text).map_err(|error| bad(path, &error.to_string()));
         let ca = files.ca_path().map(read).transpose()?;
         Ok(Self { cert: read(&files.cert)?, key: read(&files.key)?, ca })

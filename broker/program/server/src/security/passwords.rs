@@ -206,7 +206,7 @@ pub enum HashingError {
 
 /// Hashes a password with a random salt, as a PHC string. Takes tens of milliseconds.
 pub fn hash(password: &[u8]) -> Result<String, HashingError> {
-    let salt = crate::clock::random_u128()?.to_be_bytes();
+    let salt = crate::clock_and_randomness::random_u128()?.to_be_bytes();
     let params = Params::new(MEMORY_KIB, PASSES, 1, None).map_err(HashingError::Parameters)?;
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
         .hash_password_with_salt(password, &salt)
@@ -218,7 +218,9 @@ pub fn hash(password: &[u8]) -> Result<String, HashingError> {
 pub fn with_verifiers(hash: &str, password: &[u8]) -> Result<String, HashingError> {
     let mut verifiers = Vec::new();
     for algorithm in scram::Algorithm::ALL {
-        verifiers.push(Verifier::new(algorithm, password, crate::clock::random_u128()?.to_be_bytes()).to_string());
+        verifiers.push(
+            Verifier::new(algorithm, password, crate::clock_and_randomness::random_u128()?.to_be_bytes()).to_string(),
+        );
     }
     Ok(StoredPassword { hash, verifiers: verifiers.iter().map(String::as_str).collect() }.to_string())
 }

@@ -17,7 +17,7 @@ use sha2::{Digest, Sha256};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::config::TlsFiles;
-use crate::config::text_decoding;
+use crate::config::utf8_utf16_decoding;
 use crate::fatal_error::{ExitKind, Failure};
 
 /// The contents of the certificate files, read at one time.
@@ -32,7 +32,7 @@ impl Pem {
     /// Reads the three files. An error names its file.
     pub fn read(files: &TlsFiles) -> Result<Self, Failure> {
         // A byte-order mark would hide the first certificate.
-        let text = |bytes: Vec<u8>| text_decoding::decode(&bytes).map_or(bytes, String::into_bytes);
+        let text = |bytes: Vec<u8>| utf8_utf16_decoding::decode(&bytes).map_or(bytes, String::into_bytes);
         let read = |path: &Path| std::fs::read(path).map(text).map_err(|error| bad(path, &error.to_string()));
         Ok(Self { ca: read(&files.ca)?, cert: read(&files.cert)?, key: read(&files.key)? })
     }

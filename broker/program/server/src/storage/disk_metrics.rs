@@ -11,7 +11,7 @@ use holdfast_journal::{DiskSpace, FileSystem, HoldingFileSystem, RealFileSystem,
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-use crate::storage::read_retries::ReadRetries;
+use crate::storage::startup_read_retries::ReadRetries;
 
 /// The journal asks for the free space after each write. An answer is used this long, unless files are made or removed.
 const SPACE_IS_KNOWN: Duration = Duration::from_millis(50);

@@ -8,4 +8,4 @@ pub(crate) mod disk_space;
 pub(crate) mod journal_pause;
 pub(crate) mod journal_replacement;
 pub(crate) mod journal_thread;
-mod read_retries;
+mod startup_read_retries;

@@ -27,7 +27,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
 use crate::archive::io_threads::ArchiveThreads;
-use crate::clock::{Clock, wall_ms};
+use crate::clock_and_randomness::{Clock, wall_ms};
 use crate::monitoring::logging::EventLog;
 use crate::monitoring::metrics::NodeMetrics;
 use crate::monitoring::startup_progress::Startup;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_amqp_codec::{BasicProperties, FieldValue, ShortStr};
 use holdfast_session::adapter::Message;
-use holdfast_session::amqp1_origin_header::ORIGIN_HEADER;
+use holdfast_session::amqp1_preserved_fields::ORIGIN_HEADER;
 
 use super::{CORRELATION_ID, ENCODED, MESSAGE_ID, REPLY_TOPIC, Sections, bytes_of, is_brokers};
 use crate::address::{TOPICS, encoded, of_queue};

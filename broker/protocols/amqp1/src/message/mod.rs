@@ -1,7 +1,7 @@
 //! Converts messages between AMQP 1.0 and the AMQP 0-9-1 form in which the broker stores them, following RabbitMQ's
 //! conversion tables.
 //!
-//! A header ([`holdfast_session::amqp1_origin_header`]) preserves what the conversion would lose: the message's
+//! A header ([`holdfast_session::amqp1_preserved_fields`]) preserves what the conversion would lose: the message's
 //! original bytes from its annotations on, without the body. A single data section is kept there too, emptied, because
 //! it has several encodings.
 //!
@@ -10,14 +10,14 @@
 //!                                               └───────────── bare message ─────────────────┘
 //! ```
 //!
-//! `to_stored` and `from_stored` hold the two directions. `reject_scheduled_delivery` refuses delayed delivery, and `text_body` shows a body
+//! `to_stored` and `from_stored` hold the two directions. `reject_scheduled_delivery` refuses delayed delivery, and `to_plain_text` shows a body
 //! that is a string to other protocols.
 
 mod from_stored;
 mod reject_scheduled_delivery;
 #[cfg(test)]
 mod tests;
-mod text_body;
+mod to_plain_text;
 mod to_stored;
 
 use holdfast_amqp_codec::ReplyCode;
@@ -25,7 +25,7 @@ use holdfast_session::Refusal;
 
 use crate::codec::{Kind, MAX_DEPTH, Value};
 pub(crate) use from_stored::encode;
-pub use text_body::{plain_text, text_properties};
+pub use to_plain_text::{plain_text, text_properties};
 pub(crate) use to_stored::{field_of, table_of};
 
 /// The `type` of a stored message whose body consists of encoded sections.

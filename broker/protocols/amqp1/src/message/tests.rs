@@ -1,7 +1,7 @@
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, Properties, ShortStr};
 use holdfast_session::adapter::Message;
-use holdfast_session::amqp1_origin_header::without_origin;
+use holdfast_session::amqp1_preserved_fields::without_origin;
 use proptest::prelude::*;
 
 use super::{Sections, bytes_of, encode};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, JMS_GROUP_HEADER, ReplyCode, ShortStr};
 use holdfast_session::Refusal;
 use holdfast_session::adapter::{MAX_HEADER_BYTES, Message};
-use holdfast_session::amqp1_origin_header::ORIGIN_HEADER;
+use holdfast_session::amqp1_preserved_fields::ORIGIN_HEADER;
 
 use super::{CORRELATION_ID, ENCODED, MESSAGE_ID, REPLY_TOPIC, Sections, bytes_of, is_brokers};
 use crate::address::{Address, TOPICS};

@@ -22,11 +22,11 @@
 //! |---|---|
 //! | `offset_map` | the last offset of each key of a round |
 //! | `obsolete_records` | the records that earlier rounds have found replaced |
-//! | `retained_records` | what replaces a chunk |
+//! | `rebuild_compacted_chunk` | what replaces a chunk |
 
 mod obsolete_records;
 mod offset_map;
-mod retained_records;
+mod rebuild_compacted_chunk;
 
 use bytes::Bytes;
 use holdfast_machines::codec::{DecodeError, Message};
@@ -42,7 +42,7 @@ use crate::records::{MAX_BATCH_BYTES, Unpacked};
 use crate::topics::config_keys::value_of;
 use obsolete_records::Marks;
 use offset_map::{BYTES_PER_KEY, OffsetMap};
-use retained_records::Survivors;
+use rebuild_compacted_chunk::Survivors;
 
 /// Marks may take this part of a pass's memory, and the keys the rest.
 const MARKS_SHARE: usize = 4;

@@ -11,7 +11,7 @@
 //! | `regex_subscriptions` | the topics that match a subscription |
 //! | `consumer_group`, `offset_table`, `stored_records` | a group; its offsets; how both are stored |
 //! | `memory_budget`, `expiration` | who is charged for a group, and who is refused; what expires |
-//! | `restored_offsets` | the offsets of a topic that is restored in place |
+//! | `offsets_from_backup` | the offsets of a topic that is restored in place |
 //! | `classic_protocol` | members of the classic protocol, whose subscriptions and assignments are opaque |
 //! | `consumer_protocol`, `assignors` | members of the consumer protocol (KIP-848), and their partitions |
 //! | `offset_requests` | commits, fetches and deletes offsets |
@@ -28,8 +28,8 @@ mod expiration;
 mod memory_budget;
 mod offset_requests;
 mod offset_table;
+mod offsets_from_backup;
 mod regex_subscriptions;
-mod restored_offsets;
 mod stored_records;
 mod transactions;
 
@@ -48,8 +48,8 @@ use consumer_group::Group;
 use memory_budget::Charge;
 pub use memory_budget::{BudgetKind, GroupBudget, GroupBudgets, Shortage};
 pub use offset_requests::Position;
+pub use offsets_from_backup::restored_record;
 pub use regex_subscriptions::PatternMatcher;
-pub use restored_offsets::restored_record;
 pub use transactions::{Enlisted, Marker, Verdict, Verification, commits_by_stream, committed_transactions};
 
 const MAX_ID_BYTES: usize = 255;

@@ -1,11 +1,11 @@
 //! Simulated Kafka clients. Like real ones, they keep their state when they connect again, and retry.
 //!
-//! `producer` has the producer, `consumer` the reader, `delete_records` the client that deletes records, and `consumer_groups` the
+//! `producer` has the producer, `consumer` the reader, `fetch_after_delete_records` the client that deletes records, and `consumer_groups` the
 //! members of both kinds of consumer group. `transactional_producer` writes in transactions, and `read_committed` reads them.
 
 mod consumer;
 mod consumer_groups;
-mod delete_records;
+mod fetch_after_delete_records;
 mod producer;
 pub(super) mod read_committed;
 mod transactional_producer;
@@ -111,7 +111,7 @@ impl Client {
             KafkaRole::Producer => producer::produce(&self).await,
             KafkaRole::Reader => consumer::read(&self).await,
             KafkaRole::Committer => consumer_groups::commit(&self).await,
-            KafkaRole::Deleter => delete_records::delete_records(&self).await,
+            KafkaRole::Deleter => fetch_after_delete_records::delete_records(&self).await,
             KafkaRole::Transactor => transactional_producer::transact(&self).await,
             KafkaRole::Abandoner => transactional_producer::abandon(&self).await,
             KafkaRole::Auditor => read_committed::audit(&self).await,
@@ -185,7 +185,7 @@ impl Client {
         let topics = vec![
             topic(LOG, 2, &[("retention.ms", "-1")]),
             topic(TABLE, 1, &compacted),
-            topic(delete_records::TOPIC, 1, &[("retention.ms", "-1")]),
+            topic(fetch_after_delete_records::TOPIC, 1, &[("retention.ms", "-1")]),
         ];
         let request = CreateTopicsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false };
         let codes = call!(self, CreateTopics, request).topics.into_iter().map(|topic| topic.code);

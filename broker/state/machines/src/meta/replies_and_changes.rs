@@ -1,7 +1,7 @@
 //! The outputs of applying a command to the cluster's metadata: the reply to the member that sent it, and notices of
 //! what changed.
 
-use super::topology::close_to_publishers::ClosedQueues;
+use super::topology::refuse_publishes_before_delete::ClosedQueues;
 use crate::codec::{codec_enum, codec_struct};
 use crate::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId, SessionId};
 use std::fmt;

@@ -5,8 +5,8 @@
 use super::{QueueMachine, QueueReply};
 use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
-use crate::dense_map::DenseMap;
 use crate::ids::QueueId;
+use crate::prefix_compressed_map::DenseMap;
 use bytes::Bytes;
 
 /// The keys of transactional ids begin with this. A record with just this key says that none of them was set back.

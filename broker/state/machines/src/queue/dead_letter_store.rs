@@ -13,9 +13,9 @@
 //! sent twice is therefore stored once.
 
 use super::command::Span;
-use super::dead_letter_counts::{DeadLetterCount, DeadLetterCounts};
 use super::message_record::MessageRecord;
 use super::numbering_after_recovery::{NUMBERS_PER_INCARNATION, last_number_before};
+use super::pending_dead_letter_counts::{DeadLetterCount, DeadLetterCounts};
 use super::repacking::ToScan;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum};
 use crate::ids::{MessageRef, QueueId, RaftGroupId};

@@ -1,11 +1,11 @@
 //! Enforces queue length limits: a full queue drops its oldest messages, or refuses new ones.
 
-use super::dead_letter_counts::Amount;
 use super::dead_letter_store::{DeadMessage, DeathReason, RemovedMessages};
 use super::effect::{QueueEffect, QueueReply};
-use super::limit_settings::{Overflow, QueueLimits};
+use super::limit_and_delivery_settings::{Overflow, QueueLimits};
 use super::machine::QueueMachine;
 use super::message_record::MessageRecord;
+use super::pending_dead_letter_counts::Amount;
 use super::state::Queue;
 use crate::codec::{Message, codec_struct};
 use crate::ids::{MessageRef, QueueId};

@@ -1,6 +1,5 @@
 //! The queue state machine of a Raft group: its state, the execution of commands, and snapshots.
 
-use super::channel_index::ChannelIndex;
 use super::command::{QueueCommand, QueueSettings};
 use super::consumer::{Consumer, Tag};
 use super::continue_after_data_loss::depends_on_queue_state;
@@ -10,6 +9,7 @@ use super::effect::{Delivery, QueueEffect, QueueReply, QueueStats};
 use super::log_entry_refcounts::LiveIndexes;
 use super::message_rates::ApplyTimes;
 use super::message_record::MessageRecord;
+use super::queues_by_channel::ChannelIndex;
 use super::repacking::{Place, Repacked};
 use super::replicated_clock::decode_time;
 use super::state::{EndedBy, Queue};

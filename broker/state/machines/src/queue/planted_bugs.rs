@@ -2,9 +2,9 @@
 //! what it does.
 
 use super::command::{Outcome, Span};
-use super::dead_letter_counts::Amount;
 use super::machine::QueueMachine;
 use super::message_record::MessageRecord;
+use super::pending_dead_letter_counts::Amount;
 use super::state::Queue;
 use super::stream::{Payload, StreamMessage};
 use crate::codec::Message;

@@ -8,7 +8,7 @@ use super::dead_letter_store::{DeadLetterOrigin, DeadMessage, DeathReason, Recei
 use super::deduplication::DeduplicationIndex;
 use super::effect::{CancelReason, Delivery, QueueEffect, QueueStats};
 use super::in_place_restore::Restore;
-use super::limit_settings::QueueLimits;
+use super::limit_and_delivery_settings::QueueLimits;
 use super::link_deduplication::ForwardedIds;
 use super::lost_message_restore::LostPositions;
 use super::message_groups::Taker;

@@ -12,7 +12,7 @@ use super::command::QueueSettings;
 use super::dead_letter_store::{DeathReason, RemovedMessages};
 use super::deduplication::DeduplicationIndex;
 use super::effect::QueueEffect;
-use super::limit_settings::QueueLimits;
+use super::limit_and_delivery_settings::QueueLimits;
 use super::machine::{QueueMachine, size_of};
 use super::message_properties::{QueueingProperties, delay_ms};
 use super::message_record::MessageRecord;

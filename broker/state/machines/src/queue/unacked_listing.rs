@@ -6,7 +6,7 @@
 use super::consumer::Unsettled;
 use super::machine::QueueMachine;
 use super::message_record::MessageRecord;
-use super::top_k::SmallestK;
+use super::select_k_smallest::SmallestK;
 use crate::codec::codec_struct;
 use crate::ids::{ConsumerId, QueueId};
 use crate::version::MachineVersion;

@@ -5,11 +5,11 @@ use bytes::Bytes;
 use holdfast_machines::codec::Message;
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{BootId, SessionId};
+use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{
     Binding, Destination, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewUser, Permission, Vhost,
 };
 use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueMachine, QueueReply};
-use holdfast_machines::restore_steps::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::{Machine, Publication};
 
 const LATE: BootId = BootId(0x1a7e);

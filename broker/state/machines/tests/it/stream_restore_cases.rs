@@ -4,12 +4,12 @@ use crate::support::stream::*;
 use crate::support::*;
 use holdfast_machines::field_table::Value;
 use holdfast_machines::ids::{BootId, RaftGroupId, SessionId};
+use holdfast_machines::in_place_restore_requests::RestoreTarget;
 use holdfast_machines::meta::{
     KAFKA_TOPIC, Limits, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewSuperStream, Partitions,
     Restoration, StreamRestoreCommand, StreamRules, TopicCommand, TopicSettings,
 };
 use holdfast_machines::queue::{ConsumerGroupChange, QueueCommand, QueueMachine, QueueReply, StreamStart};
-use holdfast_machines::restore_steps::RestoreTarget;
 use proptest::prelude::*;
 
 const LATER_MS: u64 = 1_000 * HOUR_MS;

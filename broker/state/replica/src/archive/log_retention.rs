@@ -14,7 +14,7 @@ use holdfast_machines::time::{Duration, Instant};
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::Context;
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 
 /// The replica of a deleted group needs about as much memory as this many entries of a log.
 const ENTRIES_OF_A_REPLICA: u64 = 256;

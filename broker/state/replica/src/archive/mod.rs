@@ -3,10 +3,10 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `log_positions` | what they have reached, for the archive's points |
+//! | `report_log_positions` | what they have reached, for the archive's points |
 //! | `log_retention` | keeps what the archive lacks |
 //! | `export` | gives it entries and states |
 
 pub(crate) mod export;
-pub(crate) mod log_positions;
 pub(crate) mod log_retention;
+pub(crate) mod report_log_positions;

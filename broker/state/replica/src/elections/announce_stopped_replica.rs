@@ -14,7 +14,7 @@ use crate::envelope::Body;
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::{Context, Header};
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 
 /// The interval between two messages of one replica. It is shorter than an election timeout, so that a peer that missed
 /// the first message soon gets another.

@@ -10,7 +10,7 @@ use holdfast_machines::invariant::Inconsistency;
 
 use crate::group::Group;
 use crate::host::Host;
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 
 impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Checks the group's replica here, and its machine. Skips a replica that takes no part.

@@ -22,7 +22,7 @@ use crate::group::write_batches::AfterWrite;
 use crate::group::{Group, Leadership};
 use crate::host::context::Context;
 use crate::log::replay_budget::ENTRY_REPLAY_BYTES;
-use crate::repair::version_mismatch::QuarantineCause;
+use crate::repair::quarantine_too_new_data::QuarantineCause;
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn process(&mut self, cx: &mut Context<M::Effect>) {

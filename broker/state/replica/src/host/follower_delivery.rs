@@ -9,7 +9,7 @@ use holdfast_machines::time::{Duration, Instant};
 use raft::ProgressState;
 
 use crate::host::Host;
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 
 /// For this long after a delivery, a follower caches live payloads as a leader does.
 const CACHES_FOR: Duration = Duration::from_secs(60);

@@ -2,30 +2,30 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `replica_state` | the states that a replica can be in |
+//! | `lifecycle_states` | the states that a replica can be in |
 //! | `replica_lifecycle` | create, join, restore, destroy |
 //! | `context` | the state that all groups of a host share |
-//! | `shared_resources` | what several hosts of one member share |
+//! | `parallel_hosts` | what several hosts of one member share |
 //! | `follower_delivery` | lets a follower's member deliver messages from its own log |
 //! | `replication_lag` | how far replicas are behind their leaders |
 //! | `panic_guard` | a panic takes one replica out of service, not the process |
 //! | `early_messages` | envelopes for groups that are not known yet |
-//! | `journal_maintenance` | the journal's reports: moved bodies, logs to shorten, lost payloads and checkpoints |
+//! | `after_journal_maintenance` | the journal's reports: moved bodies, logs to shorten, lost payloads and checkpoints |
 //! | `raft_warnings` | passes raft-rs' warnings on to the log |
 //! | `planted_bugs` | panics that the simulator injects |
 
+pub(crate) mod after_journal_maintenance;
 pub(crate) mod context;
 pub(crate) mod early_messages;
 mod follower_delivery;
-pub(crate) mod journal_maintenance;
+pub(crate) mod lifecycle_states;
 pub(crate) mod panic_guard;
+pub(crate) mod parallel_hosts;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
 pub(crate) mod raft_warnings;
 pub(crate) mod replica_lifecycle;
-pub(crate) mod replica_state;
 mod replication_lag;
-pub(crate) mod shared_resources;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -50,8 +50,8 @@ use crate::group::Group;
 use crate::group::write_batches::{AfterWrite, WriteBatches};
 use crate::host::context::{Cache, Context};
 use crate::host::early_messages::ParkedEnvelopes;
+use crate::host::lifecycle_states::Replica;
 use crate::host::raft_warnings::RaftWarnings;
-use crate::host::replica_state::Replica;
 use crate::load::concurrency_window::ConcurrencyWindow;
 use crate::load::heartbeat_throttle::HeartbeatThrottle;
 use crate::load::work_queue::GroupWorkQueue;

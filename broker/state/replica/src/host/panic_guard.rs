@@ -13,8 +13,8 @@ use crate::api::HostOutput;
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::Context;
-use crate::host::replica_state::Replica;
-use crate::repair::version_mismatch::QuarantineCause;
+use crate::host::lifecycle_states::Replica;
+use crate::repair::quarantine_too_new_data::QuarantineCause;
 
 thread_local! {
     static GUARDED: Cell<bool> = const { Cell::new(false) };

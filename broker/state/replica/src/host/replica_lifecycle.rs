@@ -21,12 +21,12 @@ use crate::api::{CreateError, EntryId, HostOutput, RaftGroupSpec, RaftGroupStatu
 use crate::group::write_batches::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 use crate::log::GroupLog;
 use crate::log::fork_detection::TermHistory;
 use crate::membership::encoding::StoredConf;
 use crate::recovery::unusable_replica_error::CopyError;
-use crate::repair::version_mismatch::QuarantineCause;
+use crate::repair::quarantine_too_new_data::QuarantineCause;
 use holdfast_machines::time::Instant;
 
 pub(crate) const INITIAL_INDEX: u64 = 1;

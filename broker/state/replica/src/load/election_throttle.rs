@@ -10,7 +10,7 @@ use holdfast_machines::ids::RaftGroupId;
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::Context;
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn has_live_leader(&self, cx: &Context<M::Effect>) -> bool {

@@ -11,8 +11,8 @@ use raft::eraftpb::HardState;
 use tracing::debug;
 
 use crate::group::Group;
+use crate::host::after_journal_maintenance::PINNED_BEYOND_MEASURE;
 use crate::host::context::Context;
-use crate::host::journal_maintenance::PINNED_BEYOND_MEASURE;
 use crate::log::background_snapshot_codec::{Purpose, StateLabel};
 use crate::log::replay_budget::{MIN_GAIN, Tail};
 

@@ -28,8 +28,8 @@ use crate::api::{CreateError, EntryId, HostOutput, RaftGroupStatus, Role, is_mac
 use crate::group::write_batches::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
+use crate::host::lifecycle_states::Replica;
 use crate::host::replica_lifecycle::INITIAL_INDEX;
-use crate::host::replica_state::Replica;
 use crate::log::GroupLog;
 use crate::log::body_locations::{Bodies, PlacedBody};
 use crate::log::fork_detection::TermHistory;

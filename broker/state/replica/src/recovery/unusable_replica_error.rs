@@ -3,7 +3,7 @@
 use holdfast_journal::ReadError;
 use holdfast_machines::codec::DecodeError;
 
-use crate::repair::version_mismatch::QuarantineCause;
+use crate::repair::quarantine_too_new_data::QuarantineCause;
 
 /// The texts follow the name of the group or its copy.
 #[derive(Debug, thiserror::Error)]

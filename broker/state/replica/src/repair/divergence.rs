@@ -22,11 +22,11 @@ use crate::envelope::{Body, Envelope, Sample, SnapshotOffer, entry_payload};
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::{Context, Header};
+use crate::host::lifecycle_states::Replica;
 use crate::host::replica_lifecycle::INITIAL_INDEX;
-use crate::host::replica_state::Replica;
 use crate::log::fork_detection::TermHistory;
 use crate::membership::encoding::StoredConf;
-use crate::repair::version_mismatch::QuarantineCause;
+use crate::repair::quarantine_too_new_data::QuarantineCause;
 
 /// Larger payloads are not read for a sample, which may be sent many times.
 const SAMPLED_BYTES: u32 = 1 << 20;

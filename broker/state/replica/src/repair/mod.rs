@@ -7,11 +7,11 @@
 //! | `panic_restart` | restarts a replica from its disk after its code panicked |
 //! | `divergence` | replicas whose committed entries differ from their leader's |
 //! | `stuck_replicas` | replicas that do not catch up |
-//! | `version_mismatch` | replicas that only a newer build can read |
+//! | `quarantine_too_new_data` | replicas that only a newer build can read |
 
 pub(crate) mod divergence;
 pub(crate) mod online_repair;
 pub(crate) mod panic_restart;
+pub(crate) mod quarantine_too_new_data;
 pub(crate) mod startup_repair;
 pub(crate) mod stuck_replicas;
-pub(crate) mod version_mismatch;

@@ -39,13 +39,13 @@ use crate::group::write_batches::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
 use crate::host::context::Context;
+use crate::host::lifecycle_states::Replica;
 use crate::host::panic_guard::guarded;
-use crate::host::replica_state::Replica;
 use crate::repair::panic_restart::Rebuild;
+use crate::repair::quarantine_too_new_data::QuarantineCause;
 use crate::repair::startup_repair::{
     ASK_EVERY, Compacted, FoundEntry, MAX_ASKED, MAX_MISSING, MAX_REWRITTEN_BYTES, TIMEOUT, WantedEntry,
 };
-use crate::repair::version_mismatch::QuarantineCause;
 
 /// A replica that has stopped. It waits for lost records, or for its restart after a panic.
 pub(crate) struct OnlineRepair<M: Machine, R: EntryReader> {

@@ -24,10 +24,10 @@ use crate::group::write_batches::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
 use crate::host::context::Context;
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 use crate::membership::encoding::StoredConf;
 use crate::repair::online_repair::OnlineRepair;
-use crate::repair::version_mismatch::QuarantineCause;
+use crate::repair::quarantine_too_new_data::QuarantineCause;
 
 #[derive(Default)]
 pub(crate) struct Rebuild {

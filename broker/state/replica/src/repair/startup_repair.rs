@@ -34,7 +34,7 @@ use crate::group::Group;
 use crate::group::write_batches::AfterWrite;
 use crate::host::Host;
 use crate::host::context::{Context, Header};
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 use crate::membership::encoding::StoredConf;
 
 /// The interval between requests to the peers.

@@ -26,7 +26,7 @@ use crate::host::panic_guard::Panic;
 use crate::log::background_snapshot_codec::{AnyDecoded, Encoding};
 use crate::log::body_locations::{Bodies, PlacedBody, Seeker};
 use crate::membership::encoding::StoredConf;
-use crate::repair::version_mismatch::QuarantineCause;
+use crate::repair::quarantine_too_new_data::QuarantineCause;
 use crate::snapshot::disk_reservation::{DiskReservation, SpaceBackoff};
 use crate::snapshot::send::first_payload;
 

@@ -1,7 +1,7 @@
 //! Computes the conditions that summarise all backup schedules of a cluster. A cluster without schedules does not have
 //! them.
 
-use super::super::super::observe::backup_schedules::ScheduleFacts;
+use super::super::super::observe::scheduled_backup_health::ScheduleFacts;
 use crate::{
     api::v1alpha1::{BackupMention, Reason},
     reconciler::conditions::{ConditionState, ConditionStatus},

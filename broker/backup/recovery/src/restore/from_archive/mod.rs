@@ -10,9 +10,9 @@
 //! | `replay_raft_group` | one group: its machine, and what is written but not applied |
 //! | `progress` | how far the reader has come, as the journal keeps it |
 //! | `journal_maintenance` | the journal's background work, which frees the space of consumed messages |
-//! | `bootstrap` | the last step, and its check |
+//! | `finalize_journal` | the last step, and its check |
 //! | `standby` | a reader that follows the archive, and its claim |
-//! | `lost_messages`, `lost_message_batches` | finds what a failover has lost; batches it for one queue |
+//! | `messages_lost_in_failover`, `batch_failover_losses` | finds what a failover has lost; batches it for one queue |
 //! | `selective_read` | the metadata, or some groups, for a restore into a running cluster |
 //!
 //! Invariants:
@@ -21,10 +21,10 @@
 //! - Groups are written under the keys of their restored incarnations, so the last step copies no message.
 //! - Before that step no member can use the journal: no checkpoint has a membership.
 
-mod bootstrap;
+mod batch_failover_losses;
+mod finalize_journal;
 mod journal_maintenance;
-mod lost_message_batches;
-mod lost_messages;
+mod messages_lost_in_failover;
 mod progress;
 mod replay_raft_group;
 mod selective_read;
@@ -39,9 +39,9 @@ use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::{MetaMachine, restored_incarnation};
 use holdfast_replica::group_key;
 
-pub use bootstrap::{check_bootstrap_member, is_finished};
-pub use lost_message_batches::{LostKind, LostQueue, Selection};
-pub use lost_messages::Failover;
+pub use batch_failover_losses::{LostKind, LostQueue, Selection};
+pub use finalize_journal::{check_bootstrap_member, is_finished};
+pub use messages_lost_in_failover::Failover;
 use progress::{PROGRESS_KEY, ProgressRecord};
 use replay_raft_group::Follower;
 pub use selective_read::{ArchivedGroup, metadata_at, queue_names, read_groups};

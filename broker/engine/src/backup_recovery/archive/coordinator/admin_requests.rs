@@ -7,12 +7,12 @@ use holdfast_machines::{Machine, MachineVersion};
 
 use super::Coordinator;
 use super::main_loop::CoordinatorLoop;
+use super::ownership_handover::CoordinatorAction;
 use super::pending_backups::check_name;
-use super::takeover::CoordinatorAction;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::pending_admin_requests::need_metadata;
-use crate::cluster::serving_state::archive_record;
-use crate::cluster::{Cluster, serving_state};
+use crate::cluster::stop_serving_on_takeover::archive_record;
+use crate::cluster::{Cluster, stop_serving_on_takeover};
 use crate::cx::Cx;
 use crate::io::AdminRequestId;
 use crate::stats::ArchiveBackup;
@@ -48,7 +48,7 @@ impl Coordinator {
     /// The feed, if this member coordinates an archive that takes ordinary pages.
     fn open_loop(&mut self, cluster: &Cluster, cx: &Cx) -> Result<&mut CoordinatorLoop, AdminError> {
         need_archive(cluster, cx)?;
-        if let Some(why) = serving_state::why_closed(cluster.metadata()) {
+        if let Some(why) = stop_serving_on_takeover::why_closed(cluster.metadata()) {
             return Err(refused(AdminErrorKind::Conflict, why, "its archive takes no changes"));
         }
         let Some(feed) = self.main_loop.as_deref_mut().filter(|_| cluster.lease_fresh(cx)) else {

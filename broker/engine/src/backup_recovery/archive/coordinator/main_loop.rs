@@ -14,17 +14,17 @@ use holdfast_machines::time::{Duration, Instant};
 
 use super::health_problem::ArchiveProblem;
 use super::index_page_store::{PageEffects, PageStore, Progress};
+use super::ownership_handover::{CoordinatorAction, Position, next_action};
 use super::pending_backups::PendingBackups;
 use super::pending_recovery_points::PendingCuts;
 use super::status::{PublishedStatus, report_lost_pages};
 use super::status_broadcasts::{BroadcastContents, LogRetention, StatusBroadcaster};
 use super::status_listener::InheritedState;
-use super::takeover::{CoordinatorAction, Position, next_action};
 use super::upload_assignments::ShippingOrders;
 use super::writer_token::Writer;
 use super::{ArchiveContext, Recorder};
-use crate::cluster::serving_state;
-use crate::cluster::serving_state::archive_record;
+use crate::cluster::stop_serving_on_takeover;
+use crate::cluster::stop_serving_on_takeover::archive_record;
 use crate::cx::config::ArchiveSettings;
 use crate::io::archive_index_jobs::PageJobResult;
 use crate::peer_protocol::archive_shipping::ShipReport;
@@ -183,7 +183,7 @@ impl CoordinatorLoop {
     }
 
     fn choose_action(&mut self, context: &mut ArchiveContext<'_>) {
-        let (now, closing) = (context.cx.now, serving_state::closing(context.cluster.metadata()));
+        let (now, closing) = (context.cx.now, stop_serving_on_takeover::closing(context.cluster.metadata()));
         self.blocker = self.broadcaster.blocker(&self.settings.url, context.cluster);
         self.drained.take_if(|(of, _)| Some(*of) != closing);
         if let (Some(closing), None) = (closing, self.drained)
@@ -303,7 +303,7 @@ impl CoordinatorLoop {
         let (interval, due) = (self.interval(), self.round.since + self.interval());
         let is_awaited = self.is_starting
             || self.backups.is_making()
-            || serving_state::closing(context.cluster.metadata()).is_some();
+            || stop_serving_on_takeover::closing(context.cluster.metadata()).is_some();
         let is_in_time = is_awaited || self.cut_came + interval.min(2 * SECOND) / 4 >= due;
         self.round.is_hurried
             || (self.cuts.last() > self.round.target && self.cut_came > self.round.since && is_in_time)
@@ -426,7 +426,8 @@ impl CoordinatorLoop {
             return;
         }
         let kept = self.kept(context);
-        let awaits_drain = serving_state::closing(context.cluster.metadata()).is_some() && self.drained.is_none();
+        let awaits_drain =
+            stop_serving_on_takeover::closing(context.cluster.metadata()).is_some() && self.drained.is_none();
         if !self.broadcaster.is_due(kept, &self.cuts, awaits_drain, context.cluster, context.cx.now) {
             return;
         }

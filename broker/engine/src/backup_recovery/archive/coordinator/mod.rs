@@ -9,7 +9,7 @@
 //! | `main_loop` | one term of a coordinator: its rounds of orders and pages |
 //! | `pending_recovery_points`, `upload_assignments` | the cuts that wait for a page; who ships what |
 //! | `index_page_store`, `writer_token` | the requests to the store; the token that pages carry |
-//! | `takeover` | what a hand-over, a claim or another writer means for the next step |
+//! | `ownership_handover` | what a hand-over, a claim or another writer means for the next step |
 //! | `pending_backups`, `admin_requests` | backups that are made or released; the admin requests |
 //! | `status`, `health_problem` | the status and its log events |
 //! | `status_broadcasts`, `status_listener` | what the coordinator tells the members; what each makes of it |
@@ -18,12 +18,12 @@ pub(crate) mod admin_requests;
 mod health_problem;
 mod index_page_store;
 mod main_loop;
+mod ownership_handover;
 mod pending_backups;
 mod pending_recovery_points;
 mod status;
 mod status_broadcasts;
 mod status_listener;
-mod takeover;
 mod upload_assignments;
 mod writer_token;
 
@@ -34,8 +34,8 @@ use holdfast_machines::{Machine, MachineVersion};
 
 use super::recovery_points::Points;
 use super::shipping::LogShipper;
-use crate::cluster::serving_state::archive_record;
-use crate::cluster::{Cluster, serving_state};
+use crate::cluster::stop_serving_on_takeover::archive_record;
+use crate::cluster::{Cluster, stop_serving_on_takeover};
 use crate::command_waiters::Waiter;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
@@ -189,7 +189,7 @@ impl Coordinator {
         let age = |last: ArchivePoint| cluster.time.best_time_ms(cx).saturating_sub(last.time_ms);
         metrics.archive_point_age_ms = status
             .last_point
-            .filter(|_| status.continuous && serving_state::closing(cluster.metadata()).is_none())
+            .filter(|_| status.continuous && stop_serving_on_takeover::closing(cluster.metadata()).is_none())
             .map(age);
         metrics.archive_queues_behind = status.queues_behind.count;
     }

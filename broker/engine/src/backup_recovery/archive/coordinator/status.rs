@@ -8,8 +8,8 @@ use holdfast_machines::time::Duration;
 use super::ArchiveContext;
 use super::health_problem::ArchiveProblem;
 use super::main_loop::CoordinatorLoop;
-use super::takeover::CoordinatorAction;
-use crate::cluster::{Cluster, serving_state};
+use super::ownership_handover::CoordinatorAction;
+use crate::cluster::{Cluster, stop_serving_on_takeover};
 use crate::cx::Cx;
 use crate::io::Severity;
 use crate::stats::{ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, NamedQueues};
@@ -120,7 +120,7 @@ impl CoordinatorLoop {
 
     fn delay(&self, head: &Head, cluster: &Cluster, cx: &Cx) -> Option<ArchiveProblem> {
         let running_for = cx.now.since(self.running?);
-        if !self.settings.continuous && serving_state::closing(cluster.metadata()).is_none() {
+        if !self.settings.continuous && stop_serving_on_takeover::closing(cluster.metadata()).is_none() {
             return self.orders.problem();
         }
         let Some(newest) = head.newest.filter(|_| !head.places.is_empty()) else {

@@ -10,7 +10,7 @@ use super::ArchiveContext;
 use super::pending_recovery_points::PendingCuts;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
-use crate::cluster::serving_state::archive_record;
+use crate::cluster::stop_serving_on_takeover::archive_record;
 use crate::cx::Cx;
 use crate::io::Severity;
 use crate::peer_protocol::archive_status::{BroadcastAck, StatusBroadcast};

@@ -32,7 +32,7 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion, planted_bug};
 
 use crate::cluster::Cluster;
-use crate::cluster::metadata::leases::first_round;
+use crate::cluster::metadata::freshness_leases::first_round;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::io::Severity;

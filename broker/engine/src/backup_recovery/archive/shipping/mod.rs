@@ -4,11 +4,11 @@
 //! | file | holds |
 //! |---|---|
 //! | `upload_task` | one order, a job at a time |
-//! | `log_ranges` | entries, an initial state or a later state: what a replica ships for a missing range |
+//! | `select_and_read_entries` | entries, an initial state or a later state: what a replica ships for a missing range |
 //! | `backlog_limit` | the limit of what is kept |
 
 mod backlog_limit;
-mod log_ranges;
+mod select_and_read_entries;
 mod upload_task;
 
 use std::collections::BTreeMap;

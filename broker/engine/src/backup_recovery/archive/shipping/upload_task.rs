@@ -10,7 +10,7 @@ use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::ExportBudget;
 
-use super::log_ranges::Range;
+use super::select_and_read_entries::Range;
 use crate::cluster::Cluster;
 use crate::cluster::replicas::worker_sharding::Hosts;
 use crate::cx::Cx;

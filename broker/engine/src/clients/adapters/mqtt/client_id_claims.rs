@@ -13,7 +13,7 @@ use holdfast_session::{Call, Refusal};
 
 use super::conversions::stored_message;
 use super::{MqttSessions, NextStep, declare_retained, queue_is_gone};
-use crate::amqp::arguments::{refusal_of, table_of};
+use crate::amqp::convert_arguments_and_errors::{refusal_of, table_of};
 use crate::clients::Connections;
 use crate::clients::connections::session_state::Client;
 use crate::clients::gate::ClientGate;

@@ -12,15 +12,15 @@
 //! | `retained_read_budget` | retained messages on their way to subscribers |
 //! | `slow_subscribers` | clean sessions whose clients fall behind |
 //! | `offline_qos0` | absent sessions that keep no QoS 0 |
-//! | `memory_limits` | the limits for retained topics and the state of QoS 2 |
+//! | `replica_memory_limits` | the limits for retained topics and the state of QoS 2 |
 //! | `client_counts` | the number of connected clients |
 
 mod authorization_preflight;
 mod client_counts;
 mod client_id_claims;
 mod conversions;
-pub(crate) mod memory_limits;
 pub(in crate::clients) mod offline_qos0;
+pub(crate) mod replica_memory_limits;
 mod retained_read_budget;
 mod retained_writes;
 mod session_expiry;
@@ -64,7 +64,7 @@ pub(crate) struct MqttSessions {
     retaining: BTreeMap<SessionId, retained_writes::RetainResults>,
     retained_reads: retained_read_budget::RetainedReadBudget,
     client_counts: client_counts::ClientCounts,
-    pub(crate) memory: memory_limits::ReplicaMemory,
+    pub(crate) memory: replica_memory_limits::ReplicaMemory,
     /// Calls that are made again at the next tick.
     deferred: Vec<(ClientChannel, MqttCall)>,
     pub(in crate::clients) expiry_scan: session_expiry::SessionExpiryScan,

@@ -9,7 +9,7 @@ use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::{Binding, Destination, MetaMachine, QueueInfo};
 use holdfast_mqtt::{QOS_HEADER, is_owed_by_binding};
 
-use crate::amqp::arguments::table_of;
+use crate::amqp::convert_arguments_and_errors::table_of;
 
 fn skips_qos_0(queue: &QueueInfo, meta: &MetaMachine) -> bool {
     meta.mqtt_session_of_queue(queue).is_some_and(|it| it.options.skips_qos_0 && !meta.is_mqtt_client_connected(it))

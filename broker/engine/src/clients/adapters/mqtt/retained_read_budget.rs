@@ -9,7 +9,7 @@ use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::queue::mqtt_state::Search;
 use holdfast_machines::time::{Duration, Instant};
 
-use super::memory_limits::own_replica;
+use super::replica_memory_limits::own_replica;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::ConnId;

@@ -10,7 +10,7 @@ use holdfast_session::mqtt_engine_calls::{MqttReply, Retain};
 use holdfast_session::{Refusal, Reply};
 
 use super::conversions::{stored_mark, stored_message};
-use super::memory_limits::own_replica;
+use super::replica_memory_limits::own_replica;
 use super::{MqttSessions, NextStep, QueueCall, declare_retained, queue_is_gone};
 use crate::clients::gate::ClientGate;
 use crate::cluster::Cluster;

@@ -16,13 +16,13 @@ use holdfast_machines::time::Instant;
 use holdfast_session::mqtt_engine_calls::EXCHANGE;
 
 use super::client_id_claims::name_client;
-use super::memory_limits::ReplicaMemory;
-use crate::amqp::arguments::arguments_of;
+use super::replica_memory_limits::ReplicaMemory;
+use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::amqp::routing_headers::{OVERHEAD_BYTES, property_of};
 use crate::clients::Commands;
 use crate::clients::gate::audit::Audit;
 use crate::clients::gate::route;
-use crate::cluster::{Cluster, serving_state};
+use crate::cluster::{Cluster, stop_serving_on_takeover};
 use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
 use crate::io::audit::{AuditLevel, AuditOutcome, AuditRecord};
@@ -127,8 +127,9 @@ impl SessionExpiryScan {
             *self = Self::default();
             return;
         }
-        let serves =
-            cluster.lease_fresh(cx) && cluster.registered() && serving_state::why_closed(cluster.metadata()).is_none();
+        let serves = cluster.lease_fresh(cx)
+            && cluster.registered()
+            && stop_serving_on_takeover::why_closed(cluster.metadata()).is_none();
         let Some(meta) = cluster.metadata().filter(|_| serves) else { return };
         let index = cluster.freshness.applied();
         if self.cursor == ClientId::default() && self.walked_at.replace(index) == Some(index) && self.earlier.is_empty()

@@ -6,13 +6,13 @@
 //! | file | holds |
 //! |---|---|
 //! | here | the handle of the admin API |
-//! | `reader_thread` | the thread: takes orders, reads, and bootstraps the cluster |
+//! | `restore_and_standby_thread` | the thread: takes orders, reads, and bootstraps the cluster |
 //! | `standby_follow_and_promote` | what a standby does: follows, and claims the archive |
 //! | `retry_fencing` | the claim that a bootstrap member still owes after a forced failover |
 //! | `store_timeouts` | opens the source, with calls that the thread can stop waiting for |
 //! | `target_archive_check` | whether the archive that the new cluster would write can be used |
 
-mod reader_thread;
+mod restore_and_standby_thread;
 mod retry_fencing;
 mod standby_follow_and_promote;
 mod store_timeouts;
@@ -30,14 +30,14 @@ use tokio::sync::oneshot;
 use super::publish_config_for_standby;
 use crate::backup::archive_restore_state::{BootstrapOrder, Orders, Record};
 use crate::backup::restore_from_archive::start_over;
-use crate::clock::wall_ms;
+use crate::clock_and_randomness::wall_ms;
 use crate::config::Config;
 use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::storage::data_dir::JOURNAL;
 use crate::storage::journal_thread::JournalPauser;
 use crate::threads::event_loop_inbox::Inbox;
-use reader_thread::Worker;
+use restore_and_standby_thread::Worker;
 pub(crate) use target_archive_check::OwnArchive;
 
 /// How long a request waits for the thread, which may be busy with its disk.

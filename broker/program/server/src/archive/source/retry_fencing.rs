@@ -10,7 +10,7 @@ use holdfast_admin::SourceProblem;
 use holdfast_archive::{Commit, Error, Head};
 
 use super::Shared;
-use super::reader_thread::{Problem, TIMEOUT};
+use super::restore_and_standby_thread::{Problem, TIMEOUT};
 use super::standby_follow_and_promote::salt;
 use super::store_timeouts::Opener;
 use crate::backup::archive_restore_state::Record;

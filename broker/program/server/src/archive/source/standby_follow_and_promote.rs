@@ -7,9 +7,9 @@ use holdfast_admin::{Promotion, SourceProblem};
 use holdfast_archive::{Archive, ArchiveOwnership, FencingRecord, Salt, time_text};
 use holdfast_recovery::restore::{ClaimOutcome, listed, queue_names};
 
-use super::reader_thread::{POLL_INTERVAL, Problem, TIMEOUT, Worker};
+use super::restore_and_standby_thread::{POLL_INTERVAL, Problem, TIMEOUT, Worker};
 use crate::backup::archive_restore_state::{BootstrapOrder, Orders};
-use crate::clock::{random_u128, wall_ms};
+use crate::clock_and_randomness::{random_u128, wall_ms};
 
 /// A forced failover reads what the store gives within this time for each call.
 const FORCED_TIMEOUT: Duration = Duration::from_secs(5);

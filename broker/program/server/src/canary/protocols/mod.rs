@@ -15,7 +15,7 @@ use holdfast_machines::MachineVersion;
 use self::transport::Transport;
 use super::probe::ProbeError;
 use super::{CanaryLogin, Listener};
-use crate::clock::wall_ms;
+use crate::clock_and_randomness::wall_ms;
 use crate::config::Config;
 
 /// A protocol on a listener.

@@ -9,7 +9,7 @@ use holdfast_shovel::status::Problem;
 use holdfast_shovel::uri::{Password, Uri};
 use tokio::time::{Instant, timeout_at};
 
-use crate::config::text_decoding;
+use crate::config::utf8_utf16_decoding;
 
 /// The most that a Secret can hold.
 const MAX_BYTES: u64 = 1 << 20;
@@ -77,7 +77,7 @@ fn read(path: &str) -> io::Result<Vec<u8>> {
         return Err(io::Error::other("it is larger than 1 MiB"));
     }
     // A byte-order mark would hide the first certificate, or change the password.
-    Ok(text_decoding::decode(&bytes).map_or(bytes, String::into_bytes))
+    Ok(utf8_utf16_decoding::decode(&bytes).map_or(bytes, String::into_bytes))
 }
 
 fn unreadable(name: &str, error: &io::Error) -> Problem {

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 
 use super::{TIME_LIMIT, TimedOut, secret_files, within};
-use crate::config::text_decoding;
+use crate::config::utf8_utf16_decoding;
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
@@ -87,7 +87,7 @@ async fn exchange(url: &str, ca_file: Option<&Path>, head: Builder, body: String
     let (head, body) = sender.send_request(head.body(body)?).await?.into_parts();
     let bytes = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(Failure::Body)?.to_bytes();
     if head.status.is_success() {
-        return text_decoding::decode(&bytes).map_err(|_| Failure::NotText);
+        return utf8_utf16_decoding::decode(&bytes).map_err(|_| Failure::NotText);
     }
     let said: Value = serde_json::from_slice(&bytes).unwrap_or_default();
     let details = said.get("error").map(|error| format!(" {}", excerpt(&json!([error, said["error_description"]]))));

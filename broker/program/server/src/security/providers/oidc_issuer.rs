@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::status::ProviderStatus;
 use super::{LoginError, RETRY_AFTER, TIME_LIMIT, https_client, secret_files};
-use crate::clock::wall_ms;
+use crate::clock_and_randomness::wall_ms;
 
 const FETCH_EVERY: Duration = Duration::from_secs(600);
 /// Logins that may wait for new keys at a time.

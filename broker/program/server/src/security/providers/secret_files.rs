@@ -10,7 +10,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ConfigBuilder};
 
-use crate::config::text_decoding;
+use crate::config::utf8_utf16_decoding;
 use crate::security::tls::provider;
 
 #[derive(Debug, thiserror::Error)]
@@ -18,7 +18,7 @@ pub enum FileError {
     #[error("cannot read {path}: {error}")]
     Unreadable { path: PathBuf, error: std::io::Error },
     #[error("{path}: {why}")]
-    NotText { path: PathBuf, why: text_decoding::NotText },
+    NotText { path: PathBuf, why: utf8_utf16_decoding::NotText },
     #[error("{path} is empty")]
     Empty { path: PathBuf },
     #[error("the CA file has no certificate in PEM format")]
@@ -31,7 +31,7 @@ pub enum FileError {
 
 pub(super) fn text(path: &Path) -> Result<String, FileError> {
     let bytes = std::fs::read(path).map_err(|error| FileError::Unreadable { path: path.into(), error })?;
-    text_decoding::decode(&bytes).map_err(|why| FileError::NotText { path: path.into(), why })
+    utf8_utf16_decoding::decode(&bytes).map_err(|why| FileError::NotText { path: path.into(), why })
 }
 
 /// A name or a password, without the line end that editors add.

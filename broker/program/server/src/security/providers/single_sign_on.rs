@@ -17,7 +17,7 @@ use sha2::{Digest, Sha256};
 
 use super::oidc_issuer::{Discovery, Issuer};
 use super::{Interrupted, Providers, https_client, secret_files};
-use crate::clock::random_u128;
+use crate::clock_and_randomness::random_u128;
 
 /// A button on the login page.
 #[derive(Serialize)]

@@ -10,7 +10,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `stored_state` | what is stored for an id, and how a coordinator continues from that |
-//! | `producer_epochs` | InitProducerId and EndTxn |
+//! | `init_producer_end_txn` | InitProducerId and EndTxn |
 //! | `add_partitions`, `offsets` | what is added to a transaction; the verification of batches |
 //! | `markers` | from a decision to its completion |
 //! | `expiry` | timeouts, and ids that are forgotten |
@@ -19,9 +19,9 @@
 mod add_partitions;
 mod admin_requests;
 mod expiry;
+mod init_producer_end_txn;
 mod markers;
 mod offsets;
-mod producer_epochs;
 mod stored_state;
 
 use std::collections::{BTreeMap, BTreeSet};

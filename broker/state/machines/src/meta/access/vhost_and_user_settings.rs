@@ -8,7 +8,7 @@ use crate::meta::access::quotas::Quotas;
 use crate::meta::access::users::Permission;
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::pattern::name_variables::{Spelling, literal};
-use crate::meta::pattern::routing_keys::KeyPattern;
+use crate::meta::pattern::topic_permissions::KeyPattern;
 use crate::meta::pattern::{ClientIdInKeys, Pattern};
 use crate::meta::queue_names;
 use crate::meta::record_types::{ExchangeKind, QueueInfo};

@@ -10,13 +10,13 @@ use super::in_place_restore::{QueueToRestore, WHOLE};
 use super::partitions_to_restore::{RestoredStream, StreamLayout};
 use crate::codec::{codec_enum, codec_struct};
 use crate::ids::{MemberId, QueueId, SessionId};
+use crate::in_place_restore_requests::RestoreTarget;
 use crate::machine::ApplyMeta;
 use crate::meta::command::Binding;
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::protocols::kafka_topics::TopicCommand;
 use crate::meta::record_types::ExchangeInfo;
 use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
-use crate::restore_steps::RestoreTarget;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 

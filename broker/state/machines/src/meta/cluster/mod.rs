@@ -6,9 +6,9 @@
 //! | `members` | its bootstrap and its members |
 //! | `state_machine_version` | its machine version |
 //! | `global_parameters` | named values, such as its name |
-//! | `canary_queues` | the queues of the members' canaries |
+//! | `health_check_queues` | the queues of the members' canaries |
 
-pub(super) mod canary_queues;
 pub(super) mod global_parameters;
+pub(super) mod health_check_queues;
 pub(super) mod members;
 pub(super) mod state_machine_version;

@@ -3,9 +3,9 @@
 //! | file | holds |
 //! |---|---|
 //! | `parameters` | the parameters that define them |
-//! | `federation` | what the policies federate |
-//! | `shovel_backlogs` | the queues of shovels from an exchange |
+//! | `resolve_federation_policies` | what the policies federate |
+//! | `shovel_buffer_queues` | the queues of shovels from an exchange |
 
-pub(super) mod federation;
 pub(super) mod parameters;
-pub(super) mod shovel_backlogs;
+pub(super) mod resolve_federation_policies;
+pub(super) mod shovel_buffer_queues;

@@ -8,18 +8,18 @@ mod client_id_variable;
 mod error;
 mod interpreted;
 pub(super) mod name_variables;
-mod plain_regex;
-pub(super) mod routing_keys;
+mod non_backtracking_regex;
+pub(super) mod topic_permissions;
 
 use super::command::MetaCommand;
-use super::links::federation::UPSTREAM_PATTERN;
+use super::links::resolve_federation_policies::UPSTREAM_PATTERN;
 use super::replies_and_changes::Refusal;
 use crate::field_table::Value;
 use backtracking::Backtracking;
 pub use client_id_variable::ClientIdInKeys;
 pub use error::PatternError;
 use name_variables::Spelling;
-use plain_regex::Plain;
+use non_backtracking_regex::Plain;
 
 const ANYTHING: &str = ".*";
 
@@ -109,7 +109,7 @@ impl Pattern {
         if let Some(pattern) = Pattern::interpreted(text) {
             return Ok(pattern);
         }
-        match plain_regex::is_small(text) {
+        match non_backtracking_regex::is_small(text) {
             Some(true) => {}
             Some(false) => return Err(PatternError::TooManyRepetitions { text: text.to_owned() }),
             None => backtracking::check_size(text)?,

@@ -10,12 +10,12 @@
 //! | `leader_balance` | which leaders should move |
 //! | `disk_usage` | what the members report about their volumes and replicas |
 //! | `recent_backlogs` | consumed backlogs that may come back |
-//! | `disk_capacity`, `full_members` | which new replicas fit on their members; which members they avoid |
+//! | `fit_replicas_to_disks`, `full_members` | which new replicas fit on their members; which members they avoid |
 //! | `disk_balance`, `partition_spread` | the moves that even out volumes, and spread topics |
 
 pub(super) mod disk_balance;
-pub(super) mod disk_capacity;
 pub(super) mod disk_usage;
+pub(super) mod fit_replicas_to_disks;
 pub(super) mod full_members;
 pub(super) mod leader_balance;
 pub(super) mod manual_sync;

@@ -3,7 +3,7 @@
 
 use crate::field_table::Value;
 use crate::ids::{MemberId, QueueId, RaftGroupId};
-use crate::meta::cluster::canary_queues::CANARY_VHOST;
+use crate::meta::cluster::health_check_queues::CANARY_VHOST;
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::member_selection::{self, ChosenMembers, PlacementConstraints};
 use crate::meta::placement::replica_assignment::META_VOTERS;

@@ -6,6 +6,7 @@
 use crate::codec::{codec_enum, codec_struct};
 use crate::field_table::{Arguments, Value};
 use crate::ids::{BootId, MemberId, QueueId};
+use crate::in_place_restore_requests::RestoreTarget;
 use crate::machine::ApplyMeta;
 use crate::meta::backup_recovery::stream_restore::StreamRestoreCommand;
 use crate::meta::command::Destination;
@@ -18,7 +19,6 @@ use crate::meta::settings::streams::{StreamRules, interval_ms};
 use crate::meta::topology::memory_accounting::Cost;
 use crate::meta::topology::queues::Declarer;
 use crate::meta::topology::super_streams::NewSuperStream;
-use crate::restore_steps::RestoreTarget;
 use std::collections::BTreeMap;
 
 /// The argument with which the partitions of a topic that a Kafka client created name that topic.

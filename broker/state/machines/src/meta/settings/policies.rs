@@ -3,7 +3,7 @@
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
 use crate::field_table::{Arguments, Value};
 use crate::ids::QueueId;
-use crate::meta::links::federation::Upstreams;
+use crate::meta::links::resolve_federation_policies::Upstreams;
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::pattern::Pattern;
 use crate::meta::record_types::{QueueInfo, Vhost};

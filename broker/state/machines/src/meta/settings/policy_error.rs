@@ -2,7 +2,7 @@
 //!
 //! The metadata state machine stores these texts in its replies, so they are part of its replicated state.
 
-use crate::meta::links::federation::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
+use crate::meta::links::resolve_federation_policies::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
 use crate::meta::pattern::PatternError;
 use crate::meta::placement::replication_factor::MAX_REPLICAS;
 

@@ -1,7 +1,7 @@
 //! The keys of policies, their permitted values, and how the replication keys are combined.
 
 use crate::field_table::{Arguments, Value};
-use crate::meta::links::federation::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
+use crate::meta::links::resolve_federation_policies::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
 use crate::meta::placement::replication_factor::MAX_REPLICAS;
 use crate::meta::settings::policy_error::PolicyError;
 use crate::meta::settings::streams::{MAX_SEGMENT_BYTES, MIN_FILTER_BYTES, interval_ms};

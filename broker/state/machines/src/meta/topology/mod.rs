@@ -7,22 +7,22 @@
 //! | `queue_types` | the table of what each type of queue accepts |
 //! | `internal_queues` | the table of what may be done with the broker's own queues |
 //! | `memory_accounting`, `memory_budget` | who has created what, and how much memory all of it may take |
-//! | `free_tenant_metadata` | deletes all that one owner has |
+//! | `delete_tenant_objects` | deletes all that one owner has |
 //! | `transient_queue_index` | an index of transient queues |
-//! | `close_to_publishers` | queues that are closed to publishers |
+//! | `refuse_publishes_before_delete` | queues that are closed to publishers |
 //! | `delayed_exchanges` | exchanges that delay messages |
 //! | `super_streams` | partitioned streams |
 //! | `message_tracing` | message tracing |
 
-pub(super) mod close_to_publishers;
 pub(super) mod delayed_exchanges;
-pub(super) mod free_tenant_metadata;
+pub(super) mod delete_tenant_objects;
 pub(super) mod internal_queues;
 pub(super) mod memory_accounting;
 pub(super) mod memory_budget;
 pub(super) mod message_tracing;
 pub(super) mod queue_types;
 pub(super) mod queues;
+pub(super) mod refuse_publishes_before_delete;
 pub(super) mod super_streams;
 pub(super) mod transient_queue_index;
 pub(super) mod vhosts_exchanges_bindings;

@@ -3,9 +3,9 @@
 //! A group belongs to a consumer, its *holder*, only while that consumer has unacknowledged messages of the group. So
 //! there is nothing to rebalance.
 
+use super::deterministic_slab::MessageGroupNumber;
 use super::group_key::Grouping;
 use super::ready_messages::{GroupedMessages, Taker};
-use super::slot_map::MessageGroupNumber;
 use crate::ids::{ConsumerId, QueueId};
 use crate::planted_bug;
 use crate::queue::consumer::Consumer;

@@ -1,7 +1,7 @@
 //! Looks up the message groups of a queue by name and by number. There may be millions, so each takes few bytes and no
 //! allocation.
 
-use super::slot_map::{MessageGroupNumber, SlotMap};
+use super::deterministic_slab::{MessageGroupNumber, SlotMap};
 use super::waiting_positions::Positions;
 use hashbrown::HashTable;
 use siphasher::sip::SipHasher13;

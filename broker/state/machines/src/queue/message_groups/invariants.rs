@@ -1,7 +1,7 @@
 //! Checks the order, exclusiveness and bookkeeping of message groups, for simulators and tests.
 
+use super::deterministic_slab::MessageGroupNumber;
 use super::ready_messages::Taker;
-use super::slot_map::MessageGroupNumber;
 use crate::ids::{ConsumerId, MessageRef};
 use crate::invariant::Inconsistency;
 use crate::queue::state::Queue;

@@ -10,12 +10,13 @@
 //! | `group_key` | the group that a message belongs to |
 //! | `ready_messages` | the waiting messages, and the rule for when a group may deliver |
 //! | `dispatch` | which consumer gets the next message |
-//! | `group_lookup`, `slot_map` | the groups, by name and by number |
+//! | `group_lookup`, `deterministic_slab` | the groups, by name and by number |
 //! | `waiting_positions` | the waiting messages of one group |
 //! | `round_robin` | the order in which groups deliver |
 //! | `snapshots`, `invariants`, `monitoring_report` | what is stored, checked and shown |
 //! | `planted_bugs` | the bugs that the simulator plants here |
 
+mod deterministic_slab;
 mod dispatch;
 mod group_key;
 mod group_lookup;
@@ -25,11 +26,10 @@ mod monitoring_report;
 mod planted_bugs;
 mod ready_messages;
 mod round_robin;
-mod slot_map;
 mod snapshots;
 mod waiting_positions;
 
+pub(super) use deterministic_slab::MessageGroupNumber;
 pub use group_key::{GroupBy, Grouping, with_original_key};
 pub use monitoring_report::{MessageGroupSummary, MessageGroupsReport};
 pub(super) use ready_messages::{GroupedMessages, Taker};
-pub(super) use slot_map::MessageGroupNumber;

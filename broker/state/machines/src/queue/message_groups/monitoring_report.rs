@@ -2,12 +2,12 @@
 //!
 //! No command of the state machine depends on the report.
 
+use super::deterministic_slab::MessageGroupNumber;
 use super::ready_messages::GroupedMessages;
-use super::slot_map::MessageGroupNumber;
 use crate::codec::codec_struct;
 use crate::ids::QueueId;
 use crate::queue::machine::QueueMachine;
-use crate::queue::top_k::SmallestK;
+use crate::queue::select_k_smallest::SmallestK;
 use std::cmp::Reverse;
 
 /// What a waiting message takes more because it has a group.

@@ -1,7 +1,7 @@
 //! Deliberate bugs in the ordered delivery of message groups, which check that the simulator finds such bugs.
 
+use super::deterministic_slab::MessageGroupNumber;
 use super::ready_messages::GroupedMessages;
-use super::slot_map::MessageGroupNumber;
 use crate::ids::MessageRef;
 
 impl GroupedMessages {

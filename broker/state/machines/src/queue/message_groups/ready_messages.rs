@@ -1,9 +1,9 @@
 //! The ready messages of all message groups of a queue, and the rule for when a group may deliver.
 
+use super::deterministic_slab::MessageGroupNumber;
 use super::group_key::Grouping;
 use super::group_lookup::{Directory, MessageGroup};
 use super::round_robin::RoundRobin;
-use super::slot_map::MessageGroupNumber;
 use crate::codec::Message;
 use crate::ids::{ConsumerId, MessageRef};
 use crate::packed_map::PackedMap;

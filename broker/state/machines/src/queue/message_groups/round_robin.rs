@@ -3,7 +3,7 @@
 //! Within a round, the oldest message goes first. A log entry holds many messages and is read as a whole, so in any
 //! other order, a backlog on disk would cost one read for each message.
 
-use super::slot_map::MessageGroupNumber;
+use super::deterministic_slab::MessageGroupNumber;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::MessageRef;
 

@@ -2,8 +2,8 @@
 //!
 //! Each message is stored with the number of its group, from which the groups' lists are rebuilt.
 
+use super::deterministic_slab::MessageGroupNumber;
 use super::ready_messages::GroupedMessages;
-use super::slot_map::MessageGroupNumber;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::packed_map::PackedMap;
 use crate::queue::message_record::MessageRecord;

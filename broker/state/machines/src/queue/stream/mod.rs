@@ -11,7 +11,7 @@
 //! | `bloom_filter` | the filter values of messages, and what a chunk knows of them |
 //! | `merge_small_entries` | replaces the many small payloads of a chunk by one |
 //! | `retention` | drops chunks by age, by size and on request |
-//! | `recovery` | the jump of offsets, and lost payloads |
+//! | `offset_jump_after_recovery` | the jump of offsets, and lost payloads |
 //! | `in_place_restore` | copies a stream into a running cluster |
 //! | `named_consumers` | named consumers: their stored offsets, and which one is active |
 //! | `commands` | what the machine of the group does with its streams |
@@ -34,11 +34,11 @@ mod kafka_commands;
 mod merge_small_entries;
 mod messages_in_log;
 mod named_consumers;
+mod offset_jump_after_recovery;
 mod offset_lookup;
 mod producer_state;
 mod read_committed_end;
 mod record_batch;
-mod recovery;
 mod retention;
 mod state;
 mod transactions;

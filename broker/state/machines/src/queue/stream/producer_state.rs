@@ -1,7 +1,7 @@
 //! The state that a stream keeps for one idempotent Kafka producer.
 
+use super::offset_jump_after_recovery::JUMP;
 use super::record_batch::BatchHeader;
-use super::recovery::JUMP;
 use crate::codec::codec_struct;
 use crate::packed_map::{Packed, difference, follow, put_varint};
 use crate::queue::QueueReply;

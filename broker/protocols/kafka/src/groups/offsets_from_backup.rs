@@ -1,8 +1,8 @@
 //! Recovers consumer groups' committed offsets from a backup, when their topic is restored into a running cluster.
 
 use holdfast_machines::ids::QueueId;
+use holdfast_machines::in_place_restore_requests::RestoredOffset;
 use holdfast_machines::queue::ConsumerGroupChange;
-use holdfast_machines::restore_steps::RestoredOffset;
 
 use super::consumer_group::{Offset, Partition};
 use super::{Coordinator, stored_records};

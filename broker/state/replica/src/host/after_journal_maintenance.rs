@@ -14,7 +14,7 @@ use holdfast_machines::time::Instant;
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::Context;
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 use crate::log::body_locations::move_body;
 
 /// A value for `Group::pinning` above every limit. The log is then compacted even if followers still need it.

@@ -8,7 +8,7 @@ use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::ManagementAction;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
-use crate::clients::adapters::mqtt::memory_limits::ReplicaMemory;
+use crate::clients::adapters::mqtt::replica_memory_limits::ReplicaMemory;
 use crate::clients::connections::memory_accounting;
 use crate::clients::streams::memory_limits::stored_offsets;
 use crate::io::AdminRequestId;

@@ -16,7 +16,7 @@ use holdfast_machines::queue::{HiddenBatches, LostRecord, QueueMachine, Stream, 
 use sha2::{Digest, Sha256};
 
 use super::SourceError;
-use super::lost_message_batches::{
+use super::batch_failover_losses::{
     Content, Entries, LostKind, LostMessage, LostQueue, Selected, Selection, unreadable,
 };
 use super::selective_read::{ArchivedGroup, commits_at, into_groups, metadata_at, read_groups, restore_of};

@@ -5,7 +5,7 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
 use holdfast_machines::meta::{Binding, Destination, MetaCommand};
 use holdfast_session::{Call, ChannelId, Refusal};
 
-use crate::amqp::arguments::{arguments_of, refusal_of};
+use crate::amqp::convert_arguments_and_errors::{arguments_of, refusal_of};
 use crate::clients::Connections;
 use crate::clients::gate::ClientGate;
 use crate::clients::topology::declare_limits::{charged, check_capacity_for_exchange};

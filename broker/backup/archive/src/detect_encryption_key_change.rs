@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::encryption::seal;
+use crate::compress_and_encrypt::seal;
 use crate::object_io::MAX_PAGE_BYTES;
 use crate::{Archive, Error, Head, Salt, object_names};
 

@@ -11,7 +11,7 @@ pub struct Needs {
     pub individual_results: bool,
     /// The first exchange is SASL, so other bytes count as a refused login.
     pub sasl: bool,
-    /// Deliveries keep what only their publisher's protocol can express. See [`crate::amqp1_origin_header`].
+    /// Deliveries keep what only their publisher's protocol can express. See [`crate::amqp1_preserved_fields`].
     pub original_form: bool,
     /// String bodies keep their encoding, since the protocol decodes them itself.
     pub encoded_strings: bool,

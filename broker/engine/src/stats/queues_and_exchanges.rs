@@ -5,8 +5,8 @@ use std::ops::{Add, AddAssign};
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::MessageRef;
 
-use crate::stats::extended_stats::Growth;
 use crate::stats::rate::Rate;
+use crate::stats::version_gated_stats::Growth;
 
 /// The counts of a queue, by its leader. Bytes are those of the bodies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use holdfast_machines::meta::{MemberInfo, MetaEffect, MetaMachine};
 use holdfast_machines::{impossible, invariant, planted_bug};
 
 use crate::cluster::Cluster;
-use crate::cluster::membership::admissions::Admissions;
-use crate::cluster::metadata::leases::LeaseGranter;
+use crate::cluster::membership::admit_and_declare_dead::Admissions;
+use crate::cluster::metadata::freshness_leases::LeaseGranter;
 use crate::cluster::network::Network;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;

@@ -18,7 +18,7 @@ use holdfast_journal::{
 use holdfast_recovery::forced_recovery::{DiskInventory, InventoryError, Plan, rebuild, take_inventory};
 use serde::{Deserialize, Serialize};
 
-use crate::clock::random_u64;
+use crate::clock_and_randomness::random_u64;
 use crate::fatal_error::{ExitKind, Failure};
 use crate::storage::data_dir::{DataDir, JOURNAL};
 use crate::storage::journal_replacement::replace_journal;

@@ -146,7 +146,7 @@ fn lasting(entries: &BTreeMap<String, String>) -> BTreeMap<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast::{api::v1alpha1::MessageQueueBackupStatus, resources::outcome_annotation::Outcome};
+    use holdfast::{api::v1alpha1::MessageQueueBackupStatus, resources::backup_restore_outcome::Outcome};
 
     use super::*;
 

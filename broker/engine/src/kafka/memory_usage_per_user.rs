@@ -4,7 +4,7 @@ use holdfast_kafka::groups::BudgetKind;
 use holdfast_machines::memory_accounts::MemoryAccounts;
 use holdfast_machines::time::Duration;
 
-use super::cluster_memory_usage::broadcast;
+use super::cluster_memory_per_user::broadcast;
 use super::coordinator_forwarding::consumer_groups_queue;
 use super::pending_queries::leader_of;
 use super::{Kafka, producer_expiry};

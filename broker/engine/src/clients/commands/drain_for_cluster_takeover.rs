@@ -11,8 +11,8 @@ use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::connections::session_state::Client;
 use crate::clients::{Commands, Connections};
-use crate::cluster::serving_state::archive_record;
-use crate::cluster::{Cluster, serving_state};
+use crate::cluster::stop_serving_on_takeover::archive_record;
+use crate::cluster::{Cluster, stop_serving_on_takeover};
 use crate::command_waiters::Tracked;
 use crate::cx::Cx;
 use crate::io::ConnId;
@@ -53,7 +53,7 @@ impl Connections {
 impl Commands {
     /// Begins or ends the dismissal as the metadata say, and closes the clients whose time has come.
     pub(crate) fn tick_client_drain(&mut self, connections: &mut Connections, cluster: &mut Cluster, cx: &Cx) {
-        let Some(why) = serving_state::why_closed(cluster.metadata()) else {
+        let Some(why) = stop_serving_on_takeover::why_closed(cluster.metadata()) else {
             let Some(ClientDrain { why, untold, .. }) = connections.client_drain.take() else { return };
             // Consumers that are left have missed deliveries.
             close_those(Client::reads_queues, &why, cx, connections);

@@ -8,7 +8,7 @@ use kube::{ResourceExt, runtime::events::EventType};
 
 use super::{
     MAX_CHANGED, Pass, SOON,
-    resource::{Stage, TopologyResource},
+    compact_resource::{Stage, TopologyResource},
     status_writer::Interruption,
     user_credentials,
 };
@@ -16,7 +16,7 @@ use crate::{
     api::v1alpha1::{MADE_FOR_ANNOTATION, Names, Reason},
     reconciler::Error,
     resources::ownership::{Ownership, controller_of, ownership_of},
-    secrets::copied_secret,
+    secrets::repoint_after_namespace_copy,
 };
 
 pub(super) async fn redirect(pass: &Pass<'_>) -> Result<(), Error> {
@@ -36,7 +36,7 @@ async fn report(pass: &Pass<'_>, user: &TopologyResource) -> Result<(), Error> {
         _ => return Ok(()),
     };
     let names = Names { cluster: user.cluster().name, namespace: user.namespace.clone() };
-    match copied_secret::redirect(pass.ctx, &secret, &names).await {
+    match repoint_after_namespace_copy::redirect(pass.ctx, &secret, &names).await {
         Ok(None) => return Ok(()),
         Ok(Some(note)) => pass.publish_event(user, EventType::Warning, Reason::MadeElsewhere, &note).await,
         Err(error) => pass.report_interruption(user, Interruption::Failed(error)).await?,

@@ -17,7 +17,7 @@ use holdfast_machines::ids::MemberId;
 use holdfast_machines::time::Instant;
 
 use crate::host::Host;
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 
 impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Sets the number of the first batch, so that batches of several hosts can be told apart. Must be called before

@@ -60,6 +60,6 @@ impl Client {
     /// Whether publishes wait for a decision of the HTTP back end.
     fn awaits_back_end(&self) -> bool {
         self.endpoint.identity.delegation().is_some()
-            && self.held.iter().any(|it| super::wait_queue::message_bytes(it) > 0)
+            && self.held.iter().any(|it| super::throttled_publish_queue::message_bytes(it) > 0)
     }
 }

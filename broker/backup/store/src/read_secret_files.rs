@@ -5,7 +5,7 @@ use std::path::Path;
 
 use holdfast_archive::Keys;
 
-use crate::{SettingsError, text_decoding};
+use crate::{SettingsError, utf8_utf16_decoding};
 
 /// The limit of a Secret in Kubernetes.
 const MAX_BYTES: u64 = 1 << 20;
@@ -17,7 +17,7 @@ pub fn read_keys(path: &Path, active: Option<&str>) -> Result<Keys, SettingsErro
         true => {
             // 32 bytes are the key itself, even if they begin like UTF-16.
             let decoded = |value: Vec<u8>| {
-                text_decoding::decode(&value).ok().filter(|_| value.len() != 32).map_or(value, String::into_bytes)
+                utf8_utf16_decoding::decode(&value).ok().filter(|_| value.len() != 32).map_or(value, String::into_bytes)
             };
             let entries = entries("keysPath", path)?.into_iter().map(|(name, value)| (name, decoded(value)));
             let entries: Vec<(String, Vec<u8>)> = entries.collect();
@@ -30,7 +30,7 @@ pub fn read_keys(path: &Path, active: Option<&str>) -> Result<Keys, SettingsErro
 
 /// A file in UTF-8 or UTF-16. Comments may have another encoding.
 pub(crate) fn text(bytes: &[u8]) -> String {
-    text_decoding::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned())
+    utf8_utf16_decoding::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned())
 }
 
 pub(crate) fn file(setting: &str, path: &Path) -> Result<Vec<u8>, SettingsError> {

@@ -11,7 +11,7 @@ use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::session_state::Client;
 use crate::clients::logins::credentials::LoginCredential;
 use crate::cx::Cx;
-use crate::io::certificate_login::CertifiedUser;
+use crate::io::certificate_login_policy::CertifiedUser;
 use crate::io::listener_settings::{ClientIdRule, Listener};
 
 /// How a client has come in.

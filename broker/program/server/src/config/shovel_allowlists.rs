@@ -6,7 +6,7 @@ use holdfast_shovel::egress_guard::{BadRule, Guard, Rule};
 use serde::{Deserialize, Serialize};
 
 use crate::config::archive::section_of;
-use crate::config::yaml_errors::{ConfigError, Node};
+use crate::config::parse_yaml::{ConfigError, Node};
 use crate::config::{Config, Environment, Listen};
 use crate::fatal_error::{ExitKind, Failure};
 

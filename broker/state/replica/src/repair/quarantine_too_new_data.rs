@@ -13,7 +13,7 @@ use holdfast_machines::codec::DecodeError;
 use holdfast_machines::ids::RaftGroupId;
 
 use crate::host::Host;
-use crate::host::replica_state::Replica;
+use crate::host::lifecycle_states::Replica;
 use crate::repair::divergence::{DivergedReplica, HealthyReplicas};
 
 /// Why a replica takes no part in its group.

@@ -7,7 +7,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::routing::{delete, get};
-use holdfast_engine::admin::typed_request::manage;
+use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{ManagementAction, MemoryKind, OwnerMemoryUsage};
 use holdfast_machines::meta::CANARY_VHOST;
 use serde_json::json;

@@ -26,7 +26,7 @@ use crate::backup::archive_restore_state::{BootstrapOrder, Orders, Record, progr
 use crate::backup::restore_from_archive::{self, failure_of, problem_of};
 use crate::backup::restore_from_files::refuse_used;
 use crate::backup::restore_staging::StagedRestore;
-use crate::clock::random_u128;
+use crate::clock_and_randomness::random_u128;
 use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::storage::data_dir::JOURNAL;

@@ -7,8 +7,8 @@ use crate::group::Group;
 use crate::host::replica_lifecycle::Forming;
 use crate::recovery::forced_takeover::Takeover;
 use crate::repair::online_repair::OnlineRepair;
+use crate::repair::quarantine_too_new_data::QuarantineCause;
 use crate::repair::startup_repair::StartupRepair;
-use crate::repair::version_mismatch::QuarantineCause;
 
 pub(crate) enum Replica<M: Machine, R: EntryReader> {
     /// The chosen first leader of a new group. The first entry of its log ([`crate::host::replica_lifecycle`]) is not durable yet.

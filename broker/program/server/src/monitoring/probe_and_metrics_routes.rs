@@ -9,7 +9,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 
-use crate::clock::Clock;
+use crate::clock_and_randomness::Clock;
 use crate::monitoring::metrics::{self, Endpoint, NodeMetrics};
 use crate::monitoring::quota_metrics;
 use crate::storage::disk_space::DiskStats;

@@ -7,15 +7,15 @@ use holdfast_machines::queue::{Meter, QueueMachine, QueueStats};
 use holdfast_machines::time::Duration;
 use holdfast_session::{ConsumerView, HandshakeView};
 
-use crate::admin::queue_reports::members_behind;
-use crate::admin::stream_monitor::{lag_ms, stream_disk_usage};
+use crate::admin::queue_and_policy_reports::members_behind;
+use crate::admin::stream_disk_and_lag::{lag_ms, stream_disk_usage};
 use crate::admin::zone_risks::zone_risks;
 use crate::admin::{
     ChannelReport, ClientDetails, ClientReport, ConsumerDetails, ConsumerReport, ExchangeStats, Growth, Inspection,
     InspectionResult, LeaderQueueStats, MemberStats, MoveReport, MoveState, OwnQueue, QueueUsage, Rate, RepairReport,
     SessionReport, ZoneRisk,
 };
-use crate::amqp::arguments::arguments_of;
+use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::session_state::{Channel, Client};
 use crate::clients::consumers::ack_timeouts::AckTimeout;

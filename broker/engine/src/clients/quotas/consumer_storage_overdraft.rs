@@ -7,7 +7,7 @@
 use holdfast_machines::meta::MetaMachine;
 
 use crate::clients::Connections;
-use crate::clients::connections::origin::Caller;
+use crate::clients::connections::external_or_internal::Caller;
 use crate::clients::connections::session_state::Client;
 
 /// The quota divided by these is the headroom.
