@@ -1,4 +1,5 @@
-//! `export`: prints backups as manifests that make them restorable in another Kubernetes cluster or namespace.
+//! `kubectl holdfast export`: prints backups as manifests that make them restorable in another Kubernetes cluster or
+//! namespace.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! Passes the settings of the canary (test messages that check each updated broker) to the pods, and tracks the last
-//! good pod template, to which a failed update rolls back.
+//! Configures the canary, which checks each updated broker with test messages. Also tracks the last good pod template,
+//! to which a failed update rolls back.
+//!
+//! The canary's settings are passed to the pods.
 //!
 //! The spec's field is `rollout.canary`.
 //!

@@ -1,4 +1,5 @@
-//! Validates authentication by client certificate (`listeners.certificateLogin`), and adds it to a pod.
+//! Validates the settings for login by client certificate (`listeners.certificateLogin`), and configures a broker pod
+//! for it.
 
 use k8s_openapi::api::core::v1::SecretVolumeSource;
 use serde::Serialize;

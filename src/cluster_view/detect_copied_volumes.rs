@@ -1,4 +1,4 @@
-//! Detects volumes and Secrets that were made for a cluster with another namespace or name, such as a copy by Velero.
+//! Detects volumes and Secrets that were copied, for example by Velero, from a cluster with another namespace or name.
 //!
 //! Their disks hold the identity of that cluster and the addresses of its members, and their certificates are valid
 //! there. A broker that started with them would be a twin of one that may still run.

@@ -1,5 +1,5 @@
-//! Records the outcome of a backup, restore or recovery in an annotation. Tools such as Velero create objects again
-//! without their status. The annotation keeps such a copy from running a second time.
+//! Records the outcome of a backup, restore or recovery in an annotation, so that it does not run again if a tool such
+//! as Velero recreates the resource without its status.
 
 use std::{collections::BTreeMap, fmt::Debug};
 

@@ -1,5 +1,7 @@
-//! Lists the 35 fault scenarios: for each, the faults that are injected, and what is checked in addition to the
-//! invariants of every run (see [`crate::invariants`]).
+//! Lists the simulator's 35 fault scenarios.
+//!
+//! Each names the faults that are injected, and what is checked in addition to the invariants of every run (see
+//! [`crate::invariants`]).
 
 mod clock_skew;
 mod leader_changes;

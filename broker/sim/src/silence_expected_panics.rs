@@ -1,4 +1,4 @@
-//! Suppresses the output of panics that a run expects.
+//! Suppresses the output of panics that a simulation run expects.
 //!
 //! A replica host catches the panics of its replicas. Planted bugs cause such panics, and raft-rs panics when a damaged
 //! disk cannot give it an entry. They are not printed, but a run that fails names their places. Every other panic is

@@ -1,4 +1,4 @@
-//! `backup`: creates a `MessageQueueBackup`.
+//! `kubectl holdfast backup`: starts a backup by creating a `MessageQueueBackup`.
 
 use anyhow::{Result, bail, ensure};
 use clap::{Args, ValueEnum};

@@ -1,4 +1,7 @@
-//! The commands that write a resource or a field, as a GitOps commit would, and wait for the operator to act on it.
+//! The `kubectl holdfast` commands that request an operation, such as a backup or a restore, by writing a Kubernetes
+//! resource.
+//!
+//! Each writes a resource or a field as a GitOps commit would, and waits for the operator to act on it.
 //!
 //! Each command's file says what is written, and which [`wait::Stage`] a status means. `apply_or_print_manifest` and `wait` do the
 //! rest, and `gitops_warning` finds who else writes a field.

@@ -1,4 +1,4 @@
-//! `promote`: makes a standby the primary, by setting `spec.standby.promote`.
+//! `kubectl holdfast promote`: makes a standby cluster the primary, by setting `spec.standby.promote`.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{ArgGroup, Args};

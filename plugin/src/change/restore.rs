@@ -1,4 +1,5 @@
-//! `restore`: creates a `MessageQueueRestore`, or a new cluster with `bootstrap.recovery`.
+//! `kubectl holdfast restore`: restores a backup by creating a `MessageQueueRestore`, or a new cluster with
+//! `bootstrap.recovery`.
 
 use anyhow::{Context as _, Result, ensure};
 use clap::{ArgGroup, Args};

@@ -1,4 +1,4 @@
-//! All condition types and reasons. Tools match on these words.
+//! The types and reasons of all status conditions of the custom resources. Tools depend on these exact strings.
 
 use std::fmt;
 

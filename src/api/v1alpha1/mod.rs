@@ -1,4 +1,6 @@
-//! `holdfast.dev/v1alpha1`: the data of each kind in `<kind>.rs`, pure methods in `<kind>_ext.rs`.
+//! The custom resource types of the API version `holdfast.dev/v1alpha1`.
+//!
+//! The data of each kind is in `<kind>.rs`, and its pure methods are in `<kind>_ext.rs`.
 
 mod additional_services;
 mod archive;

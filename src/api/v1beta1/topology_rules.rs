@@ -1,5 +1,7 @@
-//! CEL validation rules against topology resources that every broker would reject. CEL cannot read free-form fields,
-//! such as `arguments`.
+//! CEL validation rules for the CRDs of queues, exchanges and other topology resources. They catch specs that every
+//! broker would reject.
+//!
+//! CEL cannot read free-form fields, such as `arguments`.
 
 use super::Rule;
 

@@ -1,4 +1,5 @@
-//! Checks that the Secrets and ConfigMaps which the spec gives the pods exist. A pod does not start without them.
+//! Finds Secrets and ConfigMaps that the cluster's spec references for its pods but that do not exist. A pod does not
+//! start without them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

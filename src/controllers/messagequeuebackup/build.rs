@@ -1,4 +1,6 @@
-//! Reconcile step 4: renders a backup's VolumeSnapshots. Pure.
+//! Builds the VolumeSnapshot objects of a backup, without any I/O.
+//!
+//! This is step 4 of a reconcile.
 
 use serde_json::{Value, json};
 

@@ -1,5 +1,7 @@
-//! Reconcile step 1: reads the cluster and its brokers, its other backups, the snapshot classes, and the snapshots so
-//! far.
+//! Reads the state needed to reconcile a `MessageQueueBackup`.
+//!
+//! This is step 1 of a reconcile. It reads the cluster, its brokers and its other backups, the volume snapshot classes,
+//! and the snapshots taken so far.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! Reconcile steps 2 and 3: decides the next step of a backup. Pure.
+//! Decides the next step of a backup. Does no I/O.
+//!
+//! These are steps 2 and 3 of a reconcile.
 
 use std::{collections::BTreeSet, time::Duration};
 

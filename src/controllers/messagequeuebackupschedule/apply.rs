@@ -1,4 +1,6 @@
-//! Reconcile steps 4 and 5: creates the backup that is due, and deletes those that are not retained.
+//! Creates a schedule's backup when it is due, and deletes the backups that are no longer retained.
+//!
+//! These are steps 4 and 5 of a reconcile.
 
 use kube::{
     Api, ResourceExt,

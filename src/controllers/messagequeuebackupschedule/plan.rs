@@ -1,4 +1,6 @@
-//! Reconcile steps 2 and 3: decides which backup is due and which are deleted. Pure.
+//! Decides which backup of a schedule is due, and which old backups to delete.
+//!
+//! These are steps 2 and 3 of a reconcile. They do no I/O.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,6 @@
-//! Reconcile step 6: writes a backup schedule's status.
+//! Writes the status of a backup schedule.
+//!
+//! This is step 6 of a reconcile.
 
 use jiff::Timestamp;
 use kube::{Resource, ResourceExt, runtime::events::EventType};

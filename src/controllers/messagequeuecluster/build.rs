@@ -1,4 +1,6 @@
-//! Reconcile step 4: renders a cluster's planned Kubernetes objects. Pure, except for new keys and passwords.
+//! Builds the Kubernetes objects that are planned for a `MessageQueueCluster`.
+//!
+//! This is step 4 of its reconcile. It is pure, except that it generates new keys and passwords.
 //!
 //! An object is the JSON that is applied. For server-side apply, it has only the fields that this operator manages.
 

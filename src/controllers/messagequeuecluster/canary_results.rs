@@ -1,5 +1,7 @@
-//! Reports the results of the canary (test messages that each broker sends), and the rollback of an update that failed
-//! them. After a good update, lets the brokers raise the version of their Raft state machines.
+//! Reports whether the brokers' test messages (the canary) get through, and whether an update was rolled back because
+//! they did not.
+//!
+//! After a good update, lets the brokers raise the version of their Raft state machines.
 
 use holdfast_admin::{CANARY_FEATURE, Canary, CanaryState};
 

@@ -1,5 +1,5 @@
-//! Sends the admin API calls that make brokers read a backup archive, for a restore or as a standby, or switch over to
-//! a standby cluster.
+//! Sends the admin API calls that tell brokers to restore from a backup archive, to follow one as a standby, or to
+//! switch over to a standby cluster.
 //!
 //! A refusal does not end the reconcile: its remedy may be the rolling restart that follows.
 

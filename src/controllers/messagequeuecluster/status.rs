@@ -1,4 +1,6 @@
-//! Reconcile step 6: writes one patch of a cluster's status, and publishes Events for its changes.
+//! Writes the status of a `MessageQueueCluster` in a single patch, and publishes Events for what has changed.
+//!
+//! This is step 6 of a reconcile.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! Reconcile step 5: creates and deletes a restore's planned Jobs. A finalizer keeps the `MessageQueueRestore` while
-//! the cluster may hold partial data.
+//! Creates and deletes the Jobs that are planned for a `MessageQueueRestore`.
+//!
+//! This is step 5 of a reconcile. A finalizer keeps the resource while the cluster may hold partial data.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;

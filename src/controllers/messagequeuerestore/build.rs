@@ -1,4 +1,6 @@
-//! Reconcile step 4: renders a restore's Jobs. Pure.
+//! Builds the Kubernetes Jobs that carry out a `MessageQueueRestore`.
+//!
+//! This is step 4 of the reconcile, and does no I/O.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, ResourceExt};

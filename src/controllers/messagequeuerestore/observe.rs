@@ -1,5 +1,7 @@
-//! Reconcile step 1: reads the cluster, the backup with its snapshots, and the Jobs so far. Asks no broker: the
-//! cluster's status says whether it serves clients.
+//! Reads the state needed to reconcile a `MessageQueueRestore`: the cluster, the backup with its snapshots, and the
+//! Jobs created so far.
+//!
+//! This is step 1 of a reconcile. It calls no broker, because the cluster's status says whether it serves clients.
 
 use std::collections::BTreeMap;
 

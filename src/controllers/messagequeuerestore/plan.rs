@@ -1,4 +1,6 @@
-//! Reconcile steps 2 and 3: decides the next step of a restore. Pure.
+//! Decides what a `MessageQueueRestore` does next, without any I/O.
+//!
+//! These are steps 2 and 3 of its reconcile.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,5 +1,7 @@
-//! Deletes queues, exchanges and other broker objects that route or store messages only after a grace period, in which
-//! a new Kubernetes resource can adopt them.
+//! Waits for a grace period before deleting a queue or an exchange from the broker, so that a new Kubernetes resource
+//! can adopt it.
+//!
+//! The same applies to the other broker objects that route or store messages.
 //!
 //! The deletions in one virtual host are then decided together: if a queue is kept because it has messages, the objects
 //! that would route those messages are kept too.

@@ -1,5 +1,7 @@
-//! Reads and caches the Secrets of topology resources. Each is read by its name, from the object's own namespace, and
-//! about once a minute. To list or watch them, the operator would need the right to see all.
+//! Reads and caches the Secrets that topology resources, such as a `User`, refer to.
+//!
+//! Each is read by its name, from the resource's own namespace, and about once a minute. To list or watch them, the
+//! operator would need permission to see all Secrets.
 
 use std::{
     collections::HashMap,

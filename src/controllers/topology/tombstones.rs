@@ -1,5 +1,6 @@
-//! Remembers a deleted topology resource, such as a `Queue`, while its object in the broker has yet to be deleted, or
-//! was kept with messages that may need other objects.
+//! Remembers deleted topology resources, such as a `Queue`, whose objects still exist in the broker.
+//!
+//! Such an object either has yet to be deleted, or was kept with messages that may need other objects.
 //!
 //! These tombstones outlast the resource's finalizer. They are stored in a ConfigMap of the cluster, so that they
 //! survive a restart of the operator. The ConfigMap exists only while there are any.

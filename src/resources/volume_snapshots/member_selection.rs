@@ -1,4 +1,6 @@
-//! Chooses the members to snapshot for a backup, and those to read for a restore. Pure.
+//! Chooses which members' volumes to snapshot for a backup, and which members' snapshots to read for a restore.
+//!
+//! It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Detects that an encryption key has changed under an existing name, before a writer uses it.
+//! Detects that an encryption key's value has changed while its name stayed the same, before the key is used to write
+//! to the backup archive.
 //!
 //! Before a key first encrypts anything, it seals an empty, create-only *record*. So members agree on its value even
 //! while they see different versions of a Secret. For keys without a record, the pages are asked.

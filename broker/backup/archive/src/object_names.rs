@@ -1,4 +1,6 @@
-//! The names of objects, below the archive's URL. Numbers have a fixed width, so that names sort as numbers do.
+//! Defines the names of the backup archive's objects in object storage, relative to the archive's URL.
+//!
+//! Numbers have a fixed width, so that names sort as numbers do.
 
 pub const PAGES: &str = "pages/";
 pub const PARTS: &str = "parts/";

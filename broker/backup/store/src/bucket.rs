@@ -1,4 +1,4 @@
-//! Implements the archive's store on an object storage bucket.
+//! Reads and writes the objects of the backup archive in an object storage bucket.
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,6 @@
-//! The storage back ends of an archive: [`holdfast_archive::Store`] in object storage or a directory
-//! (docs/object-storage.md).
+//! The storage back ends of the backup archive: S3, Google Cloud Storage, Azure, or a directory.
+//!
+//! They are used through [`holdfast_archive::Store`] (docs/object-storage.md).
 //!
 //! [`Settings::open`] gives a store. Its calls block, so they must not be made in an asynchronous task.
 

@@ -1,4 +1,4 @@
-//! Reads secrets from a mounted Secret or from a file.
+//! Reads the secrets for access to backup storage from a mounted Kubernetes Secret or from a file.
 
 use std::io::{self, Read};
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Checks the requests that create and delete super streams (RabbitMQ's partitioned streams).
+//! Checks the management requests that create and delete super streams (RabbitMQ's partitioned streams), and those that
+//! create and configure Kafka topics.
 //!
 //! A user needs the permissions with which a client could declare, bind or delete the exchange and each partition.
 

@@ -1,5 +1,7 @@
-//! AMQP message handling that is shared by the two places that publish messages: the member that a client is connected
-//! to, and the leader of a queue.
+//! Helpers for AMQP arguments, routing headers and reply addresses.
+//!
+//! They are shared by the two places that publish messages: the member that a client is connected to, and the leader of
+//! a queue.
 //!
 //! | file | holds |
 //! |---|---|

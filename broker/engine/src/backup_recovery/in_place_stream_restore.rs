@@ -1,5 +1,5 @@
-//! Executes those steps of a restore into a running cluster that concern a whole Kafka topic, or all streams of a
-//! virtual host.
+//! Helps restore streams from a backup into a running cluster. It runs the steps that apply to a whole Kafka topic, or
+//! to all streams of a virtual host.
 
 use std::collections::BTreeMap;
 

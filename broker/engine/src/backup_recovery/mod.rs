@@ -1,5 +1,7 @@
-//! Backups, the archive, restores and forced recovery, on a running member. What needs no running member is in
-//! `holdfast-recovery`.
+//! The parts of backup, continuous backup (the archive), restore and recovery from quorum loss that run inside a live
+//! member.
+//!
+//! The parts that need no running member are in `holdfast-recovery`.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Delays the response to FindCoordinator for a transactional id until the open transaction knows the client's
-//! connection. A producer that has reconnected can then end its transaction at the first try.
+//! Delays the FindCoordinator response to a transactional Kafka producer until its connection is registered with its
+//! open transaction. A producer that has reconnected can then commit or abort at the first try.
 //!
 //! The coordinator doubts the first EndTxn of a connection that is new to a transaction, and KafkaJS sends no second one.
 //! But it looks the coordinator up first. That response waits until the transaction knows the connection, so an EndTxn

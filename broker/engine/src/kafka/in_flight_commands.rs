@@ -1,5 +1,6 @@
-//! Tracks the commands sent to Raft groups for Kafka clients and their group and transaction coordinators, until each
-//! is answered and stored on enough disks.
+//! Tracks the Raft commands sent on behalf of Kafka clients, until each is answered and stored on enough disks.
+//!
+//! This includes the commands of the group and transaction coordinators.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,8 @@
-//! Budgets the memory and work of each user's Kafka connections, and schedules those that wait. A request that may be
-//! much work, or have a large response, waits while its user has too many unread responses or has caused too much work
-//! lately.
+//! Limits the memory and work that each user's Kafka connections may cause, and schedules the connections that have to
+//! wait.
+//!
+//! A request that may be expensive, or have a large response, waits while its user has too many unread responses or has
+//! caused too much work lately.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

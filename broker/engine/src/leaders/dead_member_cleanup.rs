@@ -1,5 +1,5 @@
-//! Tells the Raft groups that this member leads when a member's process has ended, so that they can clean up after its
-//! clients.
+//! Starts the cleanup after the clients of a member whose process has ended, by notifying the Raft groups that are led
+//! locally.
 //!
 //! Thousands of idle groups may know that run of the process (its *boot*), so only some are woken at a time.
 

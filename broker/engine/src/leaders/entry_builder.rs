@@ -1,5 +1,7 @@
-//! Collects the command batches for a Raft group's next log entry. They are encoded only when the entry is proposed.
-//! Its size is known then, so each message is copied once.
+//! Collects batches of commands for a Raft group's next log entry.
+//!
+//! They are encoded only when the entry is proposed. The entry's size is known by then, so each message is copied only
+//! once.
 
 use bytes::Bytes;
 use holdfast_machines::codec::{Batch, CheckedBatch, DecodeError, EntryBuilder};

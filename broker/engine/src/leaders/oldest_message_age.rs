@@ -1,5 +1,8 @@
-//! Looks up when a queue's oldest message arrived, if that was before this member started. A replica remembers the
-//! times of messages only since its start, but each log entry that holds a message has its time.
+//! Looks up the arrival time of a queue's oldest message in the Raft log, if the message arrived before this member
+//! started.
+//!
+//! A replica remembers the times of messages only since its start, but each log entry that holds a message has its
+//! time.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,8 @@
-//! Frees disk space by copying the last live messages (survivors) of mostly dead log entries into new ones, one Raft
-//! group at a time (docs/internals/decisions.md, "Repacking").
+//! Frees disk space held by Raft log entries whose messages are mostly gone, by copying the remaining messages into new
+//! entries.
+//!
+//! These messages are called *survivors*. One Raft group is repacked at a time (docs/internals/decisions.md,
+//! "Repacking").
 //!
 //! The leader looks at its groups in turn. One whose compacted log keeps much more than its messages at two looks in a
 //! row gets a *pass* over the entries that were compacted at the first of them.

@@ -1,4 +1,6 @@
-//! Records an hour of stats of the queues led here, for charts. They are kept in memory only.
+//! Keeps the last hour of stats of the queues that this member leads, for charts.
+//!
+//! They are kept in memory only.
 
 use std::collections::{BTreeMap, VecDeque};
 

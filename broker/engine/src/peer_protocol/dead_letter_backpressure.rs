@@ -1,5 +1,7 @@
-//! The peer messages about dead letters: a request for capacity in a full target queue, and the answer that tells how
-//! many dead letters a queue must still send before it is deleted.
+//! The peer messages about dead letters that still wait to be sent.
+//!
+//! One requests capacity in a full target queue. Another tells how many dead letters a queue must still send before it
+//! is deleted.
 
 use bytes::Bytes;
 use holdfast_machines::codec::{Codec, DecodeError, Message, Reader, Writer};

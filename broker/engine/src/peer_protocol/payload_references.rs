@@ -1,5 +1,7 @@
-//! The peer messages that refer to bytes in a follower's own replica, so that its leader need not send them again. Each
-//! may be lost or arrive twice.
+//! The messages between members that refer to payloads which a Raft follower already stores, so that its leader need
+//! not send them again.
+//!
+//! Each message may be lost or arrive twice.
 
 use holdfast_machines::codec::{Codec, DecodeError, Message, Reader, Writer};
 use holdfast_machines::ids::{ConsumerId, QueueId, RaftGroupId};

@@ -1,5 +1,7 @@
-//! The peer messages that share quota usage. Nothing is sent while no quota is set. Each message has present values and
-//! no differences, so the next one makes up for one that is lost.
+//! The messages in which members tell each other how much of each quota is in use.
+//!
+//! Nothing is sent while no quota is set. Messages carry current values rather than deltas, so the next one makes up
+//! for one that is lost.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! Handles replicas that wait to be synchronised manually (`ha-sync-mode: manual`). Their members tell the metadata
-//! when they have all messages. The admin API's actions `sync` and `cancel_sync` are here too.
+//! Handles queue replicas that wait to be synchronised manually (`ha-sync-mode: manual`), and the admin API's actions
+//! `sync` and `cancel_sync`.
+//!
+//! Once such a replica has all messages, its member reports that to the metadata Raft group.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,4 +1,5 @@
-//! Reads the definitions of all shovels and federation links from the metadata, on whichever member they run.
+//! Reads the definitions of all shovels and federation links from the cluster's metadata, including those that run on
+//! other members.
 
 use std::collections::{BTreeMap, BTreeSet};
 

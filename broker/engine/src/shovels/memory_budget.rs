@@ -1,5 +1,6 @@
-//! Limits the memory of the shovels and federation links that run on a member, besides their messages. One policy can
-//! ask for thousands of links, and each link of an exchange keeps all its bindings.
+//! Limits the memory that a member's shovels and federation links use for their own state, not counting messages.
+//!
+//! One policy can ask for thousands of links, and each link of an exchange keeps all its bindings.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The stats of queues, which their leaders report, and of exchanges.
+//! The statistics of queues and exchanges. Those of a queue are reported by its leader.
 
 use std::ops::{Add, AddAssign};
 

@@ -1,4 +1,4 @@
-//! The queries that list a queue's unacknowledged messages and its message groups, and their results.
+//! The query and result types for listing a queue's unacknowledged messages and its message groups.
 //!
 //! They need [`holdfast_machines::MachineVersion::MESSAGE_OPERATIONS`].
 

@@ -1,4 +1,5 @@
-//! Compact collections of Raft indexes. A journal may have many millions of records.
+//! Sets and maps of Raft log indexes. They are compact, because the write-ahead log (the journal) may have many
+//! millions of records.
 //!
 //! | file | holds |
 //! |---|---|

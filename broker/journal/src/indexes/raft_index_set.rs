@@ -1,4 +1,4 @@
-//! A compact set of Raft indexes.
+//! A compact set of the indexes of Raft log entries.
 
 use std::collections::BTreeMap;
 

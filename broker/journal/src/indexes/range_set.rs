@@ -1,4 +1,4 @@
-//! Sets of Raft indexes, stored as ranges. They are small and fast for long runs of neighbours.
+//! Sets of Raft log indexes, stored as ranges, which is compact and fast for long runs of consecutive indexes.
 
 use crate::indexes::no_scan_map::LargeMap;
 

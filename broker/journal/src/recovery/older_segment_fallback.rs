@@ -1,4 +1,5 @@
-//! Reads the journal's older segments at startup, to recover information that newer segments should repeat but lack.
+//! Falls back on the journal's older segments at startup, when information that newer segments normally repeat is
+//! missing or damaged.
 //!
 //! It rebuilds the list of segments if the newest header is damaged, and finds each segment's last batch if the next
 //! segment has no copy of that batch.

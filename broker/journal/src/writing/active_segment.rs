@@ -1,4 +1,5 @@
-//! The active segment, to which batches are written, and the creation of a new one.
+//! Manages the segment file to which the write-ahead log (the journal) currently writes its batches, and creates the
+//! next one.
 
 use crate::disk::filesystem::{DIRECT_ALIGNMENT, FileSystem, StoredFile};
 use crate::format::footer::FooterBuilder;

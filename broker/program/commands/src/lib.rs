@@ -1,6 +1,8 @@
-//! The commands of `holdfast-broker` besides `run`: tools for the data directories of stopped members, for backups and
-//! archives, `rabbitmqctl` and its relatives, `migrate`, `convert-mosquitto`, `pre-stop`, `dev` and `single`. They
-//! reach a running member only through its HTTP APIs.
+//! The command-line tools of `holdfast-broker`: its subcommands other than `run`.
+//!
+//! These are tools for the data directories of stopped members and for backups and archives, `rabbitmqctl` and its
+//! relatives, `migrate`, `convert-mosquitto`, `pre-stop`, `dev` and `single`. They reach a running member only through
+//! its HTTP APIs.
 
 pub mod archive;
 pub mod backup;

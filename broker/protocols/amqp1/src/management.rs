@@ -1,4 +1,5 @@
-//! The HTTP-like requests with which RabbitMQ's clients declare queues, exchanges and bindings, and renew tokens.
+//! Handles AMQP 1.0 management requests: the HTTP-like messages with which RabbitMQ's clients declare queues, exchanges
+//! and bindings, and renew tokens.
 //!
 //! A request has its verb in `subject`, its path in `to`, and a map as its body.
 //!

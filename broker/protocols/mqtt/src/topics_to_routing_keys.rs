@@ -1,5 +1,6 @@
-//! Validates topics and filters, and maps them to routing keys. `/` and `.` change places, so `fw/v1.2` keeps its two
-//! levels.
+//! Validates MQTT topics and topic filters, and maps them to AMQP routing keys.
+//!
+//! The mapping swaps `/` and `.`, so `fw/v1.2` keeps its two levels.
 
 use holdfast_amqp_codec::ShortStr;
 

@@ -1,4 +1,4 @@
-//! The state of one channel, and the order in which its methods are executed.
+//! The state of one AMQP 0-9-1 channel, and the order in which its methods are executed.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! The state machine of one client connection, without I/O.
+//! The state machine of one AMQP 0-9-1 client connection, without I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Short-lived clients, which create and delete queues, or fetch single messages with `basic.get`.
+//! Short-lived simulated clients, which create and delete queues, or fetch single messages with `basic.get`.
 
 use holdfast_amqp_codec::{Method, ShortStr};
 

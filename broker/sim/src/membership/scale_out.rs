@@ -1,5 +1,5 @@
-//! A fourth member joins three busy ones and gets its share of the queues. Meanwhile clients continue, and a member
-//! dies.
+//! A scenario in which a fourth member joins a busy cluster of three and gets its share of the queues. Meanwhile
+//! clients keep working, and one member dies.
 
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::MetaMachine;

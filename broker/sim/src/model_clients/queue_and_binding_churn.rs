@@ -1,5 +1,6 @@
-//! Declares a queue, binds and unbinds it, deletes it, and declares it again, while other clients publish to it. Before
-//! a queue is deleted, it must deliver all messages that were confirmed for it.
+//! A simulated client that declares, binds, unbinds, deletes and redeclares a queue while other clients publish to it.
+//!
+//! Before a queue is deleted, it must deliver all messages that were confirmed for it.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

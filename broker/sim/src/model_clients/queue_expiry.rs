@@ -1,6 +1,7 @@
-//! A client that checks queue expiry (`x-expires`) on a queue of its own. The queue must stay as long as it is used in
-//! time, and go once nobody uses it any more. Before it goes, its messages that are due must be in their dead-letter
-//! queue.
+//! A simulated client that checks queue expiry (`x-expires`): its queue must exist while it is in use, and be deleted
+//! once it is not.
+//!
+//! Before the queue is deleted, its messages that are due must be in their dead-letter queue.
 //!
 //! The time of `x-expires` does not run while the queue has no leader, and begins again with its next leader. The
 //! module [`super::shared_routing_model`] knows when no queue could have a leader.

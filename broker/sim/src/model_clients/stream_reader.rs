@@ -1,5 +1,7 @@
-//! Readers of streams: one that begins anywhere and is sometimes slow, one that publishes a result for each message, and
-//! one that reads everything once the run ends.
+//! Simulated clients that read streams.
+//!
+//! One starts at any position and is sometimes slow, one publishes a result for each message, and one reads everything
+//! at the end of the simulation.
 
 use holdfast_amqp_codec::{FieldValue, Method};
 

@@ -1,5 +1,5 @@
-//! Simulates hundreds of MQTT 3.1.1 devices with persistent sessions. They reconnect without backoff, and soon give up
-//! a login.
+//! Simulates hundreds of MQTT 3.1.1 devices with persistent sessions, for overload tests. They time out quickly on a
+//! slow login, and reconnect without backoff.
 
 use std::collections::BTreeMap;
 

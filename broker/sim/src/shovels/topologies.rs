@@ -1,5 +1,6 @@
-//! Defines the shovel and federation topologies through which messages flow from producers to consumers. The name of
-//! each queue begins with its region.
+//! Defines the simulated shovel and federation topologies, through which messages flow from producers to consumers.
+//!
+//! The name of each queue begins with its region.
 
 use std::fmt;
 

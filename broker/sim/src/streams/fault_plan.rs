@@ -1,4 +1,4 @@
-//! Generates the scenario and the fault schedule of a run with streams from its seed.
+//! Generates the scenario and the fault schedule for a simulation of streams, from a random seed.
 
 use holdfast_engine::admin::AdminAction;
 use holdfast_machines::field_table::{Arguments, Value};

@@ -1,4 +1,5 @@
-//! Checks whether the certificates that a deferred change would replace stay valid until the next maintenance window.
+//! Checks whether a certificate would expire if its replacement waited for the next maintenance window.
+//!
 //! Renewals in the same Secret need no restart, and so never wait.
 
 use std::time::Duration;

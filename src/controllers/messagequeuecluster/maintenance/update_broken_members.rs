@@ -1,5 +1,5 @@
-//! Updates a member that cannot run without waiting for the maintenance window, since that member has no clients and
-//! the pending change may fix it.
+//! Lets a broken member be updated outside the maintenance window. A member that cannot run has no clients to disturb,
+//! and the pending change may fix it.
 //!
 //! The other members go on waiting.
 

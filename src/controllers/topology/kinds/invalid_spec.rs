@@ -1,4 +1,5 @@
-//! The errors for a topology resource whose spec or Secret is invalid. No text shows a value of a Secret.
+//! The errors for a topology resource, such as a `Queue` or `User`, whose spec or Secret is invalid. The messages never
+//! reveal a Secret's values.
 
 use super::queues::TYPE;
 

@@ -1,5 +1,5 @@
-//! Describes a restriction of the access that a permission grants: a topic permission, or the limits of a user or
-//! virtual host.
+//! Checks whether a declared topic permission, user limit or virtual host limit is in effect in the broker, and which
+//! permissions it restricts.
 
 use serde_json::{Value, json};
 

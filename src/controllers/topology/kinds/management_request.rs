@@ -1,4 +1,5 @@
-//! A request to the management API that changes something.
+//! The type of an HTTP request with which the operator changes a queue, user or other object through the broker's
+//! management API.
 
 use std::fmt;
 

@@ -1,4 +1,6 @@
-//! Backups that are consistent over the whole cluster (docs/internals/decisions.md, "A barrier without a write").
+//! Takes backups that are consistent across the whole cluster.
+//!
+//! See docs/internals/decisions.md, "A barrier without a write".
 //!
 //! | module | holds |
 //! |---|---|

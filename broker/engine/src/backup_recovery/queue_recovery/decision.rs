@@ -1,4 +1,5 @@
-//! On the metadata leader: decides whether queues that have lost quorum continue from one surviving replica each.
+//! Decides whether a queue that has lost quorum continues from one surviving replica. This runs on the leader of the
+//! metadata Raft group.
 //!
 //! A queue may regain its majority at any time, and the messages that it then confirms must not be lost. Its group is
 //! therefore fenced first: new leases do not count for it ([`crate::cluster::metadata::freshness_leases`]). Once the earlier

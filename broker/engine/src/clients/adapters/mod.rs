@@ -1,5 +1,6 @@
-//! The engine's side of the protocol adapters: code that only one protocol needs. Nothing else in `clients` asks which
-//! protocol it serves.
+//! Client handling that is specific to one protocol, such as MQTT's wills and retained messages.
+//!
+//! This is the engine's side of the protocol adapters. Nothing else in `clients` asks which protocol it serves.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Keeps this member's outgoing commands in one numbered sequence for each queue's Raft group.
+//! Holds the commands that this member sends to queues, in one numbered sequence for each Raft group.
 //!
 //! There may be thousands of groups, so time limits are checked only for sequences that are not idle.
 

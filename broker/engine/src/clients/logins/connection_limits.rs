@@ -1,6 +1,7 @@
-//! Enforces the cluster-wide limits on the connections and channels of users and virtual hosts. When a client with such
-//! a limit connects or opens a channel, this member asks the others. Clients that do so at the same moment may exceed
-//! the limit.
+//! Enforces the cluster-wide limits on the connections and channels of users and virtual hosts.
+//!
+//! When a client with such a limit connects or opens a channel, this member asks the other members. Clients that do so
+//! at the same moment may exceed the limit.
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_session::Refusal;

@@ -1,4 +1,5 @@
-//! The MQTT rules of a login: a user name may include the virtual host, and the listener may prescribe the client id.
+//! Applies the login rules that are specific to MQTT: a user name may include the virtual host, and the listener may
+//! require a particular client id.
 
 use std::sync::Arc;
 

@@ -1,6 +1,8 @@
-//! Limits the queues, exchanges and bindings that clients may declare. Each queue takes memory on the members that hold
-//! it. The metadata of each queue, exchange and binding take memory on all members. The memory alarm does not help,
-//! because it blocks only clients that publish.
+//! Limits the queues, exchanges and bindings that clients may declare, so that these cannot exhaust the members'
+//! memory.
+//!
+//! Each queue takes memory on the members that hold it. The metadata of each queue, exchange and binding takes memory
+//! on all members. The memory alarm does not help, because it blocks only clients that publish.
 //!
 //! The number of durable queues is limited for the whole cluster. While a member's memory is nearly used up, clients
 //! also cannot declare new queues, exchanges and bindings through it. Those that exist can always be declared again.

@@ -1,4 +1,4 @@
-//! Declares and deletes exchanges and bindings. Each change becomes one command to the metadata group.
+//! Declares and deletes exchanges and bindings for clients. Each change becomes one command to the metadata Raft group.
 
 use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};

@@ -1,5 +1,5 @@
-//! The metadata leader's duties: it grants the members' leases, and responds to a change once every member with a lease
-//! has applied it.
+//! On the leader of the metadata Raft group, grants the leases that prove a member's metadata is fresh. Replies to a
+//! change only once every member with a lease has applied it.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,5 @@
-//! Compares this member's health sample of one second with those of its peers, and distinguishes a slow member from a
-//! busy one.
+//! Tells whether this member is slow or merely busy, by comparing its health sample with those of its peers. Each
+//! sample covers one second.
 
 use holdfast_machines::planted_bug;
 

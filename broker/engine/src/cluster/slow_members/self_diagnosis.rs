@@ -1,4 +1,5 @@
-//! Decides from the history of per-second comparisons when this member is slow, and when it has recovered.
+//! Decides whether this member has become slow or has recovered, from how its speed has compared with that of the other
+//! members, second by second.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Publishes messages that a delayed exchange has kept for their `x-delay`. They leave the exchange's queue as dead
-//! letters do, and are routed by the exchange's present bindings.
+//! Publishes the messages held by a delayed exchange once their `x-delay` has passed.
+//!
+//! They leave the exchange's queue as dead letters do, and are routed by the exchange's current bindings.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Properties};
 use holdfast_machines::codec::Message;

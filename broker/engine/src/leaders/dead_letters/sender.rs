@@ -1,4 +1,4 @@
-//! Sends one dead letter to those of its target queues that lack it and can take it now.
+//! Sends one dead-lettered message to its target queues, skipping those that already have it or cannot accept it now.
 
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{QueueId, RaftGroupId};

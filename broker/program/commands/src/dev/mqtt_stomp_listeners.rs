@@ -1,4 +1,4 @@
-//! Plans the MQTT and STOMP listeners of a `dev` cluster.
+//! Plans the MQTT and STOMP listeners of a local development cluster (`holdfast-broker dev`).
 
 use std::net::SocketAddr;
 

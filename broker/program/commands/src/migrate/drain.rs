@@ -1,4 +1,6 @@
-//! Drains the old cluster's queues with shovels, a few at a time, until nothing is left that can be moved.
+//! Moves the messages out of the old cluster's queues with shovels, during a migration from RabbitMQ.
+//!
+//! It drains a few queues at a time, until nothing is left that can be moved.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The HTTP client for the management API of the old or the new cluster.
+//! The HTTP client with which a migration calls the RabbitMQ-style management API of its source or target cluster.
 
 use std::fmt;
 use std::path::Path;

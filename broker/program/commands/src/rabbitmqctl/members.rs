@@ -1,4 +1,4 @@
-//! Commands about members: their state, waiting for them, stopping and removing one.
+//! The `rabbitmqctl` commands that show the state of members, wait for them, and stop or remove one.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! Publishing, getting, moving and deleting messages, through an AMQP session inside this process. Pausing and
-//! inspecting the deliveries of a queue.
+//! Management API routes that publish, get, move and delete messages, and that pause and inspect a queue's deliveries.
+//!
+//! The operations on messages go through an AMQP session inside this process.
 
 pub(crate) mod amqp_session;
 pub(crate) mod browse_move_delete;

@@ -1,4 +1,6 @@
-//! Checks for load balancers and monitoring: 200 with `{"status": "ok"}`, or 503 with the reason.
+//! The management API's health checks, for load balancers and monitoring.
+//!
+//! They return 200 with `{"status": "ok"}`, or 503 with the reason.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

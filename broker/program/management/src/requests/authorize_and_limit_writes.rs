@@ -1,5 +1,7 @@
-//! Middleware for mutating requests: authentication, authorization, and then the limits on the body. A handler gets a
-//! body that is in memory and safe to parse.
+//! Middleware for management API requests that change something: authenticates and authorizes the caller, then enforces
+//! the limits on the request body.
+//!
+//! A handler gets a body that is in memory and safe to parse.
 //!
 //! The request then runs in a task of its own, so that a move or an import does not stop halfway if its connection
 //! ends.

@@ -1,4 +1,4 @@
-//! Users and virtual hosts, with their permissions and limits.
+//! Management API routes for users and virtual hosts, with their permissions and limits.
 
 pub(crate) mod inline_permissions;
 pub(crate) mod limits_and_topic_permissions;

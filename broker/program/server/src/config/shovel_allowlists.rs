@@ -1,4 +1,5 @@
-//! The key `shovels`: where shovels and federation links may connect, and which files their URIs may name.
+//! The `shovels` section of the broker's configuration: where shovels and federation links may connect, and which files
+//! their URIs may name.
 
 use std::path::PathBuf;
 

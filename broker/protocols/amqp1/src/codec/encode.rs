@@ -1,4 +1,4 @@
-//! Encodes values and frames.
+//! Encodes AMQP 1.0 values and frames.
 
 use holdfast_amqp_codec::FieldValue;
 

@@ -1,5 +1,5 @@
-//! The classic group protocol. In a rebalance all members join again, the leader among them computes the assignments,
-//! and all fetch theirs with SyncGroup.
+//! Kafka's classic consumer group protocol. In a rebalance, all consumers rejoin, their leader computes the
+//! assignments, and each fetches its own with SyncGroup.
 //!
 //! ```text
 //!  empty ─JoinGroup─► Joining ─all have joined, or time is up─► Syncing ─the leader's SyncGroup─► stable

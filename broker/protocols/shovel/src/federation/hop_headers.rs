@@ -1,5 +1,6 @@
-//! Reads and extends the headers that record the hops of a message or a binding: `x-received-from` and `x-bound-from`,
-//! lists of tables with the newest first.
+//! Reads and extends the headers that record which brokers a federated message or binding has passed through.
+//!
+//! The headers are `x-received-from` and `x-bound-from`. Each is a list of tables, with the newest hop first.
 
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Properties};
 

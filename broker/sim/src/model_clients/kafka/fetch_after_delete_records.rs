@@ -1,5 +1,5 @@
-//! A Kafka client that deletes the records which its own connection is about to fetch. They must not be served
-//! afterwards.
+//! A simulated Kafka client that checks that deleted records are no longer served. It deletes the records that its own
+//! connection is about to fetch.
 
 use holdfast_kafka::Code;
 use holdfast_kafka::codec::{Batches, Placed};

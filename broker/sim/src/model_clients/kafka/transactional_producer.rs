@@ -1,5 +1,5 @@
-//! A transactional producer, with either version of the protocol. It also abandons transactions, fences itself, and
-//! sends late copies of its requests.
+//! A simulated Kafka producer that uses either version of the transaction protocol. To test the broker, it also
+//! abandons transactions, fences itself, and sends late copies of its requests.
 
 use std::collections::BTreeMap;
 

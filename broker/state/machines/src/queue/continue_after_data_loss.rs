@@ -1,5 +1,7 @@
-//! Lets queues continue from a replica that lacks log entries or message contents. This is the last resort when their
-//! Raft group has lost quorum for good, and a forced recovery finds no better replica.
+//! Lets queues continue from a replica that lacks log entries or message contents, as a last resort after a permanent
+//! loss of quorum.
+//!
+//! This happens when a forced recovery of their Raft group finds no better replica.
 
 use super::command::QueueCommand;
 use super::machine::QueueMachine;

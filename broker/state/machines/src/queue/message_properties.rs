@@ -1,5 +1,7 @@
-//! Reads the message properties that a queue obeys: `priority`, `expiration`, and single headers. A message keeps the
-//! property list of its content header (AMQP 0-9-1 §4.2.6.1) unchanged.
+//! Reads the message properties that affect how a queue treats a message: `priority`, `expiration`, and individual
+//! headers.
+//!
+//! A message keeps the property list of its content header (AMQP 0-9-1 §4.2.6.1) unchanged.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldValue, Properties};

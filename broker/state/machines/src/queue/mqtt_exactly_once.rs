@@ -1,5 +1,6 @@
-//! Deduplicates the QoS 2 messages that a queue receives from persistent MQTT sessions (docs/internals/decisions.md, "MQTT's QoS
-//! 2"). Whatever is forgotten here can cause a duplicate, but never a loss.
+//! Deduplicates the QoS 2 (exactly once) messages that a queue receives from persistent MQTT sessions.
+//!
+//! Dropping any of this state can cause a duplicate, but never a loss. See docs/internals/decisions.md, "MQTT's QoS 2".
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Starts elections when a member is suspected to be down. The surviving voters of its groups campaign in a ranked
-//! order (docs/internals/decisions.md, "One Raft group for each queue").
+//! Starts elections in the Raft groups whose leader is suspected to be down.
+//!
+//! The surviving voters campaign in a ranked order (docs/internals/decisions.md, "One Raft group for each queue").
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

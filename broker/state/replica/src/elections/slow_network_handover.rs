@@ -1,6 +1,7 @@
-//! Transfers leadership if followers get entries much later than the leader's own disk, because peer connections are
-//! slow or lose packets. Without this, all publishers of the group would wait. The followers hear that the leader is
-//! alive, so they would never replace it.
+//! Transfers Raft leadership away from a leader whose connections to its followers are slow or lose packets.
+//!
+//! The sign is that entries reach the followers much later than they reach the leader's own disk. Without the transfer,
+//! all publishers of the group would wait. The followers hear that the leader is alive, so they would never replace it.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
-//! The disk locations of bodies: payloads that are kept after their log entries were compacted. There may be many
-//! millions, so each location is packed into about four bytes.
+//! Records where message bodies are on disk after their Raft log entries have been compacted.
+//!
+//! A *body* is a payload that is kept after that compaction. There may be many millions, so each location is packed
+//! into about four bytes.
 
 use std::iter::Peekable;
 

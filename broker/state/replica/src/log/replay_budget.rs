@@ -1,4 +1,6 @@
-//! Limits how much log is replayed at startup, with one budget for all Raft groups (docs/internals/decisions.md, "Checkpoints").
+//! Limits how much log is replayed at startup, with one budget for all Raft groups.
+//!
+//! See docs/internals/decisions.md, "Checkpoints".
 //!
 //! A group's *tail* is what it has applied since its last checkpoint. Each group limits its own tail, but thousands of
 //! tails add up to gigabytes. So the groups with the longest tails take early checkpoints.

@@ -1,4 +1,4 @@
-//! Forced recovery of a group that has lost quorum for good.
+//! Forced recovery of a Raft group that has permanently lost quorum, from a surviving replica.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Describes the problem that makes an archive unhealthy.
+//! Describes the problem that makes the backup archive unhealthy.
 
 use holdfast_archive::{Error, StoreError};
 use holdfast_machines::time::Duration;

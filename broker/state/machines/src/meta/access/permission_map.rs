@@ -1,5 +1,7 @@
-//! A compact map from each user of a virtual host to that user's permissions. The devices of a fleet have similar names
-//! and equal permissions, so neighbours in the map share one value.
+//! A compact map from each user of a virtual host to that user's permissions.
+//!
+//! Adjacent users with equal permissions share one value. This suits fleets of devices, which have similar user names
+//! and the same permissions.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};

@@ -1,4 +1,4 @@
-//! Users and their permissions.
+//! Stores the broker's users and their permissions in the cluster's replicated metadata.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::meta::command::NewUser;

@@ -1,5 +1,6 @@
-//! Turns the metadata in a backup into those of a new cluster (docs/internals/decisions.md, "A restored cluster is built, not
-//! cloned").
+//! Builds a new cluster's metadata from the metadata in a backup.
+//!
+//! See docs/internals/decisions.md, "A restored cluster is built, not cloned".
 //!
 //! Users, virtual hosts, permissions, exchanges, bindings, policies and replicated queues are kept. Everything that
 //! belongs to members, boots and sessions is removed.

@@ -1,5 +1,6 @@
-//! The replicated queues that buffer messages for shovels whose source is an exchange of this cluster. A shovel
-//! declares and binds its own, with its own permissions.
+//! The replicated queues that buffer messages for shovels whose source is an exchange of this cluster.
+//!
+//! Each shovel declares and binds such a queue (its *backlog*) itself, with its own permissions.
 
 use crate::ids::{QueueId, SessionId};
 use crate::meta::command::{Binding, Destination};

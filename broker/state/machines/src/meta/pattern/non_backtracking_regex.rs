@@ -1,4 +1,6 @@
-//! Matches regular expressions without look-around and back-references. `regex_lite` defines what they mean.
+//! Matches the regular expressions that use neither look-around nor back-references.
+//!
+//! They mean the same as in the `regex_lite` crate.
 
 use regex_automata::meta;
 use regex_automata::nfa::thompson::WhichCaptures;

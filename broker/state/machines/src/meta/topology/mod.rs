@@ -1,4 +1,4 @@
-//! Virtual hosts, exchanges, queues and bindings.
+//! Stores virtual hosts, exchanges, queues and bindings in the state machine of the metadata Raft group.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! The command that closes queues to publishers, which the operator sends before it counts their messages and deletes
-//! them.
+//! The command that makes queues refuse new messages. The operator sends it before it counts their messages and deletes
+//! the queues.
 //!
 //! The metadata group only carries it: like any command, it is answered once every member that may confirm messages has
 //! applied it.

@@ -1,6 +1,8 @@
-//! Creates and deletes super streams (partitioned streams). As in RabbitMQ, a super stream is no object of its own: it
-//! is a direct exchange with `x-super-stream`, and the streams that are bound to it, its partitions. Clients and
-//! definitions can also declare these one by one. The commands here create or delete all of them in one step.
+//! Creates and deletes super streams (partitioned streams).
+//!
+//! As in RabbitMQ, a super stream is not an object of its own: it is a direct exchange with `x-super-stream`, and the
+//! streams that are bound to it, its partitions. Clients and definitions can also declare these one by one. The
+//! commands here create or delete all of them in one step.
 
 use crate::codec::{codec_enum, codec_struct};
 use crate::field_table::{Arguments, Value};

@@ -1,6 +1,7 @@
-//! A deterministic slot map that stores values under small numbers. Unlike a slab, it frees the memory of removed
-//! values, and assigns numbers by its content alone, so a replica that has read a snapshot assigns the same ones as the
-//! others.
+//! A slab-like container that stores values under small integer keys, and assigns the same keys on every replica.
+//!
+//! Unlike an ordinary slab, it frees the memory of removed values. It assigns keys by its content alone, so a replica
+//! that has read a snapshot assigns the same ones as the others.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use std::collections::BTreeSet;

@@ -1,4 +1,7 @@
-//! Checks the order, exclusiveness and bookkeeping of message groups, for simulators and tests.
+//! Checks the invariants of a queue's message groups (messages that share a key and are delivered in order), for
+//! simulators and tests.
+//!
+//! The checks cover order, exclusiveness and bookkeeping.
 
 use super::deterministic_slab::MessageGroupNumber;
 use super::ready_messages::Taker;

@@ -1,5 +1,7 @@
-//! Message groups (docs/message-groups.md): the messages of one order or account are delivered in sequence, and to one
-//! consumer at a time. In this folder, "group" never means a Raft group.
+//! Message groups: messages with the same key, such as an account id, are delivered in order and to one consumer at a
+//! time.
+//!
+//! See docs/message-groups.md. In this folder, "group" never means a Raft group.
 //!
 //! All waiting messages of groups are in one line, in the order of publishing, so limits, browsing and snapshots treat
 //! them like any others. Each group lists the positions of its own. A group that could deliver waits for its turn, and

@@ -1,4 +1,6 @@
-//! The queues that the broker keeps for its own features, and the one table of what may be done with each.
+//! Defines the queues that the broker keeps for its own features, and which operations are allowed on each.
+//!
+//! One table holds these rules.
 //!
 //! `names` derives the kind from a name, and is the only code that reads such names. `allowed_operations` is the table.
 //!
