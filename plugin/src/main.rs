@@ -5,9 +5,9 @@
 
 mod admin_client;
 mod change;
+mod chaos_drill;
 mod completion;
 mod console;
-mod drill;
 mod export_backup_manifests;
 mod kube_client;
 mod kubectl_flags;
@@ -90,7 +90,7 @@ enum Command {
     /// Force a recovery after most disks are lost; shows the data loss, and asks first
     Recover(recover::Arguments),
     /// Run a failure drill: remove pods one at a time under load, and count lost messages; asks first
-    Drill(drill::Arguments),
+    Drill(chaos_drill::Arguments),
     /// Write a support bundle of objects, Events, logs and health, without secrets or messages
     Support(support::Arguments),
     /// Prepare the objects of all namespaces for a rollback to a release without v1beta1
@@ -163,7 +163,7 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
         Command::Switchover(arguments) => interruptible(switchover::run(connection, output, arguments)).await,
         Command::Demote(arguments) => interruptible(demote::run(connection, output, arguments)).await,
         Command::Recover(arguments) => interruptible(recover::run(connection, output, arguments)).await,
-        Command::Drill(arguments) => drill::run(connection, output, arguments).await,
+        Command::Drill(arguments) => chaos_drill::run(connection, output, arguments).await,
         Command::Support(arguments) => interruptible(support::run(connection, output, arguments)).await,
         Command::PrepareRollback => interruptible(prepare_rollback::run(connection, output)).await,
         Command::Completion { shell } => completion::print_script(shell),

@@ -7,7 +7,6 @@
 pub mod archive_settings;
 pub mod authentication_settings;
 pub mod broker_settings;
-mod canary_rollout;
 mod certificate_login;
 pub mod deferred_changes;
 mod detect_copied_volumes;
@@ -18,6 +17,7 @@ pub mod inherited_metadata;
 pub mod live_settings;
 pub mod observe;
 pub mod pod_resize;
+mod rollout_check_and_rollback;
 pub mod shovel_settings;
 pub mod storage_class_change;
 mod unsupported_fields;

@@ -20,10 +20,9 @@ use k8s_openapi::{
 use kube::{Api, Resource, ResourceExt, api::ListParams};
 
 use super::{
-    canary_rollout,
     live_settings::{REVISION_ANNOTATION, TemplateRecord},
     pod_resize::ResizeFacts,
-    storage_class_change,
+    rollout_check_and_rollback, storage_class_change,
     volume_sizes::{self, Growth},
     zone_assignment::Placement,
 };
@@ -53,13 +52,13 @@ mod broker_health;
 pub mod client_tls;
 mod container_failures;
 mod default_user_credentials;
-mod definitions;
 mod demotions;
 mod lost_volumes;
 mod member_removal;
 mod missing_references;
 mod name_conflicts;
 mod pod_start_blockers;
+mod read_definitions_file;
 mod restart_requests;
 pub mod restore;
 pub mod scheduled_backup_health;
@@ -68,9 +67,9 @@ mod zones;
 
 pub use broker_health::{ClusterHistory, brokers_of, refresh_health};
 pub use default_user_credentials::UnusableCredentials;
-pub use definitions::{DefinitionsFile, MissingDefinitions};
 pub use member_removal::{LeavingFacts, MembershipState};
 pub use name_conflicts::NameConflict;
+pub use read_definitions_file::{DefinitionsFile, MissingDefinitions};
 pub use zone_rebalancing::{RebalanceFacts, ZoneMove};
 use zones::ZoneFacts;
 
@@ -460,7 +459,7 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     observed.secrets.given_user = default_user_credentials::read(ctx, mqc).await?;
     name_conflicts::find_conflicts(ctx, mqc, &mut observed).await?;
     observed.optional_services = name_conflicts::optional_services(ctx, mqc).await?;
-    let rolled_back = canary_rollout::rolled_back_to(mqc, &observed, &ctx.settings);
+    let rolled_back = rollout_check_and_rollback::rolled_back_to(mqc, &observed, &ctx.settings);
     observed.client_tls = client_tls::read(ctx, rolled_back.as_ref().unwrap_or(mqc), &observed.secrets).await?;
     let some_wait = observed.members.values().any(|m| m.volume.as_ref().is_some_and(|v| !v.bound));
     if some_wait || !storage_class_change::members_of_others(mqc, &observed).is_empty() {
@@ -478,7 +477,7 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     observed.rebalance = zone_rebalancing::observe(ctx, mqc, &observed, now).await;
     observed.lost = lost_volumes::observe(ctx, mqc, &observed, now).await;
     observed.requests = restart_requests::observe(ctx, mqc, &observed, now).await;
-    observed.definitions = definitions::read(ctx, mqc).await?;
+    observed.definitions = read_definitions_file::read(ctx, mqc).await?;
     observed.missing_reference = missing_references::missing(ctx, mqc).await?;
     observed.authentication = authentication::observe(ctx, mqc, now).await?;
     observed.missing_for_links = missing_references::missing_for_links(ctx, mqc).await?;

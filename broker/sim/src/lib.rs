@@ -35,7 +35,7 @@
 //! | `cloned_disks` | copies of the disks that run beside their originals |
 //! | `diverged_replicas` | a cluster that starts from disks which were copied at different times |
 //! | `mutants` | planted bugs that the simulator must find |
-//! | `broker_assertions` | fails a run in which an assertion of the broker is violated |
+//! | `fail_on_broker_assertion` | fails a run in which an assertion of the broker is violated |
 //! | `silence_expected_panics` | which panics a run expects, and does not print |
 //! | `raft_only` | replication and journal alone, for many more leader changes in the same time |
 //!
@@ -44,13 +44,13 @@
 
 pub mod archive;
 pub mod backups;
-mod broker_assertions;
 pub mod broker_process;
 pub mod client;
 pub mod cloned_disks;
 pub mod disk;
 pub mod diverged_replicas;
 pub mod dynamic_faults;
+mod fail_on_broker_assertion;
 pub mod fault_injection;
 pub mod faults;
 pub mod invariants;

@@ -480,7 +480,7 @@ pub fn plant(mutation: Option<Mutation>) {
     holdfast_machines::mutants::plant(mutation.and_then(Mutation::hook));
     #[cfg(not(feature = "mutants"))]
     assert!(mutation.is_none_or(|it| Mutation::ALL.contains(&it)), "{mutation:?} needs the feature `mutants`");
-    crate::broker_assertions::begin_run();
+    crate::fail_on_broker_assertion::begin_run();
     crate::silence_expected_panics::begin_run(mutation.is_some());
 }
 

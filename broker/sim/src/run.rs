@@ -136,7 +136,8 @@ pub(crate) fn in_world(
     let mut world = World::new(rng, plan, mutation).map_err(|Violation(what)| fail(what, None))?;
     world.trace.live = live.is_some();
     world.watched = live.and_then(|watch| watch.group);
-    crate::broker_assertions::judge(play(&mut world, rng), mutation).map_err(|Violation(what)| fail(what, Some(&world)))
+    crate::fail_on_broker_assertion::judge(play(&mut world, rng), mutation)
+        .map_err(|Violation(what)| fail(what, Some(&world)))
 }
 
 pub(crate) fn add_clients(world: &mut World, plan: &Plan) {

@@ -18,7 +18,7 @@ mod apply;
 pub mod build;
 pub mod observe;
 pub mod plan;
-mod recreated_object;
+mod skip_if_recreated;
 mod status;
 mod watch;
 
@@ -38,7 +38,7 @@ async fn advance(restore: MessageQueueRestore, ctx: Arc<Context>) -> Result<Acti
         apply::finalize(&ctx, &restore, now).await?;
         return Ok(Action::await_change());
     }
-    if recreated_object::restore_status(&ctx, &restore, now).await? {
+    if skip_if_recreated::restore_status(&ctx, &restore, now).await? {
         return Ok(Action::await_change());
     }
     let Some(observed) = observe::observe(&ctx, &restore, now).await? else { return Ok(Action::await_change()) };

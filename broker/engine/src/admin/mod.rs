@@ -2,7 +2,7 @@
 //!
 //! The request types are in `api` and are exported here. `requests` carries them out; `reports` and `queue_and_policy_reports`
 //! build the responses that describe the cluster. `management_requests` carries out the requests of the management API.
-//! `scatter_gather` asks the other members for data that only they have; `local_queue_client_stats` collects these data, and
+//! `scatter_gather` asks the other members for data that only they have; `queue_and_client_stats` collects these data, and
 //! `last_known_member_stats` keeps their stats for a while. `zone_risks` finds what would stop without a zone, and `zone_risk_text`
 //! puts this into words. `match_imported_bindings` recognises a binding that exists already, and `conditional_delete`
 //! deletes a queue if it is empty or unused. `access_reports` describes users, virtual hosts and permissions, and
@@ -22,12 +22,12 @@ mod conditional_delete;
 mod import_dry_run;
 mod last_known_member_stats;
 mod list_shovels_and_federation;
-pub(crate) mod local_queue_client_stats;
 mod management_requests;
 mod match_imported_bindings;
 mod memory_by_tenant;
 mod message_flow_report;
 mod pause_and_inspect_queue;
+pub(crate) mod queue_and_client_stats;
 pub(crate) mod queue_and_policy_reports;
 mod reports;
 mod request_cost;

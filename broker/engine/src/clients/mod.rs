@@ -35,7 +35,7 @@ use adapters::mqtt::MqttSessions;
 use commands::Commands;
 pub(crate) use connections::Connections;
 use consumers::{ConsumerContext, Consumers};
-use dispatch::abrupt_disconnects::HangUps;
+use dispatch::finish_after_disconnect::HangUps;
 use logins::Logins;
 use publishers::Publishers;
 use publishers::transactions::Committer;

@@ -4,7 +4,7 @@
 
 use holdfast_machines::ids::RaftGroupId;
 
-use crate::cluster::metadata::local_replica::report_damaged_metadata;
+use crate::cluster::metadata::create_or_replace_replica::report_damaged_metadata;
 use crate::member::Member;
 use crate::peer_protocol::raft_group_ids::FIRST_LATER_TERM;
 

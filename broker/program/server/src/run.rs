@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin;
 use crate::archive::io_threads::ArchiveThreads;
-use crate::archive::source::{Source, SourceContext};
+use crate::archive::restore_and_standby::{Source, SourceContext};
 use crate::backup::restore_from_files;
 use crate::backup::retain_files_until_copied::HoldManager;
 use crate::canary::{self, Canary, CanaryLogin};

@@ -111,7 +111,7 @@ fn run(
     crate::mutants::plant(mutation);
     let mut world = Replicas::new(seed, rngs);
     world.trace.live = live;
-    let played = crate::broker_assertions::judge(world.play(), mutation);
+    let played = crate::fail_on_broker_assertion::judge(world.play(), mutation);
     let lines = || world.trace.lines().map(str::to_owned).collect();
     played.map_err(|Violation(what)| (crate::silence_expected_panics::with_locations(what), lines()))?;
     Ok(world.outcome)

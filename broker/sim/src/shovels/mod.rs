@@ -52,7 +52,7 @@ pub fn play(seed: u64, plan: &Plan, mutation: Option<Mutation>, live: Option<Wat
     };
     let mut rng = Rng::new(seed);
     let mut regions = Regions::new(&mut rng, plan, mutation, live).map_err(|Violation(what)| fail(what, Vec::new()))?;
-    crate::broker_assertions::judge(play_in(&mut regions, plan, &mut rng), mutation)
+    crate::fail_on_broker_assertion::judge(play_in(&mut regions, plan, &mut rng), mutation)
         .map_err(|Violation(what)| fail(what, regions.trace()))
 }
 

@@ -12,8 +12,8 @@ use holdfast_machines::ids::{Incarnation, RaftGroupId};
 use holdfast_machines::time::Instant;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
-use crate::api::{HOST_PAYLOAD, group_key};
 use crate::byte_codec::{Malformed, Reader, put_bytes, put_varint};
+use crate::host_inputs_and_outputs::{HOST_PAYLOAD, group_key};
 use crate::log::fork_detection::TermHistory;
 use crate::repair::startup_repair::{FoundEntry, put_indexes, read_indexes};
 

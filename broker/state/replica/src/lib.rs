@@ -12,19 +12,19 @@
 //! - The *generation* is the number of a replica in its group: 0 for all initial replicas, and the next number for
 //!   each replica that is added later, on whichever member.
 //!
-//! `api` and `config` hold what callers see, and `envelope` what members send each other.
+//! `host_inputs_and_outputs` and `config` hold what callers see, and `envelope` what members send each other.
 //!
 //! | folder | holds |
 //! |---|---|
 //! | `host` | All replicas of a member, and the calls that drive them. |
 //! | `group` | One running replica: the path of an entry from its proposal to the machine. |
 //! | `log` | A group's log, its checkpoints and its compaction. |
-//! | `load` | Bounds the work in flight, so that overload ends. |
+//! | `overload_protection` | Bounds the work in flight, so that overload ends. |
 //! | `elections` | Who leads a group, and when that changes. |
 //! | `membership` | The voters and learners of a group. |
 //! | `snapshot` | Raft snapshots, which copy a group to a follower. They bypass raft-rs' messages. |
 //! | `repair` | Finds unsound replicas, and repairs them while their group has quorum. |
-//! | `recovery` | Forced recovery of a group that has lost quorum for good. |
+//! | `forced_recovery` | Forced recovery of a group that has lost quorum for good. |
 //! | `archive` | What replicas do for the archive. |
 //!
 //! Invariants ([`Host::check_invariants`] checks those that show in a replica's state):
@@ -40,41 +40,41 @@
 //! - Late reports change nothing: those about an earlier incarnation of a group, or about entries that were truncated
 //!   since.
 
-mod api;
 mod archive;
 mod byte_codec;
 mod config;
 mod elections;
 mod envelope;
+mod forced_recovery;
 mod group;
 mod host;
-mod load;
+mod host_inputs_and_outputs;
 mod log;
 mod membership;
-mod recovery;
+mod overload_protection;
 mod repair;
 mod snapshot;
 
-pub use api::{
-    CompactedLog, CreateError, EntryId, HostOutput, LogTotals, MembershipChange, PayloadError, PeerStatus, ProposalId,
-    ProposeError, RaftGroupSpec, RaftGroupStatus, Role, TransferError, group_key, is_machine_payload,
-};
 pub use archive::export::{Content, ExportBudget, LogExtent, MachineAt, PinId, Record, StatePiece};
 pub use archive::log_retention::RetainedForArchive;
 pub use archive::report_log_positions::ReplicaPosition;
 pub use config::HostConfig;
 pub use envelope::{ENVELOPE_VERSION, Envelope, EnvelopeError};
+pub use forced_recovery::forced_takeover::{NextIncarnation, TakeoverError};
+pub use forced_recovery::read_offline_replica::{Loss, RaftGroupCopy, Tail, VoterSets, new_incarnation_ops};
+pub use forced_recovery::unusable_replica_error::CopyError;
 pub use host::Host;
 pub use host::panic_guard::is_guarded;
-pub use load::concurrency_window::ConcurrencyWindow;
-pub use load::work_queue::GroupWorkQueue;
+pub use host_inputs_and_outputs::{
+    CompactedLog, CreateError, EntryId, HostOutput, LogTotals, MembershipChange, PayloadError, PeerStatus, ProposalId,
+    ProposeError, RaftGroupSpec, RaftGroupStatus, Role, TransferError, group_key, is_machine_payload,
+};
 pub use log::background_snapshot_codec::{Encoded, Encoding};
 pub use log::replay_progress::ReplayProgress;
 pub use membership::changes::CAUGHT_UP_LAG;
 pub use membership::possible_voters::Membership;
-pub use recovery::forced_takeover::{NextIncarnation, TakeoverError};
-pub use recovery::read_offline_replica::{Loss, RaftGroupCopy, Tail, VoterSets, new_incarnation_ops};
-pub use recovery::unusable_replica_error::CopyError;
+pub use overload_protection::concurrency_window::ConcurrencyWindow;
+pub use overload_protection::work_queue::GroupWorkQueue;
 pub use repair::divergence::{DivergedReplica, HealthyReplicas};
 pub use repair::stuck_replicas::STUCK_AFTER;
 pub use snapshot::disk_reservation::DiskReservations;

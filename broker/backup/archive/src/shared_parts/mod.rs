@@ -10,13 +10,13 @@
 //! |---|---|
 //! | `fingerprint` | recognises a part by its content, or by its stream's index |
 //! | `find_reusable` | finds the parts that a new state can refer to |
-//! | `writer` | cuts a state into parts, and seals those that are new |
+//! | `split_stream_snapshot` | cuts a state into parts, and seals those that are new |
 //! | `garbage_collection` | deletes the parts that no kept page lists |
 
 mod find_reusable;
 mod fingerprint;
 mod garbage_collection;
-mod writer;
+mod split_stream_snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ use crate::index_page_encoding::codec_struct;
 use crate::{Digest, Head, Page, Part, object_names};
 pub use find_reusable::{EarlierParts, Inventory};
 pub use garbage_collection::Sweep;
-pub(crate) use writer::SharedPartWriter;
+pub(crate) use split_stream_snapshot::SharedPartWriter;
 
 /// The payloads that come before the records of a whole state's own range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

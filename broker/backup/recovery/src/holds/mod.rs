@@ -2,7 +2,7 @@
 //! functions are slow and must not run on the core thread.
 
 mod checksum_cache;
-mod error;
+mod pinned_file_errors;
 mod stream_checksums;
 
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 pub use checksum_cache::ChecksumCache;
-pub use error::{HoldError, StateError};
+pub use pinned_file_errors::{HoldError, StateError};
 
 /// The manifest's file in each hold.
 pub const MANIFEST: &str = "manifest.json";

@@ -10,12 +10,12 @@
 //! | `channel_methods` | synchronous methods, and their replies |
 //! | `queue_responses` | confirms, replies and deliveries from groups |
 //! | `pending_work` | work that takes several rounds |
-//! | `teardown`, `abrupt_disconnects` | ends of sessions; the last requests of clients that have closed their socket |
+//! | `teardown`, `finish_after_disconnect` | ends of sessions; the last requests of clients that have closed their socket |
 
-pub(super) mod abrupt_disconnects;
 mod authorization_preflight;
 mod channel_methods;
 mod deferred_requests;
+pub(super) mod finish_after_disconnect;
 mod pending_work;
 mod queue_responses;
 mod request_loop;

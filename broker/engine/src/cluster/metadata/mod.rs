@@ -9,10 +9,10 @@
 //! | `requests` | `MetadataRequests`: this member's commands to the metadata |
 //! | `leader_leases_and_replies` | `MetaLeader`: the leader grants leases, and responds once a change is visible everywhere |
 //! | `freshness_leases` | the rules of leases, for holder and granter |
-//! | `local_replica` | what happens if this member's replica of group 0 is lost |
+//! | `create_or_replace_replica` | what happens if this member's replica of group 0 is lost |
 
+pub(crate) mod create_or_replace_replica;
 pub(crate) mod freshness;
 pub(crate) mod freshness_leases;
 pub(crate) mod leader_leases_and_replies;
-pub(crate) mod local_replica;
 pub(crate) mod requests;

@@ -4,11 +4,12 @@
 //! |---|---|
 //! | `inbound_backlog` | envelopes that wait for a later round |
 //! | `peers` | `Peers`: peer connections, suspicion, relays |
-//! | `peer_dialer`, `peer_connections` | which addresses are dialled; hellos, heartbeats and refusals |
+//! | `choose_peer_addresses`, `peer_connections` | which addresses are dialled; hellos, heartbeats and refusals |
 //! | `handshake`, `peer_message`, `loopback` | the peer protocol; the messages of this member to itself |
 //! | `frame_compression` | compression; packs that are not sent, because their receiver has built them too |
 //! | `cloned_member_fencing`, `cloned_member_detection` | `DuplicateProcesses`: ignores a copy of a member; how it is told from a restart |
 
+mod choose_peer_addresses;
 mod cloned_member_detection;
 pub(crate) mod cloned_member_fencing;
 pub(crate) mod frame_compression;
@@ -16,7 +17,6 @@ pub(crate) mod handshake;
 mod inbound_backlog;
 pub(crate) mod loopback;
 mod peer_connections;
-mod peer_dialer;
 pub(crate) mod peer_message;
 pub(crate) mod peers;
 

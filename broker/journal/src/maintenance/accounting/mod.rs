@@ -11,21 +11,21 @@
 //! |---|---|
 //! | `group_records` | the live records of one group |
 //! | `segment_usage` | what is live in each segment, with totals and ordered sets |
-//! | `group_presence` | which groups have records in which segments |
+//! | `raft_groups_per_segment` | which groups have records in which segments |
 //! | `interleaving` | how finely groups interleave in a segment |
 //! | `verify_by_recount` | checks all of these in tests |
 
-mod group_presence;
 mod group_records;
 mod interleaving;
+mod raft_groups_per_segment;
 mod segment_usage;
 pub(crate) mod verify_by_recount;
 
 pub(crate) use self::segment_usage::Candidates;
 
-use self::group_presence::Presence;
 use self::group_records::GroupAccount;
 use self::interleaving::{Interleaving, MIN_GROUPS};
+use self::raft_groups_per_segment::Presence;
 use self::segment_usage::{SegmentTable, SegmentUse};
 use crate::format::record::{
     CheckpointMark, HardStatePayload, Kind, ListedGroup, Record, Summary, bare_record, corrupt_record, corruption_of,

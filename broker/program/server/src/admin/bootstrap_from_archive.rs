@@ -22,7 +22,7 @@ use holdfast_engine::admin::{AdminErrorKind, request_reply_pairs};
 use super::restore::{conflict, new_cluster, new_user};
 use super::routes::{Admin, Shared, parse, token};
 use super::typed_handlers::{CallResult, Refusal, Serve, done, reply};
-use crate::archive::source::{Request, Source};
+use crate::archive::restore_and_standby::{Request, Source};
 use crate::backup::archive_restore_state::BootstrapOrder;
 use crate::threads::event_loop_inbox::Inbox;
 

@@ -30,7 +30,7 @@ use tokio::sync::{Semaphore, mpsc};
 
 use super::routes::{Admin, credentials, expected, parse, token};
 use super::typed_handlers::{CallResult, Refusal, Serve, done, panicked, reply};
-use crate::archive::source::Source;
+use crate::archive::restore_and_standby::Source;
 use crate::backup::archive_restore_state::Orders;
 use crate::backup::restore_from_files::{self, RestoreRecord};
 use crate::backup::restore_staging::{IncomingFile, SendDecision, StagedRestore, StagingError};

@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 
 use super::health_report_fields::with_process;
 use super::typed_handlers::{CallResult, Refusal, Serve, done, panicked, reply};
-use crate::archive::source::Source;
+use crate::archive::restore_and_standby::Source;
 use crate::backup::restore_staging::StagedRestore;
 use crate::config::host_and_port;
 use crate::monitoring::metrics::NodeMetrics;

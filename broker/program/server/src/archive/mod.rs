@@ -5,10 +5,10 @@
 //! |---|---|
 //! | `lazy_open` | opens the store that the cluster writes to, and reads its keys |
 //! | `publish_config_for_standby` | the settings that a standby compares with its own |
-//! | `source` | the archive that a blank member reads: a restore, a standby, its promotion |
+//! | `restore_and_standby` | the archive that a blank member reads: a restore, a standby, its promotion |
 //! | `io_threads` | the threads that do the engine's jobs |
 
 pub mod io_threads;
 pub mod lazy_open;
 mod publish_config_for_standby;
-pub mod source;
+pub mod restore_and_standby;

@@ -3,9 +3,9 @@
 use super::browsing::WantedPage;
 use super::consumer_group_store::ConsumerGroupChange;
 use super::limit_and_delivery_settings::QueueLimits;
-use super::link_deduplication::Provenance;
 use super::message_groups::Grouping;
 use super::mqtt_state::{MqttRequest, Qos2Mark};
+use super::shovel_federation_dedup::Provenance;
 use super::stream::{
     BatchSender, Decision, Pack, RestoredChunk, StreamOutline, StreamStart, TransactionalSender, UseTime,
 };

@@ -17,7 +17,6 @@ mod in_place_restore;
 mod invariants;
 mod length_limits;
 mod limit_and_delivery_settings;
-mod link_deduplication;
 mod log_entry_refcounts;
 mod lost_message_restore;
 mod machine;
@@ -30,7 +29,7 @@ mod mqtt_backlogs;
 mod mqtt_exactly_once;
 pub mod mqtt_state;
 mod numbering_after_recovery;
-mod pause_move_delete;
+mod pause_and_move_messages;
 mod pending_dead_letter_counts;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
@@ -39,6 +38,7 @@ mod ready_messages;
 mod repacking;
 mod replicated_clock;
 mod select_k_smallest;
+mod shovel_federation_dedup;
 mod single_active_consumer;
 mod state;
 mod stream;
@@ -53,12 +53,12 @@ pub use dead_letter_store::{DEAD_LETTER_WINDOW, DeadLetter, DeathReason};
 pub use effect::{CancelReason, Delivery, QueueEffect, QueueReply, QueueStats};
 pub use length_limits::QueueCapacity;
 pub use limit_and_delivery_settings::{Overflow, QueueLimits, Retry};
-pub use link_deduplication::{IDS_KEPT_MS, MAX_IDS, Provenance};
 pub use lost_message_restore::{LostBatch, LostRecord};
 pub use machine::{Outstanding, QueueMachine};
 pub use message_groups::{GroupBy, Grouping, MessageGroupSummary, MessageGroupsReport, with_original_key};
 pub use message_rates::{Activity, Meter, Ready};
 pub use repacking::{LiveScan, Repack, SURVIVOR_OVERHEAD_BYTES, ScannedEntry};
+pub use shovel_federation_dedup::{IDS_KEPT_MS, MAX_IDS, Provenance};
 pub use stream::{
     BatchHeader, BatchSender, Cleaned, ClosedChunk, MAX_NAMES, NamedConsumer, Pack, Packer, Payload, Producers,
     RECORD_TIMESTAMP, RestoredChunk, Stream, StreamDamage, StreamMessage, StreamOutline, StreamStart, StreamSummary,

@@ -9,12 +9,12 @@ use super::deduplication::DeduplicationIndex;
 use super::effect::{CancelReason, Delivery, QueueEffect, QueueStats};
 use super::in_place_restore::Restore;
 use super::limit_and_delivery_settings::QueueLimits;
-use super::link_deduplication::ForwardedIds;
 use super::lost_message_restore::LostPositions;
 use super::message_groups::Taker;
 use super::message_rates::Activity;
 use super::message_record::MessageRecord;
 use super::ready_messages::ReadyMessages;
+use super::shovel_federation_dedup::ForwardedIds;
 use super::stream::Stream;
 use super::usage_stats::Usage;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
@@ -46,7 +46,7 @@ pub(super) struct Queue {
     pub(super) active_consumer: Option<ConsumerId>,
     /// Group time since which only movers get messages.
     pub(super) paused_since_ms: Option<u64>,
-    /// See [`super::pause_move_delete`].
+    /// See [`super::pause_and_move_messages`].
     pub(super) movers: BTreeSet<ConsumerId>,
     /// Derived from the machine's version.
     pub(super) times_deliveries: bool,

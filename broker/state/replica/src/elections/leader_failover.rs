@@ -8,9 +8,9 @@ use holdfast_machines::ids::{MemberId, ReplicaId};
 use raft::StateRole;
 use tracing::debug;
 
-use crate::api::EntryId;
 use crate::group::Group;
 use crate::host::context::Context;
+use crate::host_inputs_and_outputs::EntryId;
 
 /// After this many campaigns without a leader, only the ordinary election timeout starts further ones.
 const RANKED_CAMPAIGNS: u32 = 8;

@@ -8,9 +8,9 @@ use holdfast_machines::{Machine, invariant, planted_bug};
 use raft::ProgressState;
 use tracing::info;
 
-use crate::api::{HostOutput, TransferError};
 use crate::group::Group;
 use crate::host::context::Context;
+use crate::host_inputs_and_outputs::{HostOutput, TransferError};
 
 /// The target of a transfer may lack at most this many entries. raft-rs sends them before it transfers leadership.
 const TRANSFER_LAG: u64 = 1_000;

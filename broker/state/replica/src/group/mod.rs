@@ -28,7 +28,6 @@ use holdfast_machines::time::Instant;
 use raft::eraftpb::{ConfState, HardState, MessageType};
 use raft::{Config, ProgressState, RawNode, StateRole};
 
-use crate::api::{HostOutput, PeerStatus, ProposalId, ProposeError, RaftGroupStatus, Role, is_machine_payload};
 use crate::archive::export::Pin;
 use crate::archive::log_retention::Floor;
 use crate::elections::leader_failover::LateVotes;
@@ -36,11 +35,14 @@ use crate::elections::slow_network_handover::ReplicationWait;
 use crate::envelope::{Body, entry};
 use crate::host::context::{Context, Header, mix};
 use crate::host::replica_lifecycle::INITIAL_INDEX;
+use crate::host_inputs_and_outputs::{
+    HostOutput, PeerStatus, ProposalId, ProposeError, RaftGroupStatus, Role, is_machine_payload,
+};
 use crate::log::GroupLog;
 use crate::log::background_snapshot_codec::Preparing;
 use crate::log::fork_detection::TermHistory;
 use crate::log::replay_budget::Tail;
-use crate::membership::change_durability::ChangeDurability;
+use crate::membership::await_durable_change::ChangeDurability;
 use crate::membership::encoding::StoredConf;
 use crate::repair::quarantine_too_new_data::QuarantineCause;
 use crate::repair::stuck_replicas::LaggingReplica;

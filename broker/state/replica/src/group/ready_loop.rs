@@ -15,12 +15,12 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{GetEntriesContext, ProgressState, Ready, StateRole};
 use tracing::{debug, error, info};
 
-use crate::api::HostOutput;
 use crate::elections::leader_failover::LateVotes;
 use crate::envelope::{Body, entry_payload, is_sendable};
 use crate::group::write_batches::AfterWrite;
 use crate::group::{Group, Leadership};
 use crate::host::context::Context;
+use crate::host_inputs_and_outputs::HostOutput;
 use crate::log::replay_budget::ENTRY_REPLAY_BYTES;
 use crate::repair::quarantine_too_new_data::QuarantineCause;
 

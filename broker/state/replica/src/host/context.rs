@@ -6,14 +6,14 @@ use holdfast_journal::RaftGroupKey;
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId, ReplicaId};
 use holdfast_machines::time::{Duration, Instant};
 
-use crate::api::HostOutput;
 use crate::archive::log_retention::Archived;
 use crate::config::HostConfig;
 use crate::envelope::{Body, Envelope, Generations};
 use crate::group::write_batches::WriteBatches;
 use crate::host::raft_warnings::RaftWarnings;
-use crate::load::heartbeat_throttle::HeartbeatThrottle;
-use crate::load::work_queue::GroupWorkQueue;
+use crate::host_inputs_and_outputs::HostOutput;
+use crate::overload_protection::heartbeat_throttle::HeartbeatThrottle;
+use crate::overload_protection::work_queue::GroupWorkQueue;
 use crate::snapshot::disk_reservation::DiskBudget;
 use crate::snapshot::rate_limit::SnapshotRateLimiter;
 

@@ -3,9 +3,9 @@
 use holdfast_journal::{EntryReader, RaftGroupKey};
 use holdfast_machines::Machine;
 
+use crate::forced_recovery::forced_takeover::Takeover;
 use crate::group::Group;
 use crate::host::replica_lifecycle::Forming;
-use crate::recovery::forced_takeover::Takeover;
 use crate::repair::online_repair::OnlineRepair;
 use crate::repair::quarantine_too_new_data::QuarantineCause;
 use crate::repair::startup_repair::StartupRepair;

@@ -38,10 +38,6 @@ use holdfast_machines::time::Instant;
 use holdfast_machines::{Machine, invariant};
 use tracing::{info, trace};
 
-use crate::api::{
-    CompactedLog, HostOutput, LogTotals, MembershipChange, PayloadError, ProposalId, ProposeError, RaftGroupStatus,
-    TransferError,
-};
 use crate::archive::log_retention::{Archived, RetiredReplica};
 use crate::config::HostConfig;
 use crate::elections::announce_stopped_replica::Resignation;
@@ -52,10 +48,14 @@ use crate::host::context::{Cache, Context};
 use crate::host::early_messages::ParkedEnvelopes;
 use crate::host::lifecycle_states::Replica;
 use crate::host::raft_warnings::RaftWarnings;
-use crate::load::concurrency_window::ConcurrencyWindow;
-use crate::load::heartbeat_throttle::HeartbeatThrottle;
-use crate::load::work_queue::GroupWorkQueue;
+use crate::host_inputs_and_outputs::{
+    CompactedLog, HostOutput, LogTotals, MembershipChange, PayloadError, ProposalId, ProposeError, RaftGroupStatus,
+    TransferError,
+};
 use crate::log::idle_compaction::Trimming;
+use crate::overload_protection::concurrency_window::ConcurrencyWindow;
+use crate::overload_protection::heartbeat_throttle::HeartbeatThrottle;
+use crate::overload_protection::work_queue::GroupWorkQueue;
 use crate::snapshot::disk_reservation::DiskBudget;
 use crate::snapshot::rate_limit::SnapshotRateLimiter;
 

@@ -9,11 +9,11 @@ use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::{Machine, planted_bug};
 use tracing::error;
 
-use crate::api::HostOutput;
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::Context;
 use crate::host::lifecycle_states::Replica;
+use crate::host_inputs_and_outputs::HostOutput;
 use crate::repair::quarantine_too_new_data::QuarantineCause;
 
 thread_local! {

@@ -17,15 +17,15 @@ use holdfast_machines::{Machine, planted_bug};
 use raft::eraftpb::{ConfState, HardState};
 use tracing::info;
 
-use crate::api::{CreateError, EntryId, HostOutput, RaftGroupSpec, RaftGroupStatus, Role};
+use crate::forced_recovery::unusable_replica_error::CopyError;
 use crate::group::write_batches::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
 use crate::host::lifecycle_states::Replica;
+use crate::host_inputs_and_outputs::{CreateError, EntryId, HostOutput, RaftGroupSpec, RaftGroupStatus, Role};
 use crate::log::GroupLog;
 use crate::log::fork_detection::TermHistory;
 use crate::membership::encoding::StoredConf;
-use crate::recovery::unusable_replica_error::CopyError;
 use crate::repair::quarantine_too_new_data::QuarantineCause;
 use holdfast_machines::time::Instant;
 

@@ -18,12 +18,12 @@ use holdfast_machines::Machine;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::time::Instant;
 
-use crate::api::HostOutput;
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::Context;
 use crate::host::lifecycle_states::Replica;
 use crate::host::panic_guard::{Panic, guarded};
+use crate::host_inputs_and_outputs::HostOutput;
 use crate::log::body_locations::{Bodies, has_bodies};
 use crate::log::catch_up_reads::EntriesRead;
 use crate::membership::encoding::StoredConf;

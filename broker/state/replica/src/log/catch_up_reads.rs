@@ -12,9 +12,9 @@ use holdfast_machines::Machine;
 use holdfast_machines::time::Instant;
 use raft::GetEntriesContext;
 
-use crate::api::HostOutput;
 use crate::group::Group;
 use crate::host::context::Context;
+use crate::host_inputs_and_outputs::HostOutput;
 use crate::log::background_snapshot_codec::Encoding;
 
 /// A result is dropped if it arrives while the replica is being repaired.

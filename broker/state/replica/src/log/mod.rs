@@ -33,8 +33,8 @@ use holdfast_machines::{impossible, invariant, planted_bug};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{RaftState, Storage};
 
-use crate::api::{EntryId, PayloadError};
 use crate::envelope::entry_payload;
+use crate::host_inputs_and_outputs::{EntryId, PayloadError};
 use crate::log::body_locations::{Bodies, PlacedBody, Seeker, move_body, total_bytes};
 
 /// A compaction adds the places of up to this many payloads to a map together, which is faster than one by one.

@@ -6,11 +6,11 @@ use holdfast_machines::{Machine, invariant};
 use raft::eraftpb::Entry;
 use tracing::{error, info, warn};
 
-use crate::api::{MembershipChange, ProposalId, ProposeError};
 use crate::envelope::entry_payload;
 use crate::group::Group;
 use crate::group::write_batches::AfterWrite;
 use crate::host::context::Context;
+use crate::host_inputs_and_outputs::{MembershipChange, ProposalId, ProposeError};
 use crate::membership::encoding::{decode_change, encode_change, raft_change};
 
 /// A replica that lacks at most this many entries counts as caught up. Under load, the last few entries are always on

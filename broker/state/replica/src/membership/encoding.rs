@@ -5,8 +5,8 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState};
 
-use crate::api::{HOST_PAYLOAD, MembershipChange};
 use crate::byte_codec::{Malformed, Reader, put_varint};
+use crate::host_inputs_and_outputs::{HOST_PAYLOAD, MembershipChange};
 use crate::log::fork_detection::TermHistory;
 use holdfast_machines::ids::ReplicaId;
 

@@ -3,11 +3,11 @@
 //! | file | holds |
 //! |---|---|
 //! | `changes` | which changes are accepted, and how they are applied |
-//! | `change_durability` | when a change may be acted upon |
+//! | `await_durable_change` | when a change may be acted upon |
 //! | `possible_voters` | tells a forced recovery which memberships may be in force |
 //! | `encoding` | the encoding of memberships and their changes |
 
-pub(crate) mod change_durability;
+pub(crate) mod await_durable_change;
 pub(crate) mod changes;
 pub(crate) mod encoding;
 pub(crate) mod possible_voters;

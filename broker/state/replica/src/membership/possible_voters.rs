@@ -5,10 +5,10 @@ use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;
 use holdfast_machines::ids::RaftGroupId;
 
+use crate::forced_recovery::read_offline_replica::{VoterSets, changed, voter_sets_of};
 use crate::group::Group;
 use crate::host::Host;
 use crate::membership::encoding::decode_change;
-use crate::recovery::read_offline_replica::{VoterSets, changed, voter_sets_of};
 
 /// The largest entry of a membership change. It is enough for about twenty replicas that change together.
 const LONGEST_CHANGE: u32 = 256;

@@ -33,7 +33,6 @@ use raft::Storage;
 use raft::eraftpb::HardState;
 use tracing::{info, warn};
 
-use crate::api::HostOutput;
 use crate::envelope::{Body, entry};
 use crate::group::write_batches::AfterWrite;
 use crate::group::{Group, Start};
@@ -41,6 +40,7 @@ use crate::host::Host;
 use crate::host::context::Context;
 use crate::host::lifecycle_states::Replica;
 use crate::host::panic_guard::guarded;
+use crate::host_inputs_and_outputs::HostOutput;
 use crate::repair::panic_restart::Rebuild;
 use crate::repair::quarantine_too_new_data::QuarantineCause;
 use crate::repair::startup_repair::{

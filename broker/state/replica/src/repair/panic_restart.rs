@@ -19,12 +19,12 @@ use holdfast_machines::Machine;
 use holdfast_machines::ids::RaftGroupId;
 use raft::Storage;
 
-use crate::api::HostOutput;
 use crate::group::write_batches::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
 use crate::host::context::Context;
 use crate::host::lifecycle_states::Replica;
+use crate::host_inputs_and_outputs::HostOutput;
 use crate::membership::encoding::StoredConf;
 use crate::repair::online_repair::OnlineRepair;
 use crate::repair::quarantine_too_new_data::QuarantineCause;

@@ -27,7 +27,6 @@ use holdfast_machines::time::Instant;
 use raft::Storage;
 use tracing::info;
 
-use crate::api::HostOutput;
 use crate::byte_codec::{Malformed, Reader, put_bytes, put_varint};
 use crate::envelope::{Body, Envelope};
 use crate::group::Group;
@@ -35,6 +34,7 @@ use crate::group::write_batches::AfterWrite;
 use crate::host::Host;
 use crate::host::context::{Context, Header};
 use crate::host::lifecycle_states::Replica;
+use crate::host_inputs_and_outputs::HostOutput;
 use crate::membership::encoding::StoredConf;
 
 /// The interval between requests to the peers.

@@ -7,10 +7,10 @@ use holdfast_machines::Machine;
 use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
 use holdfast_machines::time::Duration;
 
-use crate::api::HostOutput;
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::Context;
+use crate::host_inputs_and_outputs::HostOutput;
 use crate::snapshot::send::Outgoing;
 
 /// A replica is stuck after this time without progress.

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location};
 use holdfast_machines::Machine;
 
-use crate::api::{HostOutput, PayloadError};
 use crate::group::Group;
 use crate::host::context::Context;
+use crate::host_inputs_and_outputs::{HostOutput, PayloadError};
 use crate::log::GroupLog;
 use crate::log::background_snapshot_codec::Encoding;
 

@@ -16,13 +16,13 @@ use raft::StateRole;
 use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
 use tracing::{info, warn};
 
-use crate::api::HostOutput;
 use crate::byte_codec::{Malformed, Reader};
 use crate::envelope::{Body, SnapshotChunk, SnapshotOffer, SnapshotResponse, SnapshotState};
 use crate::group::Group;
 use crate::group::write_batches::AfterWrite;
 use crate::host::context::Context;
 use crate::host::panic_guard::Panic;
+use crate::host_inputs_and_outputs::HostOutput;
 use crate::log::background_snapshot_codec::{AnyDecoded, Encoding};
 use crate::log::body_locations::{Bodies, PlacedBody, Seeker};
 use crate::membership::encoding::StoredConf;

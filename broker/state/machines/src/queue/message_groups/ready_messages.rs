@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::queue) enum Taker {
     Consumer(ConsumerId),
-    /// See [`crate::queue::pause_move_delete`].
+    /// See [`crate::queue::pause_and_move_messages`].
     Mover,
 }
 

@@ -14,10 +14,10 @@ use holdfast_machines::ids::{QueueId, ReplicaId};
 use holdfast_machines::{AnyMachine, ApplyMeta, Machine};
 use raft::eraftpb::ConfState;
 
-use crate::api::{EntryId, HOST_PAYLOAD, MembershipChange};
+use crate::forced_recovery::unusable_replica_error::CopyError;
 use crate::host::replica_lifecycle::first_known_term;
+use crate::host_inputs_and_outputs::{EntryId, HOST_PAYLOAD, MembershipChange};
 use crate::membership::encoding::{StoredConf, decode_change};
-use crate::recovery::unusable_replica_error::CopyError;
 
 /// The voters of a membership. A joint membership has two lists, and every decision needs a majority of each.
 pub type VoterSets = Vec<Vec<ReplicaId>>;

@@ -18,7 +18,7 @@ use holdfast_machines::time::{Duration, Instant};
 use crate::config::HostConfig;
 use crate::group::Group;
 use crate::host::context::Context;
-use crate::load::concurrency_window::TOO_LATE;
+use crate::overload_protection::concurrency_window::TOO_LATE;
 
 /// A host counts as overloaded or late for this long after it last was. Its peers may still be working off the same
 /// load.

@@ -24,17 +24,17 @@ use raft::Storage;
 use raft::eraftpb::{ConfState, HardState};
 use tracing::{info, warn};
 
-use crate::api::{CreateError, EntryId, HostOutput, RaftGroupStatus, Role, is_machine_payload};
+use crate::forced_recovery::read_offline_replica::first_records;
 use crate::group::write_batches::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
 use crate::host::lifecycle_states::Replica;
 use crate::host::replica_lifecycle::INITIAL_INDEX;
+use crate::host_inputs_and_outputs::{CreateError, EntryId, HostOutput, RaftGroupStatus, Role, is_machine_payload};
 use crate::log::GroupLog;
 use crate::log::body_locations::{Bodies, PlacedBody};
 use crate::log::fork_detection::TermHistory;
 use crate::membership::encoding::StoredConf;
-use crate::recovery::read_offline_replica::first_records;
 use crate::snapshot::disk_reservation::{DiskBudget, DiskReservation};
 
 /// The bytes of message contents that are written in one piece, before other work has its turn.
