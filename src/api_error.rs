@@ -1,4 +1,4 @@
-//! Turns errors of the API server into messages for conditions and log lines.
+//! Turns Kubernetes API errors into readable text for status conditions and logs.
 
 use std::error::Error;
 

@@ -1,4 +1,6 @@
-//! The operator's calls to the brokers' admin API ([`holdfast_admin`]). They are a trait, so that tests can fake them.
+//! The operator's client for the brokers' admin API.
+//!
+//! The API is defined in [`holdfast_admin`]. The client is behind a trait, so that tests can fake it.
 //!
 //! Each call opens a connection to the pod's IP. The broker's certificate must have the pod's own name: a new pod may
 //! have the IP of a deleted one.

@@ -1,4 +1,4 @@
-//! Clients for the API server: one for watches, and one for all other requests.
+//! The operator's two Kubernetes API clients: one for watches, and one for all other requests.
 //!
 //! kube's client retries requests that fail with 429, 503 or 504 for minutes. Only watches should do so. Any other
 //! request is sent once. If it fails, the next reconcile pass decides again, a few seconds later. This matters most for

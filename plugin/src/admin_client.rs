@@ -1,4 +1,6 @@
-//! Calls the members' admin API through forwarded ports. That API responds without the operator, and without quorum.
+//! The kubectl plugin's client for the brokers' admin API, which it reaches by port forwarding.
+//!
+//! The API responds even if the operator is down or the cluster has lost quorum.
 
 use std::{net::SocketAddr, sync::Arc};
 

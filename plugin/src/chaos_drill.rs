@@ -1,5 +1,5 @@
-//! `drill`: a chaos test that sends numbered messages through a queue of its own, while it removes one pod after the
-//! other.
+//! `kubectl holdfast drill`: a chaos test that removes the broker pods one at a time while sending numbered messages
+//! through a temporary queue.
 //!
 //! It writes nothing but that queue and the removals. Whatever ends it, it counts the messages and deletes the queue.
 

@@ -1,5 +1,7 @@
-//! Shell completion for the plugin. kubectl's own completion calls `kubectl_complete-holdfast`, which is this program
-//! under another name. `completion SHELL` prints a script for those who type `kubectl-holdfast`.
+//! Shell completion for the kubectl plugin.
+//!
+//! To complete `kubectl holdfast`, kubectl calls `kubectl_complete-holdfast`, which is this program under another name.
+//! For users who run `kubectl-holdfast` directly, `completion SHELL` prints a completion script.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Checks whether an operator is running, by its leader election Lease in any namespace.
+//! Checks whether the Holdfast operator is running, by searching all namespaces for its leader election Lease.
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
-//! `pause-queue`, `resume-queue`, `unacked` and `close-connection`: control a queue's deliveries during an incident.
-//! They call the brokers and write no resource, so neither the operator nor Git undoes them.
+//! The kubectl plugin's commands for an incident on a queue: `pause-queue`, `resume-queue`, `unacked` and
+//! `close-connection`.
+//!
+//! They call the brokers directly and change no Kubernetes resource, so neither the operator nor a GitOps tool undoes
+//! their effect.
 
 use anyhow::{Context as _, Result, anyhow};
 use clap::Args;

@@ -1,4 +1,5 @@
-//! `support`: writes a bundle of a cluster's objects, Events, logs and health.
+//! `kubectl holdfast support`: writes a support bundle with a cluster's Kubernetes objects, Events, logs and health
+//! reports.
 //!
 //! It reads no Secret but the certificate for the admin API, and no route that has messages, users or definitions. All
 //! that goes into the bundle is [redacted](redact). What cannot be read is noted, and the rest is still collected.

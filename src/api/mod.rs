@@ -1,4 +1,6 @@
-//! The kinds of the API group `holdfast.dev`, one module for each version. Changes within a version are additive.
+//! The operator's custom resource types (API group `holdfast.dev`), with one module for each API version.
+//!
+//! Changes within a version are additive.
 
 pub mod v1alpha1;
 pub mod v1beta1;

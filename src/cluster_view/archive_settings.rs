@@ -1,5 +1,7 @@
-//! Validates the settings of the backup archives that a cluster writes, follows as a standby or is restored from, and
-//! adds them to the broker pods.
+//! Validates a cluster's backup archive settings, and passes them to the broker pods.
+//!
+//! They cover the archive that the cluster writes, the one that it follows as a standby, and the one that it is
+//! restored from.
 //!
 //! The spec's fields are `archive`, `standby` and `bootstrap.recovery`.
 //!

@@ -1,4 +1,5 @@
-//! Translates `limits` and single settings, such as `logLevel`, into a broker's configuration file and environment.
+//! Translates settings in a cluster's spec, such as `limits` and `logLevel`, into the brokers' configuration file and
+//! environment variables.
 
 use std::collections::BTreeMap;
 

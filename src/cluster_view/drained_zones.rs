@@ -1,5 +1,6 @@
-//! Validates `placement.drainZones`, the availability zones that the user wants emptied of members. Finds out which of
-//! them exist, which are already empty, and whether any other zone is left.
+//! Validates `placement.drainZones`, the list of availability zones from which all members should be moved away.
+//!
+//! Finds out which of these zones exist, which are already empty, and whether any other zone is left.
 
 use std::collections::BTreeSet;
 

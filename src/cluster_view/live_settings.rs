@@ -1,4 +1,4 @@
-//! Separates the settings that change without a restart from the rest of a pod template.
+//! Identifies the broker settings in a pod template that can change without restarting the pod.
 //!
 //! They stay in the template and in its hash, so older brokers and operators work as before. In addition, StatefulSets
 //! and pods carry a [`TemplateRecord`]. While the brokers follow live settings, a template that differs only in its

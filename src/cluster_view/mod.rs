@@ -1,5 +1,6 @@
-//! The view of a cluster that all controllers share: its observed objects and broker health ([`observe`]), and its
-//! validated spec ([`validate`]). Nothing here writes.
+//! A read-only view of a broker cluster, shared by all of the operator's controllers.
+//!
+//! It has the cluster's Kubernetes objects and broker health ([`observe`]), and its validated spec ([`validate`]).
 //!
 //! These are the first two steps of a cluster's pass. Backups and recoveries reach the brokers through
 //! [`observe::brokers_of`], and restores build their Jobs from a [`validate::ValidatedCluster`].

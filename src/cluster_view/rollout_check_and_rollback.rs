@@ -1,5 +1,5 @@
-//! Configures the canary, which checks each updated broker with test messages. Also tracks the last good pod template,
-//! to which a failed update rolls back.
+//! Configures the health check that sends test messages through each broker during a rolling update (the canary). Also
+//! tracks the last good pod template, so that a failed update can be rolled back.
 //!
 //! The canary's settings are passed to the pods.
 //!

@@ -1,5 +1,5 @@
-//! Validates `spec.shovels`, the remote brokers and Secrets that shovels and federation links may use, and passes these
-//! settings to the broker pods.
+//! Validates a cluster's `spec.shovels`, and passes it to the broker pods. This section lists the remote brokers and
+//! Secrets that shovels and federation links may use.
 //!
 //! They are passed in an environment variable, which older brokers ignore.
 

@@ -1,5 +1,5 @@
-//! Finds the members that are affected by a change of `storage.storageClassName`. The class of a claim is immutable, so
-//! members get the new one by being replaced.
+//! Finds the members that must be replaced after `storage.storageClassName` has changed, since the storage class of a
+//! PersistentVolumeClaim is immutable.
 
 use std::collections::BTreeSet;
 

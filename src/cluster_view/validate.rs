@@ -1,4 +1,6 @@
-//! Reconcile step 2: validates a cluster's spec, and fills in defaults.
+//! Validates the spec of a `MessageQueueCluster`, and fills in defaults.
+//!
+//! This is step 2 of a reconcile.
 //!
 //! The CEL rules of the CRD check single fields. This module checks how fields fit together, and fit the existing
 //! objects. Each problem is a [`Blocker`] that says what to write instead. The rest of the spec is applied where

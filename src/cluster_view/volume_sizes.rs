@@ -1,4 +1,6 @@
-//! Computes the size of each volume from the spec and from what Kubernetes allows, and tracks its expansion.
+//! Computes the size of each member's persistent volume, and tracks volume expansion.
+//!
+//! The size depends on the cluster's spec and on what Kubernetes allows.
 
 use jiff::Timestamp;
 use k8s_openapi::{api::core::v1::PersistentVolumeClaim, apimachinery::pkg::api::resource::Quantity};

@@ -1,4 +1,4 @@
-//! Formats a count with its noun in the singular or plural, for messages.
+//! Formats a count with a singular or plural noun, such as `1 member` or `3 members`.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! Collects the environment variables, volumes and mounts that features add to a pod.
+//! Collects the environment variables, volumes and mounts that the operator adds to a pod for the features in use.
 
 use k8s_openapi::api::core::v1::{EnvVar, KeyToPath, SecretVolumeSource, Volume, VolumeMount};
 use serde::{Deserialize, Serialize};

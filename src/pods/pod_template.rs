@@ -1,4 +1,4 @@
-//! Builds the security context and the base container that broker pods and Job pods have in common.
+//! Builds the parts of a pod template that broker pods and Job pods share: the security context and the base container.
 
 use k8s_openapi::api::core::v1::{Capabilities, Container, PodSecurityContext, SeccompProfile, SecurityContext};
 

@@ -1,5 +1,6 @@
-//! Defines [`Blocker`]: a reason and a message that say why the operator cannot do something, for conditions, decisions
-//! and Events.
+//! Defines [`Blocker`], which explains why the operator cannot carry out an action.
+//!
+//! Its reason and message are used in status conditions, the operator's decisions and Kubernetes Events.
 
 use crate::api::v1alpha1::Reason;
 

@@ -1,4 +1,5 @@
-//! Builds the status conditions of all kinds, and merges them with the previous ones.
+//! Builds the status conditions of the operator's custom resources, and merges them with the conditions that a resource
+//! already has.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};

@@ -1,4 +1,5 @@
-//! Checks who owns a Kubernetes object, and applies an owner's objects without overwriting those of others.
+//! Checks which custom resource owns a Kubernetes object, so that the operator can write objects without overwriting
+//! one that belongs to another owner.
 //!
 //! An object belongs to its controller, which is the owner reference with `controller: true`. An object without a
 //! controller belongs to the owner that its labels name. This happens after a deletion with `--cascade=orphan`, and

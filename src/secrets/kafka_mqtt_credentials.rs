@@ -1,5 +1,6 @@
-//! Derives the login entries for Kafka and MQTT clients in the Secret with which applications connect. These protocols
-//! have no virtual hosts, so the user name is `VHOST:USER`.
+//! Derives the Kafka and MQTT credentials for the Kubernetes Secret that gives applications their connection details.
+//!
+//! These protocols have no virtual hosts, so the user name is `VHOST:USER`.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! Rewrites a Secret with broker addresses and credentials after a tool such as Velero has copied it from another
-//! namespace. Otherwise, a copied application would consume the original cluster's messages.
+//! Corrects the broker addresses and credentials in a Secret that a tool such as Velero has copied from another
+//! namespace.
+//!
+//! Otherwise, an application that was copied with the Secret would consume the original cluster's messages.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! Types that record who waits for a command sent to a Raft group, either for its response or for it to become durable.
+//! Types that record who is waiting for the outcome of a command sent to a Raft group.
+//!
+//! A waiter needs either the command's response, or to know that the command is durable.
 //!
 //! The command sequence keeps them beside the command, and `member/response_dispatch.rs` passes them back to the
 //! modules that wait.

@@ -1,5 +1,6 @@
-//! Identifies the Raft group and the member that a diagnostic log line is about. The engine records their ids, and the
-//! printed line shows their names.
+//! Labels a diagnostic log line with the Raft group and the member that it is about.
+//!
+//! The engine records their ids, and the printed line shows their names.
 
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 

@@ -1,5 +1,7 @@
-//! The top-level state machine of a broker member, without I/O: dispatches inputs to the engine's modules, and runs
-//! their work for each event loop iteration (*round*) and timer tick.
+//! The top-level state machine of a broker member, which passes each input to the module that handles it and does no
+//! I/O.
+//!
+//! It also runs the modules' work for each event loop iteration (*round*) and timer tick.
 
 mod background_work_limit;
 pub(crate) mod bytes_sent_to_peers;

@@ -1,5 +1,6 @@
-//! Conformance tests for every [`FileSystem`], and for a journal on it. The real and the simulated file system run the
-//! same checks. Each check panics if it fails.
+//! Conformance tests that both the real and the simulated [`FileSystem`] must pass.
+//!
+//! They test the file system itself, and a journal that is stored on it. Each check panics if it fails.
 
 pub use crate::maintenance::accounting::verify_by_recount::recount;
 

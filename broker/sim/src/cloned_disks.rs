@@ -1,4 +1,5 @@
-//! A scenario in which copies of members, started from cloned disks, run beside the originals, which must ignore them.
+//! A simulation scenario that starts duplicate members from cloned disks while the original members still run. The
+//! originals must ignore the duplicates.
 //!
 //! The cluster is under load, and the clones have the same names and addresses. The originals must ignore them even
 //! while one original is down, and must still accept each other's restarts while DNS lags.

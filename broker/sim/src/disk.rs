@@ -1,5 +1,6 @@
-//! A simulated disk, with crashes and injected I/O errors. Synced bytes and names survive a crash. Any other sector may
-//! be kept or lost.
+//! A simulated disk, with crashes and injected I/O errors.
+//!
+//! File contents and directory entries survive a crash if they were synced. Each unsynced sector may be kept or lost.
 
 mod backup_hard_links;
 mod bit_rot;

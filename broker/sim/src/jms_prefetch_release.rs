@@ -1,5 +1,5 @@
-//! Simulates a polling JMS consumer, to check that prefetched messages which it releases never reach the queue's
-//! delivery limit.
+//! Simulates a JMS consumer that prefetches messages and returns them unread. Checks that this never makes a message
+//! reach the queue's delivery limit.
 //!
 //! It runs at the end of the profile `amqp1`. It takes one message for each AMQP 1.0 link, as `JmsTemplate.receive()`
 //! does, and releases the rest. Nothing fails meanwhile, since the deliveries of a lost connection do count.

@@ -1,5 +1,4 @@
-//! Scenarios in which members are added, removed, replaced by a blank disk or damaged on disk while the cluster is
-//! under load.
+//! Simulates membership changes under load: members are added and removed, and their disks are wiped or damaged.
 //!
 //! These are faults 18, 19, 25, 26 and 29. A replacement keeps the old name. Meanwhile other members are killed,
 //! stopped or partitioned.

@@ -1,5 +1,8 @@
-//! Shrinks a failing run while it still fails: fewer faults, fewer clients, less time. Faults are removed in halves
-//! first, and one by one in the end (delta debugging, Zeller and Hildebrandt 2002).
+//! Shrinks a failing simulation to a smaller one that still fails, with fewer faults, fewer clients and a shorter
+//! duration.
+//!
+//! It first tries removing half of the faults at a time, and finally single ones (delta debugging, Zeller and
+//! Hildebrandt 2002).
 
 use crate::dynamic_faults::DynamicProfile;
 use crate::mutants::Mutation;

@@ -1,5 +1,7 @@
-//! Lists the planted bugs (mutants) with which the simulator tests itself. Each breaks one rule that keeps messages
-//! safe. The simulator must find each of them within a stated number of seeds; otherwise it does not test that rule.
+//! Lists the deliberate bugs (mutants) that are used to check that the simulator finds bugs.
+//!
+//! Each breaks one rule that keeps messages safe. The simulator must find each within a stated number of seeds;
+//! otherwise it does not test that rule.
 //!
 //! Bugs between member, journal and disk are planted in the simulator's own code that connects them, so that production
 //! code stays clean. The others need a hook in a production crate, which is compiled only with the feature `mutants`.

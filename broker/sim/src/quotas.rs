@@ -1,5 +1,6 @@
-//! A scenario that checks that quotas lose no messages of clients that publish without confirms, while quotas change,
-//! connections break and members restart.
+//! A simulation that checks that enforcing quotas loses no messages, even if clients do not use publisher confirms.
+//!
+//! During the run, quotas change, connections break and members restart.
 //!
 //! The clients consume jobs and publish results. No job may be gone without its results ([`Program::Working`]).
 //!

@@ -1,4 +1,5 @@
-//! Runs one seed: bootstraps a cluster, injects the faults, lets it recover, and checks the result.
+//! Runs one simulation from a random seed: starts a cluster, injects faults, lets the cluster recover, and checks the
+//! result.
 
 use holdfast_machines::MachineVersion;
 

@@ -1,5 +1,6 @@
-//! Generates the plan of a run from its seed: clients, faults, and expectations. Parts of a plan can be left out, so
-//! that a failing run can be replayed with fewer of them.
+//! Generates the plan of a simulator run from a random seed: its clients, its faults and the expected outcome.
+//!
+//! Parts of the plan can be left out, to replay a failing run in a simpler form.
 
 use holdfast_machines::MachineVersion;
 

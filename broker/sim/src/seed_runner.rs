@@ -1,4 +1,6 @@
-//! Runs many seeds in parallel. Each run is single-threaded, so a seed always gives the same result.
+//! Runs many simulations in parallel, one for each random seed.
+//!
+//! Each simulation is single-threaded, so a seed always gives the same result.
 
 #![allow(clippy::disallowed_methods, reason = "it runs many simulations, and measures them")]
 

@@ -1,4 +1,4 @@
-//! The log of a run, for a person who replays a failing seed.
+//! A readable log of what happened in one simulation, for debugging a failure by replaying its random seed.
 
 use std::collections::VecDeque;
 

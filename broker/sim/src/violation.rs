@@ -1,4 +1,4 @@
-//! The error that ends a run when an invariant is violated or a required step fails.
+//! The error that ends a simulation run when an invariant is violated or a required step fails.
 
 use std::fmt;
 

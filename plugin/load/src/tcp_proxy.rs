@@ -1,5 +1,6 @@
-//! A local TCP proxy that can cut its connections. It can add TLS for clients without TLS, such as lapin as it is built
-//! here.
+//! A local TCP proxy that lets load tests cut client connections on demand.
+//!
+//! It can also add TLS for clients that lack it, such as this project's build of the AMQP client `lapin`.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};

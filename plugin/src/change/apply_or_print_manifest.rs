@@ -1,4 +1,5 @@
-//! Creates or patches an object in the API server, or prints the manifest for Git.
+//! Creates or patches a Kubernetes object for a `kubectl holdfast` command, or prints the manifest instead so that the
+//! user can commit it to Git.
 
 use anyhow::{Context as _, Result, anyhow};
 use jiff::Timestamp;

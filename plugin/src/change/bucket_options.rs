@@ -1,5 +1,6 @@
-//! Command-line options that locate a continuous backup (an archive) in object storage. They are needed when no
-//! cluster's spec names the bucket, for example because the cluster is gone.
+//! Command-line options that specify the object storage bucket of a backup archive.
+//!
+//! They are needed when the bucket cannot be looked up in a cluster's spec, for example because the cluster is gone.
 
 use clap::Args;
 use serde_json::{Value, json};

@@ -1,5 +1,6 @@
-//! Finds the other cluster of a primary and standby pair, for the `switchover` and `demote` commands. That cluster
-//! usually runs in another Kubernetes cluster.
+//! Finds a primary cluster's standby, or a standby's primary, for the `switchover` and `demote` commands.
+//!
+//! The two usually run in different Kubernetes clusters.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,7 @@
-//! Waits for the operator to complete a change and shows its progress, until it ends or cannot go on.
+//! Makes a `kubectl holdfast` command wait for the operation that it requested, such as a backup, and shows the
+//! progress.
+//!
+//! The wait ends when the operator has finished the operation or cannot continue it.
 
 use std::time::{Duration, Instant};
 

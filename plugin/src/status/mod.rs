@@ -1,5 +1,7 @@
-//! `status`: summarises a cluster on one screen. This file gathers the facts; `report` evaluates them, `queues_at_risk`
-//! finds the queues at risk, and `text_output` writes the text.
+//! `kubectl holdfast status`: summarises a cluster on one screen.
+//!
+//! This file gathers the facts; `report` evaluates them, `queues_at_risk` finds the queues at risk, and `text_output`
+//! writes the text.
 //!
 //! The members are asked directly, so the screen is true also while the operator is away.
 

@@ -1,4 +1,4 @@
-//! Finds the queues that have stopped, or have fewer replicas than they should.
+//! Finds the queues that are unavailable or under-replicated.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! Evaluates the gathered state of a cluster, and builds the status report with its problems. The report is also the
-//! JSON of `status`, so a field is never renamed or removed.
+//! Builds the report of `kubectl holdfast status`, which describes a cluster's state and lists its problems.
+//!
+//! The report is also the command's JSON output, so a field is never renamed or removed.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! Finds the custom resources for a cluster's queues, users and the like that are not ready, for
-//! `kubectl holdfast status`.
+//! Finds a cluster's unready custom resources, such as queues and users, so that `kubectl holdfast status` can list
+//! them.
 //!
 //! Those marked `Dormant` are left out.
 

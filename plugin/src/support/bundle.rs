@@ -1,5 +1,6 @@
-//! Collects and writes the files of a support bundle, with a list of what is missing. Nothing gets in without being
-//! redacted.
+//! Collects, redacts and writes the files of a support bundle.
+//!
+//! Every file is redacted. The bundle also lists the files that could not be collected.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};

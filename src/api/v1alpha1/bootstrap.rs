@@ -1,5 +1,4 @@
-//! Types for `spec.bootstrap` of a `MessageQueueCluster`, which starts a new cluster from a backup, and for the
-//! progress of that restore.
+//! The spec and status types for creating a new `MessageQueueCluster` from a backup (`spec.bootstrap`).
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

@@ -1,5 +1,8 @@
-//! Types for `spec.rollout.canary` and `status.rollout` of a `MessageQueueCluster`. Each member publishes and consumes
-//! test messages, and a rolling update is rolled back if they fail.
+//! The CRD types for canary checks, which test each member during a rolling update by publishing and consuming
+//! messages.
+//!
+//! If the checks fail, the update is rolled back. The types are those of `spec.rollout.canary` and `status.rollout` in
+//! a `MessageQueueCluster`.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! Types for `spec.demote`, which turns a former primary cluster into a standby, and for the list of continuous backups
-//! (archives) that the cluster wrote as primary.
+//! Types for `spec.demote`, which turns a former primary cluster into a standby.
+//!
+//! Also defines the list of the continuous backups (archives) that the cluster wrote while it was the primary.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

@@ -1,5 +1,6 @@
-//! `spec.maintenance` of a `MessageQueueCluster`: maintenance windows, and the annotation that starts deferred changes
-//! at once.
+//! Types for `spec.maintenance` of a `MessageQueueCluster`: the time windows in which planned restarts may begin.
+//!
+//! Also defines the annotation that starts deferred changes without waiting for a window.
 
 use kube::ResourceExt;
 use schemars::JsonSchema;

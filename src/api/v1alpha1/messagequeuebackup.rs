@@ -1,5 +1,7 @@
-//! The custom resource `MessageQueueBackup` (`mqb`): one consistent backup of a cluster, as volume snapshots or as a
-//! point in time that is kept in the cluster's continuous backup.
+//! The custom resource `MessageQueueBackup` (`mqb`), which represents one consistent backup of a cluster.
+//!
+//! A backup is either a set of volume snapshots, or a point in time that is retained in the cluster's continuous
+//! backup.
 //!
 //! The snapshots are of members that together have every queue. Methods are in `messagequeuebackup_ext`.
 

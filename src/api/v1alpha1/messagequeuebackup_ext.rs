@@ -1,4 +1,5 @@
-//! Pure methods of `MessageQueueBackup`: names, times and labels that follow from the object alone.
+//! Helper methods of the `MessageQueueBackup` resource, which compute object names, times and labels from its fields
+//! without any I/O.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

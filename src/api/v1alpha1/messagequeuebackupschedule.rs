@@ -1,5 +1,7 @@
-//! `MessageQueueBackupSchedule` (`mqbs`): creates backups regularly, and deletes old ones. Data only; methods are in
-//! `messagequeuebackupschedule_ext`.
+//! The custom resource `MessageQueueBackupSchedule` (`mqbs`), which creates backups on a cron schedule and deletes old
+//! ones.
+//!
+//! This file has only the types. Their methods are in `messagequeuebackupschedule_ext`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};

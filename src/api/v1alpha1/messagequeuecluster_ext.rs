@@ -1,4 +1,6 @@
-//! Pure methods of `MessageQueueCluster`: names, labels and defaults that follow from the object alone.
+//! Helper methods of `MessageQueueCluster` that compute Kubernetes object names, labels and default settings.
+//!
+//! They are pure: their results depend only on the resource itself.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,5 +1,7 @@
-//! `MessageQueueRecovery` (`mqrec`): lets a cluster that has lost a majority of its disks continue from those that are
-//! left, after a person has read and approved what would be lost.
+//! The custom resource `MessageQueueRecovery` (`mqrec`), which forces a cluster back into service after it has lost a
+//! majority of its disks.
+//!
+//! The cluster continues from the remaining disks, once a person has reviewed and approved the data loss.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};

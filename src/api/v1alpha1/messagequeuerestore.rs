@@ -1,5 +1,8 @@
-//! `MessageQueueRestore` (`mqrs`): restores one queue or one virtual host from a backup or an archive into a running
-//! cluster. Data only; methods are in `messagequeuerestore_ext`.
+//! The custom resource `MessageQueueRestore` (`mqrs`), which restores one backed-up queue or virtual host into a
+//! running cluster.
+//!
+//! The source is a backup or a continuous backup (an archive). This module has only the data types; their methods are
+//! in `messagequeuerestore_ext`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};

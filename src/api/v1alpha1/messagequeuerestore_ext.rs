@@ -1,4 +1,5 @@
-//! Pure methods of `MessageQueueRestore`: names and times that follow from the object alone.
+//! Helper methods that derive values, such as the id, target and deadline of a restore, from a `MessageQueueRestore`
+//! resource. They do no I/O.
 
 use std::{fmt, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The status type that reports the remaining work of a change of a cluster's spec.
+//! The part of a cluster's status that shows how much work remains until a spec change has taken full effect.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,6 @@
-//! The type of a cluster's `spec.shovels`: which remote brokers and Secrets its shovels and federation links may use,
-//! and whether they resume after a restore.
+//! The CRD type for the cluster-wide settings of shovels and federation links (`spec.shovels`).
+//!
+//! It says which remote brokers and Secrets they may use, and whether they resume after a restore.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,7 @@
-//! The topology CRDs, such as `Queue` and `User`, and the types that they share. Data only. Their fields and defaults
-//! are those of RabbitMQ's messaging-topology-operator.
+//! Defines the topology CRDs, such as `Queue` and `User`, with the same fields and defaults as RabbitMQ's
+//! messaging-topology-operator.
+//!
+//! This module holds only data types, including those that the CRDs share.
 //!
 //! What identifies a broker object cannot change in its resource. Other fields that a cluster cannot change are
 //! accepted, and reported as a condition: a broker object that was adopted may differ from the first spec, which must

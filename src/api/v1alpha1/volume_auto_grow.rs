@@ -1,4 +1,6 @@
-//! `spec.storage.autoGrow` of a `MessageQueueCluster`: automatic volume expansion. Data only.
+//! The types of `spec.storage.autoGrow`, which configures automatic volume expansion for a `MessageQueueCluster`.
+//!
+//! This file contains no logic.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! Reads the Secrets of `spec.authentication`, and the public keys for the API server's ServiceAccount tokens.
+//! Fetches from Kubernetes what the brokers need to authenticate clients: the Secrets named in `spec.authentication`,
+//! and the public keys that verify ServiceAccount tokens.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,4 +1,6 @@
-//! Reads the default user's name and password from the Secret of `spec.defaultUser`, which the operator never writes.
+//! Reads the default user's name and password from the Secret that `spec.defaultUser` refers to.
+//!
+//! The operator never writes to this Secret.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Resource, ResourceExt};

@@ -1,4 +1,5 @@
-//! Observes the member that is being removed, and the objects left by removed members.
+//! Reads the state of a member that is being removed from the cluster, and finds the Kubernetes objects that former
+//! members have left behind.
 
 use std::collections::BTreeSet;
 

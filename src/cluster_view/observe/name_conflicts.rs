@@ -1,4 +1,5 @@
-//! Detects objects of other owners that have names which the cluster needs.
+//! Detects when the operator cannot create one of a cluster's Kubernetes objects because an unrelated object already
+//! has the same name.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::{

@@ -1,5 +1,6 @@
-//! Finds out why Kubernetes does not create or start a member's pod. Only Events say that a quota refuses a pod, or
-//! that a volume cannot be mounted.
+//! Finds out why Kubernetes does not create or start a member's pod.
+//!
+//! Some causes, such as an exceeded quota or a volume that cannot be mounted, appear only in Kubernetes Events.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Reads the definitions file that `spec.definitions` refers to.
+//! Reads the file of RabbitMQ definitions (users, queues, policies and so on) that a cluster's `spec.definitions`
+//! refers to.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;

@@ -1,5 +1,6 @@
-//! Reads the backup from which a new cluster is restored, and the state of the Jobs that send the backup's data to the
-//! cluster's first member.
+//! Observes the restore of a new cluster from a backup: looks up the backup and the state of the restore Jobs.
+//!
+//! The Jobs send the backup's data to the cluster's first member.
 
 use std::collections::BTreeMap;
 

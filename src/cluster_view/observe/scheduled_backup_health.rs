@@ -1,4 +1,4 @@
-//! Reads the cluster's backup schedules: whether the last backup is good and recent, and whether it was verified.
+//! Finds out whether a cluster's last scheduled backup succeeded, is recent, and has been verified.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

@@ -1,4 +1,7 @@
-//! Reconcile step 5: carries out a backup's planned step, with calls to the brokers and writes of VolumeSnapshots.
+//! Carries out the next planned action for a `MessageQueueBackup`, such as calling the brokers or creating
+//! VolumeSnapshots.
+//!
+//! This is step 5 of a reconcile pass.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,5 +1,7 @@
-//! Handles a `MessageQueueBackup` that a tool such as Velero has recreated with the original's annotations. The copy
-//! only refers to the original's data.
+//! Handles a `MessageQueueBackup` resource that a tool such as Velero has recreated, treating it as a read-only
+//! reference to the original backup.
+//!
+//! Such a resource has the original's annotations.
 //!
 //! It never creates, owns, deletes or releases snapshots, or a backup in an archive.
 

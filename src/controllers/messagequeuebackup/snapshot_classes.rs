@@ -1,5 +1,6 @@
-//! Chooses the VolumeSnapshotClass for each volume. The class must be of the volume's own CSI driver. The
-//! snapshot-controller would notice a wrong class only after the snapshot was requested.
+//! Chooses a VolumeSnapshotClass that matches the CSI driver of each volume in a backup.
+//!
+//! Kubernetes' snapshot-controller would notice a wrong class only after the snapshot was requested.
 
 use std::collections::{BTreeMap, BTreeSet};
 

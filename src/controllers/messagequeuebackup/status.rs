@@ -1,4 +1,6 @@
-//! Reconcile step 6: writes a backup's status, and publishes its Events.
+//! Writes the status of a `MessageQueueBackup`, and publishes Kubernetes Events about the backup.
+//!
+//! This is step 6 of a reconcile pass.
 
 use jiff::Timestamp;
 use kube::{Resource, runtime::events::EventType};

@@ -1,4 +1,6 @@
-//! Decides which backups are kept. Pure.
+//! Decides which of a backup schedule's backups to keep.
+//!
+//! The functions are pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,7 @@
-//! The metrics of clusters. They are computed from the watched clusters at every request, so they do not depend on
-//! whether any broker can be scraped.
+//! The Prometheus metrics that the operator exports about its clusters.
+//!
+//! They are computed from the watched `MessageQueueCluster` objects at every scrape, so they are available even when no
+//! broker can be scraped.
 
 use std::fmt;
 

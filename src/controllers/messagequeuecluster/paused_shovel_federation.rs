@@ -1,4 +1,5 @@
-//! Reports the shovels and federation links that a restore has paused, and resumes them as the spec says.
+//! Reports the shovels and federation links that are paused after a restore from backup, and resumes them when the
+//! cluster's spec requests it.
 
 use super::{apply::ApplyOutcome, observe::ObservedCluster, validate::ValidatedCluster};
 use crate::{

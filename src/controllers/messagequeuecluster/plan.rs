@@ -1,4 +1,6 @@
-//! Reconcile step 3: decides all changes to a cluster, from its validated spec and its observed state. Pure.
+//! Decides which changes the operator makes to a cluster, given the cluster's validated spec and observed state.
+//!
+//! This is step 3 of a reconcile. It is a pure function.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

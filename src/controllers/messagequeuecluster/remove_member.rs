@@ -1,5 +1,5 @@
-//! Removes a member from the brokers' cluster, and deletes the member's Kubernetes objects once the brokers confirm the
-//! removal.
+//! Asks the broker cluster to remove a member, and deletes that member's Kubernetes objects once the removal is
+//! confirmed.
 
 use std::collections::BTreeMap;
 

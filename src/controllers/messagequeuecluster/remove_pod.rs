@@ -1,4 +1,6 @@
-//! Removes a member's pod if the others can do without it; no other code removes pods.
+//! Removes a member's pod, provided that the rest of the cluster can work without that member.
+//!
+//! No other code removes pods.
 //!
 //! It asks all brokers whether each group has enough caught-up voters without this member. Then it moves the leaders
 //! away, which takes seconds, and asks again. At last it evicts the pod by its UID, so that the PodDisruptionBudget

@@ -1,5 +1,7 @@
-//! Reconciles a `MessageQueueRecovery`, the forced recovery of a cluster that has lost quorum. The brokers make a plan,
-//! the status reports what would be lost, and a person has to approve exactly that plan.
+//! The controller for `MessageQueueRecovery`, which forces the recovery of a cluster that has lost quorum.
+//!
+//! The brokers make a recovery plan, and the resource's status reports what would be lost. A person has to approve
+//! exactly that plan.
 
 use std::{sync::Arc, time::Duration};
 

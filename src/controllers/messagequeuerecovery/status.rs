@@ -1,4 +1,4 @@
-//! Computes the status of a `MessageQueueRecovery`, with the forecast of what its plan would lose.
+//! Computes the status of a `MessageQueueRecovery`, including a forecast of the data that the recovery would lose.
 
 use jiff::Timestamp;
 use kube::Resource;

@@ -1,5 +1,6 @@
-//! Keeps a `MessageQueueRestore` from running again when a tool such as Velero has recreated it. The copy only reports
-//! the original's outcome, taken from its annotations.
+//! Keeps a `MessageQueueRestore` from running again when a tool such as Velero has recreated it.
+//!
+//! The recreated resource only reports the outcome of the original restore, which is saved in its annotations.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! Reconcile step 6: writes a restore's status, and publishes its Events.
+//! Writes the status of a `MessageQueueRestore`, and publishes its Kubernetes Events.
+//!
+//! This is step 6 of a reconcile.
 
 use jiff::Timestamp;
 use kube::{Resource, runtime::events::EventType};

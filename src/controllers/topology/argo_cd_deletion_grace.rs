@@ -1,4 +1,5 @@
-//! Extends the wait before a queue, exchange or the like is deleted from the broker, if Argo CD manages its resource.
+//! Extends the grace period between the deletion of a Kubernetes resource, such as a `Queue`, and the deletion of its
+//! counterpart in the broker. Applies only to resources managed by Argo CD.
 //!
 //! Argo CD prunes before it applies, so a renamed resource has no successor for most of a sync.
 

@@ -1,5 +1,5 @@
-//! Waits for a grace period before deleting a queue or an exchange from the broker, so that a new Kubernetes resource
-//! can adopt it.
+//! Keeps a queue or exchange in the broker for a grace period after its Kubernetes resource is deleted, so that a new
+//! resource can adopt it.
 //!
 //! The same applies to the other broker objects that route or store messages.
 //!

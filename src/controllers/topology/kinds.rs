@@ -1,5 +1,7 @@
-//! Defines how each kind of topology resource, such as `Queue` or `User`, is declared, compared and deleted through the
-//! brokers' management API.
+//! Defines how the operator manages each kind of custom resource that describes a broker object, such as `Queue` or
+//! `User`.
+//!
+//! The objects are declared, compared and deleted through the brokers' management API.
 //!
 //! Also defines what a team (another namespace that uses the cluster) may not declare. Nothing here does I/O.
 

@@ -1,5 +1,6 @@
-//! Manages the operator's own user accounts in the brokers, for the management API calls that need a user and not just
-//! the operator's client certificate.
+//! Manages the broker user accounts with which the operator itself logs in to the management API.
+//!
+//! Some calls need such an account, because the operator's client certificate is not enough for them.
 //!
 //! The management API declares and deletes queues, exchanges and bindings in an AMQP session, which needs a user. And a
 //! link has the permissions of the user who sets it. So the operator keeps one user for the cluster's own namespace,

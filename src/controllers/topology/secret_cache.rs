@@ -1,4 +1,4 @@
-//! Reads and caches the Secrets that topology resources, such as a `User`, refer to.
+//! Reads and caches the Kubernetes Secrets that are referenced by custom resources such as `User`.
 //!
 //! Each is read by its name, from the resource's own namespace, and about once a minute. To list or watch them, the
 //! operator would need permission to see all Secrets.

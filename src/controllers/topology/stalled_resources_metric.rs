@@ -1,4 +1,7 @@
-//! Exports the number of `Stalled` topology resources, computed from the watched objects at every scrape.
+//! A Prometheus metric that counts the custom resources for queues, users and other broker objects whose condition is
+//! `Stalled`.
+//!
+//! It is computed from the watched resources at every scrape.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 

@@ -1,4 +1,5 @@
-//! Writes a topology resource's finalizer, status and Events.
+//! Writes the status of a custom resource such as a `Queue` or `User`. Also sets its finalizer and emits its Kubernetes
+//! Events.
 //!
 //! Each write names the version of the object that the pass has seen. So it fails if the object has changed since, or
 //! if a new one has its name, and the next pass decides again.

@@ -1,5 +1,7 @@
-//! Generates or imports a user's name and password, and writes the connection Secret for its applications. A generated
-//! password is kept only there, so that Secret is written before the cluster gets the password.
+//! Generates or imports a broker user's name and password, and writes them to the Secret that applications use to
+//! connect.
+//!
+//! A generated password is kept only in that Secret, so the Secret is written before the cluster gets the password.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Wraps the client of the brokers' admin API to reuse health checks, and to block changes while a reconcile is working
-//! from cached data.
+//! Wraps the operator's client for the brokers' admin API. The wrapper caches health checks, and blocks write calls
+//! from a reconcile that relies on cached data.
 
 use std::{
     collections::HashMap,

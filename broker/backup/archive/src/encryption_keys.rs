@@ -1,4 +1,6 @@
-//! Parses the named encryption keys that users store in a Secret or a file.
+//! Parses the backup archive's encryption keys, which users supply in a Kubernetes Secret or a file.
+//!
+//! Each key has a name.
 
 use std::collections::BTreeMap;
 use std::fmt;

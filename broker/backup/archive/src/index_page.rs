@@ -1,5 +1,7 @@
-//! Defines the index pages of the backup archive: numbered commit records that list the uploaded data and the recovery
-//! points.
+//! Defines the index pages of the backup archive, which list the uploaded data and the points in time that can be
+//! restored (recovery points).
+//!
+//! The pages are numbered, and serve as the archive's commit records.
 
 use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
 

@@ -1,4 +1,4 @@
-//! Derives the binary encoding of the backup archive's index pages.
+//! Macros that generate the binary encoding for the pages of the backup archive's index.
 //!
 //! The fields and tags are the storage format: a change needs a new [`crate::FORMAT`].
 

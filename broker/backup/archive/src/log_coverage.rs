@@ -1,4 +1,4 @@
-//! Tracks how much of a Raft group's log the backup archive covers: the indexes at which the group can be rebuilt.
+//! Tracks the log indexes to which a Raft group can be restored from the backup archive.
 //!
 //! Each incarnation of a group (its history between forced recoveries) is tracked separately.
 

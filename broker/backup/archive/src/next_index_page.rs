@@ -1,5 +1,7 @@
-//! Builds the next index page of the backup archive, which commits newly uploaded data, and finds the log ranges that
-//! replicas must still upload.
+//! Builds the next page of the backup archive's index. Uploaded Raft log data becomes part of the backup once such a
+//! page lists it.
+//!
+//! Also finds the log ranges that replicas must still upload.
 
 use holdfast_machines::ids::{Incarnation, RaftGroupId};
 

@@ -1,5 +1,6 @@
-//! Reads and writes the objects of one backup archive, its data and its index pages, given an object store and the
-//! encryption keys.
+//! Reads and writes the data objects and index pages of a backup archive.
+//!
+//! The caller supplies the object store and the encryption keys.
 
 use std::sync::Arc;
 

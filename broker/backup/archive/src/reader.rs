@@ -1,5 +1,7 @@
-//! Reads the snapshots and log entries of Raft groups from an archive up to a recovery point, and incrementally from
-//! there.
+//! Reads from the backup archive the Raft snapshots and log entries needed to restore a given moment (a recovery
+//! point).
+//!
+//! Reading can later continue incrementally from that point.
 
 use std::collections::{BTreeMap, BTreeSet};
 

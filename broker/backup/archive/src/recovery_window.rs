@@ -1,5 +1,6 @@
-//! Summarizes what a backup archive can restore, for status reports and listings: above all, the time range of
-//! point-in-time recovery.
+//! Summarizes what a backup archive can restore, chiefly the time range available for point-in-time recovery.
+//!
+//! Status reports and listings show this summary.
 
 use crate::{Backup, Gap, Head, PointRef};
 

@@ -1,4 +1,4 @@
-//! The manifest of a backup: the files of each member that are part of it, and their contents.
+//! The manifest of a backup, which lists the files backed up from each member and describes what they contain.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! Offline forced recovery, restores and backup verification, which need no running member. Files and object storage
-//! are behind traits, so the simulator runs this code too.
+//! Offline disaster recovery: verifies backups, restores them, and recovers a cluster that has permanently lost quorum.
+//!
+//! None of this needs a running member. Files and object storage are behind traits, so the simulator runs this code
+//! too.
 //!
 //! | module | holds |
 //! |---|---|

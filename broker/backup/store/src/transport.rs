@@ -1,4 +1,6 @@
-//! The HTTP transport for `object_store`, on hyper and rustls, with timeouts.
+//! The HTTP client through which backups reach object storage.
+//!
+//! It is a transport for the `object_store` crate, built on hyper and rustls, with timeouts.
 
 use std::cell::RefCell;
 use std::error::Error;

@@ -1,4 +1,4 @@
-//! Reports of users, virtual hosts and permissions.
+//! Builds the listings of users, virtual hosts and permissions that answer administrative requests.
 
 use holdfast_access::{Gate, Identity, LoopbackUsers, Operation, Resource};
 use holdfast_machines::meta::{CANARY_VHOST, Limits, MetaMachine, NewUser};

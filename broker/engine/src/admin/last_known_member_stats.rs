@@ -1,4 +1,4 @@
-//! Caches the stats that each member reported last. They stand in for those of a member that is slow to answer.
+//! Caches each member's latest stats, as a fallback for when that member is slow to answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! Reports and frees this member's memory by user and virtual host, and finds the virtual hosts that have caused an
-//! alarm.
+//! Reports how much of this member's memory each user and virtual host holds, and can free that memory.
+//!
+//! Also finds the virtual hosts that have caused an alarm.
 
 use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::meta::{MetaCommand, MetaMemoryKind};

@@ -1,4 +1,5 @@
-//! Builds this member's report for the management API: the stats of the queues that it leads, and its clients.
+//! Collects stats for the management API about the queues that this member leads and the clients connected to this
+//! member.
 
 use holdfast_amqp_codec::ShortStr;
 use holdfast_machines::codec::Codec;

@@ -1,5 +1,6 @@
-//! Queries all members for the management API, and merges their reports. The response names the members that did not
-//! report. A request waits at most [`REPORT_TIMEOUT`] for the reports.
+//! Answers a management API request by querying all members and merging their replies.
+//!
+//! It waits at most [`REPORT_TIMEOUT`]. The response lists the members that did not reply.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! Checks the management requests that create and delete super streams (RabbitMQ's partitioned streams), and those that
-//! create and configure Kafka topics.
+//! Checks management API requests that change Kafka topics or super streams (RabbitMQ's partitioned streams).
+//!
+//! The requests create and configure topics, and create and delete super streams.
 //!
 //! A user needs the permissions with which a client could declare, bind or delete the exchange and each partition.
 

@@ -1,4 +1,4 @@
-//! Finds the queues that would lose quorum if a zone failed, for the management API.
+//! Finds the queues that would lose quorum if one availability zone failed. The management API reports them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Converts argument tables and errors between their AMQP form and that of the state machines.
+//! Converts AMQP argument tables and errors to or from the types that the broker's Raft state machines use.
 
 use holdfast_amqp_codec::{FieldArray, FieldTable, FieldValue, ReplyCode};
 use holdfast_machines::field_table::{Arguments, Value};

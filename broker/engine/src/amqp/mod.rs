@@ -1,4 +1,5 @@
-//! Helpers for AMQP arguments, routing headers and reply addresses.
+//! AMQP helper functions that convert argument tables and errors, read the headers that affect routing, and handle
+//! direct reply-to addresses.
 //!
 //! They are shared by the two places that publish messages: the member that a client is connected to, and the leader of
 //! a queue.

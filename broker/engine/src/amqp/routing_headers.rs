@@ -1,4 +1,6 @@
-//! Reads the headers and properties that route an AMQP message, and defines a message's memory overhead.
+//! Reads the headers and properties that affect how an AMQP message is routed, such as `CC` and `BCC`.
+//!
+//! Also defines the fixed overhead that memory budgets count for each message.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Properties, ReplyCode, ShortStr};

@@ -1,4 +1,4 @@
-//! The management API's types for paging through a stream, trimming it and changing its stored offsets.
+//! The management API's types for browsing a stream, trimming it, and changing its consumers' stored offsets.
 
 use holdfast_machines::codec::Message;
 

@@ -1,5 +1,6 @@
-//! Restores backed-up data into a running cluster, by executing the steps that the restore tool sends as it reads the
-//! backup.
+//! Restores backed-up data into a running cluster.
+//!
+//! The restore tool reads the backup and sends a series of steps, which this module executes.
 //!
 //! Each step is answered once it is durable on a majority.
 //!

@@ -1,5 +1,6 @@
-//! Helps restore streams from a backup into a running cluster. It runs the steps that apply to a whole Kafka topic, or
-//! to all streams of a virtual host.
+//! The topic-wide and vhost-wide steps of restoring streams from a backup into a running cluster.
+//!
+//! Each applies to a whole Kafka topic, or to all streams of a virtual host.
 
 use std::collections::BTreeMap;
 

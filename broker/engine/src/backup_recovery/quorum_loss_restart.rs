@@ -1,4 +1,5 @@
-//! Restarts a Raft group that has permanently lost quorum, from one surviving replica if there is any.
+//! Restarts a Raft group after a permanent loss of quorum. The group continues from one surviving replica, or starts
+//! empty if none has survived.
 //!
 //! The restarted group is a new *incarnation* (`holdfast_machines::meta::NextIncarnation`). The members act as follows:
 //!

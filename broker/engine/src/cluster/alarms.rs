@@ -1,5 +1,6 @@
-//! Raises and clears memory and disk alarms. While any member has an alarm, connections that publish are blocked on all
-//! members. They get `connection.blocked`, and nothing more is read from them.
+//! Raises and clears memory and disk alarms. An alarm on any member blocks publishers throughout the cluster.
+//!
+//! Their connections get `connection.blocked`, and nothing more is read from them.
 //!
 //! As in RabbitMQ, a connection is blocked at its first publish after the alarm began. Clients can therefore still log
 //! in, acknowledge, purge and delete. If some virtual hosts have caused a memory alarm, only their connections are

@@ -1,5 +1,7 @@
-//! This member's view of the cluster: its identity, replicas and peers, and its copy of the metadata with the leases
-//! that prove it fresh.
+//! This member's view of the cluster: its own identity, its Raft replicas, its peers, and its copy of the cluster's
+//! metadata.
+//!
+//! Leases prove that this copy is up to date.
 //!
 //! [`Cluster`] consists of types that each own their state. What a method needs besides its own type is in its
 //! arguments. Only a step that spans several types is a method of `Cluster`, in the file of the type that it concerns

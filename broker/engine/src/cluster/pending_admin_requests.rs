@@ -1,4 +1,6 @@
-//! Tracks the admin requests that wait for a response, with their deadlines. Any part of the engine may respond.
+//! Tracks the admin API requests that have not been answered yet, and their deadlines.
+//!
+//! Any part of the engine may respond.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Computes the rates of some of the member's counters. The counters are sampled at each tick, so that counting stays a
-//! plain addition.
+//! Computes rates from some of this member's counters by sampling them periodically.
+//!
+//! Sampling happens at each timer tick, so that counting an event costs only an addition.
 
 use holdfast_machines::queue::Meter;
 

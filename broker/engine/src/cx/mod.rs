@@ -1,4 +1,6 @@
-//! The context of all handlers: the time, the configuration and budgets, the outputs, counters and random numbers.
+//! Defines `Cx`, the context passed to every event handler in the broker's core.
+//!
+//! It holds the time, the configuration, the budgets, the handlers' outputs, counters and random numbers.
 
 pub(crate) mod config;
 mod counter_rates;

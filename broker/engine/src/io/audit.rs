@@ -1,4 +1,6 @@
-//! The records of the audit log. They name objects, and never contain a body, an argument or a secret.
+//! Defines the records of the audit log.
+//!
+//! A record identifies objects by name, and never contains a message body, an argument or a secret.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,7 @@
-//! The commands that pin the files of the write-ahead log while a backup copies them and release them afterwards, with
-//! their results.
+//! The command and result types for pinning the write-ahead log's files, so that they are not deleted while a backup
+//! copies them.
+//!
+//! Another command releases the files afterwards.
 //!
 //! A set of pinned files is a *hold*. The driver executes the commands.
 

@@ -1,4 +1,4 @@
-//! The jobs for Kafka clients and topics that would hold up the member's event loop, and so run on background threads.
+//! Defines the Kafka-related jobs that run on background threads, because they would block the member's event loop.
 
 use std::sync::{Arc, Weak};
 

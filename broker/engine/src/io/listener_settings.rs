@@ -1,4 +1,6 @@
-//! The settings of the Kafka, MQTT and STOMP listeners, and the description of a client that connects to one.
+//! The settings of the Kafka, MQTT and STOMP listeners.
+//!
+//! Also defines [`ListenerClient`], which holds the details of a newly connected client.
 
 use std::sync::Arc;
 

@@ -1,5 +1,7 @@
-//! Requests to read message payloads from the write-ahead log in the background, so that the member's event loop need
-//! not wait for the disk.
+//! Reads message payloads from the write-ahead log in the background, so that the member's event loop need not wait for
+//! the disk.
+//!
+//! The engine only issues the read requests.
 //!
 //! The driver executes them.
 

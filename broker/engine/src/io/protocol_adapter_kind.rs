@@ -1,4 +1,4 @@
-//! An enum of the client protocols that the broker serves by translating them to its AMQP 0-9-1 session.
+//! An enum of the client protocols, such as MQTT and STOMP, that the broker translates internally to AMQP 0-9-1.
 
 pub(crate) use holdfast_session::adapter::ListenerSettings;
 

@@ -1,5 +1,7 @@
-//! Dry-runs the permission checks of a Kafka request, to find what the external HTTP authorization server must be asked
-//! before the request can run.
+//! Works out in advance which permissions a Kafka request needs, so that an external HTTP authorization server can be
+//! asked for them.
+//!
+//! It does so with a dry run of the request's permission checks.
 //!
 //! A check that is missing here is denied to the users of that server, as their row in the table of guards shows.
 

@@ -1,5 +1,6 @@
-//! The reasons for which this member closes a Kafka connection. The protocol cannot tell the client, so the text is for
-//! the log.
+//! The reasons why this member may close a Kafka connection.
+//!
+//! Their text is meant for the log, because the Kafka protocol has no way to send a reason to the client.
 
 use holdfast_kafka::Code;
 use holdfast_machines::time::Duration;

@@ -1,5 +1,5 @@
-//! Queues the requests for the Kafka group and transaction coordinator, and delays those of users who have lately
-//! received too many response bytes.
+//! Queues incoming requests for the Kafka group and transaction coordinator. If a user has recently received too many
+//! response bytes, that user's requests are delayed.
 //!
 //! Only requests that can have a large response are delayed. A small request can have one of many megabytes, which must
 //! fit into the peer connection and the memory of the client's member.

@@ -1,5 +1,7 @@
-//! Delays the FindCoordinator response to a transactional Kafka producer until its connection is registered with its
-//! open transaction. A producer that has reconnected can then commit or abort at the first try.
+//! Delays Kafka's FindCoordinator response to a producer that has reconnected during a transaction, so that its first
+//! attempt to commit or abort can succeed.
+//!
+//! The response waits until the new connection is registered with the open transaction.
 //!
 //! The coordinator doubts the first EndTxn of a connection that is new to a transaction, and KafkaJS sends no second one.
 //! But it looks the coordinator up first. That response waits until the transaction knows the connection, so an EndTxn

@@ -1,5 +1,7 @@
-//! Handles DescribeLogDirs: reports one directory with all partitions that the client sees, each with the size of one
-//! replica.
+//! Handles Kafka's DescribeLogDirs request, which asks for the sizes of partitions on disk.
+//!
+//! The response lists a single directory, with all partitions that the client may see. A partition's size is that of
+//! one replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll;

@@ -1,5 +1,6 @@
-//! Detects a transactional Kafka producer that has sent AddOffsetsToTxn but no TxnOffsetCommit in time. Closing its
-//! connection then gets a stalled librdkafka going again.
+//! Detects a transactional Kafka producer that stalls between AddOffsetsToTxn and TxnOffsetCommit.
+//!
+//! librdkafka can stall there, and recovers when the broker closes its connection.
 //!
 //! Clients see one broker, so librdkafka bootstraps again whenever its member fails. Version 2.16 then keeps the closed
 //! handle as its group's coordinator, and looks for another only when some connection opens or closes, at least a second

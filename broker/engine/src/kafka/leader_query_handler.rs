@@ -1,5 +1,7 @@
-//! Answers the queries that members make for their Kafka clients, when this member is the partition's leader or the
-//! group and transaction coordinator.
+//! Answers the internal queries that reach this member as a Kafka partition leader, group coordinator or transaction
+//! coordinator.
+//!
+//! Members send them on behalf of their Kafka clients.
 //!
 //! Like confirms and deliveries, responses leave only under a proven lease, and not while a backup has closed the
 //! effect barrier.

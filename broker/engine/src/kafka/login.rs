@@ -1,5 +1,6 @@
-//! Logs a client in: by SASL, or else by its certificate or as the listener's anonymous user. A client repeats SASL
-//! before its token expires (KIP-368).
+//! Authenticates a Kafka client by SASL or by its TLS certificate, or admits it as the listener's anonymous user.
+//!
+//! SASL takes precedence. A client re-authenticates by SASL before its token expires (KIP-368).
 
 use std::sync::Arc;
 

@@ -1,5 +1,7 @@
-//! Handles Kafka Produce and DeleteRecords requests, with one Raft command for each partition. Whatever `acks` says, a
-//! write waits until a majority of replicas has synced it to disk.
+//! Handles Kafka Produce and DeleteRecords requests, by proposing one Raft command for each partition.
+//!
+//! Regardless of the producer's `acks` setting, a write completes only when a majority of replicas has synced it to
+//! disk.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! Throttles Produce requests: each waits for its quotas before anything is stored, and its connection is not read
-//! meanwhile. So a client that ignores the throttle time gains nothing.
+//! Delays Kafka Produce requests that exceed a quota.
+//!
+//! A request waits before anything is stored, and its connection is not read meanwhile. So a client that ignores the
+//! throttle time gains nothing.
 
 use holdfast_kafka::records::CheckedProduce;
 use holdfast_machines::codec::Message;

@@ -1,4 +1,6 @@
-//! Expires the state of idle producers: after a day, or after 15 minutes if their user must free memory.
+//! Expires the deduplication state of idle Kafka producers.
+//!
+//! The state normally expires after a day, but after 15 minutes if the producer's user must free memory.
 //!
 //! The retry of a forgotten producer would be stored twice. So the 15 minutes are not read from the wall clock, which
 //! jumps, and which also runs while nobody can retry. Each replica counts the time in which it has seen its partition

@@ -1,5 +1,6 @@
-//! Counts the memory of each user's Kafka clients against a limit that can be overshot, because some usage is known
-//! only afterwards.
+//! Applies a soft limit to the broker memory that each user's Kafka clients take.
+//!
+//! The limit can be overshot, because some usage is known only after the memory is taken.
 //!
 //! A response is measured after it is made, and other members report late.
 

@@ -1,5 +1,6 @@
-//! Limits the memory and work that each user's Kafka connections may cause, and schedules the connections that have to
-//! wait.
+//! Limits the memory and processing work that the broker spends on each user's Kafka requests.
+//!
+//! Connections of a user who is over budget have to wait, and this module decides when they continue.
 //!
 //! A request that may be expensive, or have a large response, waits while its user has too many unread responses or has
 //! caused too much work lately.

@@ -1,5 +1,7 @@
-//! Announces which Raft groups this member leads to the members that serve clients (gateways), and resends the
-//! confirms, replies and deliveries that those members have missed.
+//! Tells other members which Raft groups this member leads, and resends any publisher confirms, replies and deliveries
+//! that they have missed.
+//!
+//! The recipients are the members that clients are connected to (gateways).
 
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
 use holdfast_machines::queue::{Delivery, Outstanding};

@@ -1,4 +1,6 @@
-//! Attaches the message contents to the deliveries and replies that a queue's leader sends to the clients' members. The
+//! Adds each message's contents to its delivery before the queue's leader sends that delivery out.
+//!
+//! Replies that carry a message get its contents too. Both go to the member that the client is connected to. The
 //! contents come from the Raft log, or from memory for transient queues.
 
 use holdfast_machines::codec::{Message, message_at};

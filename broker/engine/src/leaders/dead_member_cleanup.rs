@@ -1,5 +1,4 @@
-//! Starts the cleanup after the clients of a member whose process has ended, by notifying the Raft groups that are led
-//! locally.
+//! When a member's process has ended, tells the locally led Raft groups to clean up what its clients left behind.
 //!
 //! Thousands of idle groups may know that run of the process (its *boot*), so only some are woken at a time.
 

@@ -1,4 +1,6 @@
-//! Chooses the timestamps of the entries that a leader proposes (docs/internals/decisions.md, "Group time").
+//! Chooses the timestamp of each log entry that a Raft leader proposes.
+//!
+//! See docs/internals/decisions.md, "Group time".
 
 use std::collections::BTreeMap;
 

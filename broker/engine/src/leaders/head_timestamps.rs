@@ -1,5 +1,7 @@
-//! Looks up the `timestamp` property of each queue's first message, for reports. Queues do not keep properties, so the
-//! message is read from the log, and its timestamp is remembered.
+//! Looks up the `timestamp` property of each queue's first message, for monitoring.
+//!
+//! A queue's state does not include message properties, so the message is read from the Raft log, and its timestamp is
+//! cached.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Lets a stream's followers merge small log entries into the same large entry as their leader, so that the messages
-//! need not be replicated a second time.
+//! When a stream's leader merges small Raft log entries into a large one, its followers build the same entry from their
+//! own logs. This avoids replicating the messages twice.
 //!
 //! The merged entry (a *pack*) then travels without its messages ([`crate::cluster::network::frame_compression`]). A
 //! follower that is late, or whose pack differs, gets all of it.

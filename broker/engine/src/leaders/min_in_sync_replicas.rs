@@ -1,4 +1,5 @@
-//! Enforces `min-in-sync-replicas` at the leader: tracks the confirms that need more durable replicas than a majority.
+//! The Raft leader's part in enforcing `min-in-sync-replicas`: tracks how many replicas have stored a publish, when a
+//! majority is not enough to confirm it.
 //!
 //! A confirm tells how many voters have the confirmed commands on disk. If they are too few, the leader repeats the
 //! confirm when further disks have the commands ([`Leaders::release_copied`]).

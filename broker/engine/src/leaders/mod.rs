@@ -1,5 +1,7 @@
-//! The work of queue leaders: they turn clients' commands into Raft entries, send confirms and deliveries to the
-//! clients' members, and publish dead letters.
+//! The work that a member does as the Raft leader of a queue: proposing clients' commands, sending confirms and
+//! deliveries, and publishing dead letters.
+//!
+//! Confirms and deliveries go to the member that the client is connected to.
 //!
 //! This member also leads its own transient queues, which do without Raft.
 //!

@@ -1,5 +1,7 @@
-//! Limits the bytes of deliveries that this member's queue leaders send to each other member in one iteration of the
-//! event loop (a *round*).
+//! Limits how many bytes of messages this member sends at a time to the consumers connected to another member.
+//!
+//! The limit covers all queues that this member leads, and applies per peer and per iteration of the event loop (a
+//! *round*).
 
 use holdfast_machines::ids::MemberId;
 

@@ -1,5 +1,6 @@
-//! Keeps the Raft groups that this member leads in line with the cluster's metadata: their queues, the queues'
-//! settings, and their state machine version.
+//! Reconciles the queues that this member leads with their definitions in the cluster's metadata.
+//!
+//! For each Raft group, this covers which queues exist, their settings, and the group's state machine version.
 
 use std::collections::BTreeMap;
 

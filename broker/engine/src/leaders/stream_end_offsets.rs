@@ -1,5 +1,7 @@
-//! Sends a stream's end offset (its high watermark), and the start offsets of new readers, from the leader to the
-//! members that serve the readers.
+//! Sends a stream's end offset (its high watermark) from the stream's leader to the members that its readers are
+//! connected to.
+//!
+//! The leader also tells these members at which offset each new reader starts.
 //!
 //! Readers see nothing beyond that end. So, like a delivery, it is sent only under a proven lease, and not while a
 //! backup has closed the effect barrier.

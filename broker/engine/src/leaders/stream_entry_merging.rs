@@ -1,5 +1,7 @@
-//! Merges the many small Raft log entries of a stream into large ones. Also applies the settings in the cluster's
-//! metadata to the streams that this member leads.
+//! Merges the many small Raft log entries of a stream into large ones, on the stream's leader.
+//!
+//! This module also reads the settings of streams from the cluster's metadata, and applies them to the streams that
+//! this member leads.
 //!
 //! A merged entry is a *pack*, and has all messages of one *chunk*, a range of consecutive offsets.
 

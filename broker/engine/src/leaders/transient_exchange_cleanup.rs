@@ -1,5 +1,7 @@
-//! Deletes the exchanges that are not durable, with their bindings, after all members were down at the same time. As in
-//! RabbitMQ, they exist as long as the cluster runs, and so survive a rolling restart.
+//! Deletes non-durable exchanges and their bindings after the whole cluster has been down.
+//!
+//! That means that all members were down at the same time. As in RabbitMQ, such exchanges exist as long as the cluster
+//! runs, and so survive a rolling restart.
 //!
 //! A new leader of the metadata finds out whether this has happened. Every boot is registered before it serves any
 //! client. If the leader still hears one of the registered boots, or if its own present boot is one of them, the

@@ -1,4 +1,6 @@
-//! Adapts the concurrency limit (window) of bulk background work to this member's load (docs/internals/decisions.md, "Overload").
+//! Adjusts how much bulk background work may run at once, according to this member's load.
+//!
+//! This concurrency limit is called the window. See docs/internals/decisions.md, "Overload".
 
 use holdfast_machines::time::Duration;
 

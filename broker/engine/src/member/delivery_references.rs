@@ -1,5 +1,5 @@
-//! Dispatches the peer messages for deliveries by reference, in which a queue's leader only names a message, and the
-//! consumer's member reads it from its own replica.
+//! Dispatches the RPCs for delivery by reference: a queue's leader sends only a reference to a message, and the member
+//! that serves the consumer reads the body from its own replica.
 
 use holdfast_machines::ids::MemberId;
 

@@ -1,5 +1,7 @@
-//! Lets the test simulator inspect leases: the peer messages that prove or use a lease, and the leases that a member
-//! believes it has.
+//! Hooks that show the test simulator which time-limited leases, such as Raft leader leases, a member believes it
+//! holds.
+//!
+//! They also expose the peer messages that prove or use a lease.
 //!
 //! The member itself uses none of this.
 

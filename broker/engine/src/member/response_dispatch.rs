@@ -1,4 +1,5 @@
-//! Dispatches the responses of Raft groups, and changes of their leaders, to the engine's modules that wait for them.
+//! Passes each response from a Raft group to the part of the broker that is waiting for it. Notifications of leader
+//! changes are passed on too.
 
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::meta::MetaReply;

@@ -1,4 +1,6 @@
-//! Drives this member's shovels and federation links, and gives them access to the rest of the engine.
+//! Runs this member's shovels and federation links from its event loop.
+//!
+//! It also gives them access to the rest of the engine.
 
 use crate::member::Member;
 use crate::stats::OwnLink;

@@ -1,5 +1,5 @@
-//! Updates the engine's modules when the cluster stops or resumes serving clients, for example in a handover to a
-//! standby cluster.
+//! Notifies this member's components when the cluster stops or resumes serving clients, for example during a switchover
+//! to a standby cluster.
 //!
 //! [`crate::cluster::stop_serving_on_takeover`] decides when.
 

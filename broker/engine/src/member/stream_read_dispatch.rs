@@ -1,5 +1,6 @@
-//! Dispatches the peer messages and finished disk reads that concern stream readers, either to the code that leads the
-//! stream or to the code that serves its clients.
+//! Dispatches the RPCs and disk read results that are involved in reading a stream.
+//!
+//! Each goes either to the code that leads the stream or to the code that serves its clients.
 
 use holdfast_machines::ids::MemberId;
 

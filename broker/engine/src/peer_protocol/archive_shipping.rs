@@ -1,5 +1,7 @@
-//! The peer messages that organize the upload of Raft logs to the backup archive: the metadata leader's orders, the
-//! members' reports, and updates of what is archived.
+//! The RPCs with which members coordinate uploading their Raft logs to the backup archive.
+//!
+//! They carry orders from the leader of the metadata Raft group, the members' reports, and updates on what has been
+//! archived.
 //!
 //! They need [`holdfast_machines::MachineVersion::ARCHIVE`].
 

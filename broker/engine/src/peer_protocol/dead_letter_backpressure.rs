@@ -1,4 +1,5 @@
-//! The peer messages about dead letters that still wait to be sent.
+//! The RPCs between members about dead-lettered messages that have yet to reach their target queue, for example because
+//! it is full.
 //!
 //! One requests capacity in a full target queue. Another tells how many dead letters a queue must still send before it
 //! is deleted.

@@ -1,5 +1,6 @@
-//! The protocol between members: the contents of their messages, by subject, and the ids and numbers that all members
-//! must understand alike.
+//! The protocol between the members of a cluster: the contents of their RPCs, and the ids and numbers that they share.
+//!
+//! The contents are grouped by subject. All members must interpret the ids and numbers alike.
 //!
 //! The messages that carry these contents are in `cluster/network/peer_message.rs`.
 //!

@@ -1,5 +1,5 @@
-//! The messages between members that refer to payloads which a Raft follower already stores, so that its leader need
-//! not send them again.
+//! Peer protocol types that let a Raft leader send a reference instead of a payload when the follower already stores
+//! that payload.
 //!
 //! Each message may be lost or arrive twice.
 

@@ -1,4 +1,7 @@
-//! The batch of messages that a queue's leader returns for a client that browses the queue without consuming.
+//! The response that a queue's leader sends to another member when a client browses the queue (reads messages without
+//! consuming them).
+//!
+//! Each response contains one batch of messages.
 //!
 //! It is sent with [`holdfast_machines::queue::QueueReply::Page`].
 

@@ -1,4 +1,5 @@
-//! A member's report on its replica of a Raft group that has lost quorum, for a forced recovery.
+//! The report in which a member describes its replica of a Raft group that has lost quorum. It is used to force the
+//! group's recovery from the surviving replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 

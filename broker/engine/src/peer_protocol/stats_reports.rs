@@ -1,4 +1,6 @@
-//! The queries that members send each other for the management API, the reports that they return, and their encoding.
+//! The requests and responses with which members fetch statistics from each other for the management API.
+//!
+//! Defines these queries and reports, and their encoding.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The peer messages with which a member reads a stream for its clients, from the stream's leader and replicas.
+//! The RPCs that a member sends to a stream's leader and replicas when its clients read the stream.
 //!
 //! All need [`holdfast_machines::MachineVersion::STREAMS`]. Each may be lost or arrive twice.
 

@@ -1,5 +1,5 @@
-//! The rebalancing coordinator, on the metadata leader: decides which Raft groups may move their replicas, and which
-//! member leads each.
+//! Coordinates rebalancing: decides which Raft groups may move their replicas, and which member should lead each group.
+//! It runs on the leader of the metadata Raft group.
 //!
 //! Only the coordinator sees all groups. It limits the moves in the whole cluster, because copies slow clients down.
 //! Groups that lack voters have a higher limit of their own, because redundancy is urgent.

@@ -1,4 +1,6 @@
-//! Derives the federation links from policies and upstreams, and gives each the state of its local exchange or queue.
+//! Works out which federation links should exist, from the configured policies and upstreams.
+//!
+//! Also tells each link the state of its local exchange or queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

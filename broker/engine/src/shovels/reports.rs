@@ -1,4 +1,4 @@
-//! Reports the status and the metrics of shovels and federation links. Each member reports those that it owns.
+//! Reports the status and metrics of the shovels and federation links that are assigned to this member.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Limits the message bytes that a member's shovels and federation links buffer together. At the limit, those with more
-//! than an equal share stop reading from their sources.
+//! Limits the total size of the messages that a member's shovels and federation links buffer.
+//!
+//! At the limit, each shovel or link that holds more than an equal share stops reading from its source.
 //!
 //! These links are *over budget*. The other links go on, however long these are blocked.
 

@@ -1,4 +1,5 @@
-//! The memory that clients use on a member, by kind and owner.
+//! Statistics on how much of a member's memory its clients use, broken down by what the memory holds and by whom it is
+//! used.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemoryKind {

@@ -1,4 +1,6 @@
-//! The statistics of queues and exchanges. Those of a queue are reported by its leader.
+//! The statistics that the broker reports about queues and exchanges.
+//!
+//! A queue's statistics come from its leader.
 
 use std::ops::{Add, AddAssign};
 

@@ -1,4 +1,5 @@
-//! The query and result types for listing a queue's unacknowledged messages and its message groups.
+//! The query and result types for listing a queue's unacknowledged messages and its message groups (messages that share
+//! a key and are delivered in order).
 //!
 //! They need [`holdfast_machines::MachineVersion::MESSAGE_OPERATIONS`].
 

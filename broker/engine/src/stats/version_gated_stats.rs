@@ -1,5 +1,7 @@
-//! Additional stats of queues, connections and members, such as consumer capacity and TLS details. Members exchange
-//! them only once the whole cluster is new enough.
+//! Statistics that members exchange only when all of them run a recent enough version, such as consumer capacity and
+//! TLS details.
+//!
+//! They extend the stats of queues, connections and members.
 //!
 //! That takes [`holdfast_machines::MachineVersion::DETAILED_REPORTS`]; machine version 8 does not have them. Until
 //! then, they are known only of the member that is asked.

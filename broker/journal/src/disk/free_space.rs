@@ -1,4 +1,7 @@
-//! Monitors free disk space for the disk alarm, and manages the reserve that is released when the disk is full.
+//! Monitors free disk space for the disk alarm. Also keeps a placeholder file, which is deleted to free emergency space
+//! when the disk is full.
+//!
+//! This file is called the *reserve*.
 
 use crate::disk::filesystem::{DiskSpace, FileSystem};
 use crate::maintenance::task;

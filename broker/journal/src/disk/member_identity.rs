@@ -1,4 +1,5 @@
-//! The member's identity, stored in two copies so that it survives a damaged block.
+//! Stores on disk which member a data directory belongs to. This identity is written in two copies, so that it survives
+//! a damaged disk block.
 //!
 //! Each copy also says whether records were lost that may have belonged to any group. A start that finds a segment
 //! missing notes this here, because later starts cannot see it in the log.

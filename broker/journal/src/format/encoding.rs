@@ -1,4 +1,6 @@
-//! Encodes numbers and index sets. Fixed-width numbers are little-endian; variable ones are LEB128.
+//! Encodes integers and sets of Raft log indexes for the journal's on-disk format.
+//!
+//! Fixed-width integers are little-endian, and variable-width integers are LEB128.
 
 use crate::indexes::range_set::RangeSet;
 

@@ -1,4 +1,6 @@
-//! Segment files: their names, their headers, and the list of older segments in each header.
+//! Defines the names and headers of the segment files that make up the write-ahead log (journal).
+//!
+//! Each header has a list of the older segments.
 //!
 //! The list says which older files must exist, and how far each is valid. A missing or truncated file is therefore
 //! noticed. A removed file that comes back after a power loss is not replayed.

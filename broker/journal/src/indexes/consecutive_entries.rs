@@ -1,5 +1,6 @@
-//! A run of consecutive log entries of one Raft group, with their locations on disk. Handling them together speeds up
-//! startup, which may go through ten million entries.
+//! Represents a range of consecutive Raft log entries of one group, with their locations on disk.
+//!
+//! Startup may have to process ten million entries, and is faster when it handles whole ranges.
 
 use crate::format::record::{Kind, Record};
 use crate::types::{Location, RaftGroupKey};

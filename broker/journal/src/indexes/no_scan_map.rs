@@ -1,5 +1,6 @@
-//! A `BTreeMap` alias that marks maps which grow with the stored data. Frequent operations (syncs, writes of batches,
-//! timer ticks) must never iterate over such a map.
+//! A `BTreeMap` alias that marks a map as too large to scan in frequent operations.
+//!
+//! Such a map grows with the stored data, so syncs, batch writes and timer ticks must never iterate over it.
 //!
 //! It is a `BTreeMap`. In this crate's tests it also counts steps: one for each lookup, and one for each visited item.
 

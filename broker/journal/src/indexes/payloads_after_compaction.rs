@@ -1,5 +1,4 @@
-//! Tracks which message payloads (*bodies*) must stay on disk when a Raft log is compacted, because their messages are
-//! still in use.
+//! Tracks the message payloads (*bodies*) that are still in use, and so must stay on disk when a Raft log is compacted.
 //!
 //! In an [`Op::Compact`], the caller lists only the live indexes above the previous prefix. So the list is short even
 //! for a long queue. The record on disk lists all remaining bodies, so that a replay can tell which are missing.

@@ -1,5 +1,7 @@
-//! Chooses journal segments to rewrite with their long-lived messages sorted by Raft group, so that a stream or Kafka
-//! partition can be read with a few large reads.
+//! Chooses which segments of the write-ahead log (the journal) to defragment, so that reading a stream or Kafka
+//! partition takes only a few large disk reads.
+//!
+//! Defragmenting rewrites the segments' long-lived messages, sorted by Raft group.
 //!
 //! Groups that are written at the same time interleave in the log. A segment in which they do so in small pieces is
 //! *scattered*. If it stays live for a while, a [pass](crate::maintenance::gc_planning) writes it once more, group by group. The same

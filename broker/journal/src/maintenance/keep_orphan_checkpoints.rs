@@ -1,5 +1,5 @@
-//! Finds the checkpoint files (Raft snapshots) that no journal record refers to, but that a Raft group with damaged
-//! records may still need.
+//! Preserves Raft snapshot files (checkpoints) that the write-ahead log does not refer to, in case they are needed to
+//! recover a damaged Raft group.
 //!
 //! Usually they are not needed: a newer checkpoint has replaced them, or their record never became durable. But if
 //! records of a group are lost, one of the lost records may have named the group's newest checkpoint. A damaged group

@@ -1,4 +1,7 @@
-//! Background maintenance, which commits do not wait for: garbage collection, checkpoints and scrubbing.
+//! Background maintenance of the write-ahead log (the journal): garbage collection, checkpoints, and scanning for
+//! corruption (scrubbing).
+//!
+//! Commits do not wait for this work.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! Tells the journal's caller the new disk locations of message bodies that garbage collection has moved. The old
-//! segments are kept until the caller confirms these reports.
+//! Reports the new disk locations of message bodies after garbage collection has moved them within the write-ahead log
+//! (journal).
+//!
+//! The old segment files are kept until the journal's caller confirms these reports.
 
 use crate::disk::filesystem::FileSystem;
 use crate::types::{MovedBody, Moves};

@@ -1,5 +1,8 @@
-//! The journal's background tasks, which commits do not wait for. [`crate::Journal::next_task`] returns one task at a
-//! time. Any thread may run it. [`crate::Journal::task_done`] takes the outcome.
+//! Defines the background maintenance tasks of the write-ahead log (the journal), such as creating the next segment
+//! file.
+//!
+//! Commits do not wait for these tasks. [`crate::Journal::next_task`] returns one task at a time, which any thread may
+//! run. [`crate::Journal::task_done`] takes the outcome.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::disk::free_space::make_reserve;

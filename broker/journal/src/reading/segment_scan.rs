@@ -1,4 +1,5 @@
-//! Reads the batches of one segment, and tells a torn write from corruption.
+//! Reads all record batches in one segment file of the write-ahead log, and distinguishes a write torn by a crash from
+//! corruption.
 
 use crate::format::record::{BatchHeader, ListedGroup, RECORD_HEADER_BYTES, Record, RecordHeader};
 use crate::format::segment::align_up;

@@ -1,4 +1,5 @@
-//! Runs the journal's startup recovery read-only, for an inspection.
+//! Runs the startup recovery of the write-ahead log (journal) without changing any file, so that the journal can be
+//! inspected.
 
 use super::{Recovery, UnreadableFiles};
 use crate::disk::filesystem::FileSystem;

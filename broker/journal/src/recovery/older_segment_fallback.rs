@@ -1,5 +1,7 @@
-//! Falls back on the journal's older segments at startup, when information that newer segments normally repeat is
-//! missing or damaged.
+//! Reads older segment files of the write-ahead log at startup, to recover information that is missing or damaged in
+//! the newer ones.
+//!
+//! Normally, newer segments have a copy of that information.
 //!
 //! It rebuilds the list of segments if the newest header is damaged, and finds each segment's last batch if the next
 //! segment has no copy of that batch.

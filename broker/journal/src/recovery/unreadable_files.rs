@@ -1,4 +1,5 @@
-//! Tracks the files that could not be read at startup, and decides when they count as lost.
+//! Tracks the files of the write-ahead log (journal) that could not be read at startup, and decides when to give them
+//! up as lost.
 //!
 //! An unreadable file is no proof of damage, since a network volume may return errors for a while. So the start fails,
 //! and changes no data. After several failed starts the file counts as lost, because a bad block must not keep a member

@@ -1,5 +1,6 @@
-//! Appends a segment file that garbage collection has built separately (a [cold
-//! segment](crate::maintenance::cold_segment)) to the end of the journal.
+//! Adds a segment file written by garbage collection to the end of the write-ahead log (journal).
+//!
+//! Such a file is built separately, as a [cold segment](crate::maintenance::cold_segment).
 //!
 //! The file gets its headers, is synced, and only then gets a segment's name. From then on it is an ordinary segment, as if
 //! the journal had just written all of its batches. So a crash leaves the whole segment or none of it.

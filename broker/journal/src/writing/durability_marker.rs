@@ -1,4 +1,6 @@
-//! Writes an empty batch when the journal is idle or closes, as proof that the last batch was durable.
+//! Appends a marker to the write-ahead log (the journal) to record that all earlier writes have reached the disk.
+//!
+//! The marker is an empty batch, written when the journal is idle or closes.
 //!
 //! Each batch header says that the previous batch is durable. Nothing says so about the last batch, so damage to it
 //! looks like a torn write. A start would then drop the batch with its confirmed entries and votes. To prevent this,

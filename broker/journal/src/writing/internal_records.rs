@@ -1,5 +1,7 @@
-//! Writes the journal's own housekeeping records: message bodies moved by garbage collection, references to new
-//! checkpoint files, and records that must be rewritten before their segment is deleted.
+//! Writes the records that the write-ahead log (journal) needs for its own housekeeping, such as garbage collection.
+//!
+//! They are message bodies that garbage collection has moved, references to new checkpoint files, and records that must
+//! be rewritten before their segment is deleted.
 //!
 //! These records are written with the next batch, or alone if none comes. If the disk has no space for them, they wait.
 //! Waiting does no harm, except that the journal uses more of the disk than it needs.

@@ -1,4 +1,6 @@
-//! Serves the web console. Its files are part of the program, and it loads nothing from elsewhere.
+//! Serves the static files of the web console, which are embedded in the broker's binary.
+//!
+//! The console loads nothing from other servers.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The trait [`Call`], which gives an admin API call its HTTP method, path, body and reply.
+//! Defines the trait [`Call`], with which each type of admin API request specifies its HTTP method, path, body and
+//! reply type.
 
 use bytes::Bytes;
 use http::Method;

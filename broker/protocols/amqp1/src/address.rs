@@ -1,5 +1,6 @@
-//! Parses the addresses that AMQP 1.0 clients publish to and consume from: RabbitMQ's formats v1 and v2, and the plain
-//! names of JMS.
+//! Parses the addresses that AMQP 1.0 clients publish to and consume from.
+//!
+//! It accepts RabbitMQ's address formats v1 and v2, and the plain destination names that JMS clients use.
 
 use holdfast_amqp_codec::ShortStr;
 use holdfast_session::Refusal;

@@ -1,5 +1,6 @@
-//! The state of one AMQP 1.0 connection. It dispatches the client's frames and the broker's events to the connection's
-//! sender and receiver links.
+//! The state machine of one AMQP 1.0 connection.
+//!
+//! It dispatches the client's frames and the broker's events to the connection's sender and receiver links.
 //!
 //! Links work independently, so a queue without a leader holds up only the links that use that queue.
 

@@ -1,4 +1,6 @@
-//! Derives audit events, which are changes and denials, from Kafka requests and responses.
+//! Produces audit events for Kafka requests that change something or are denied.
+//!
+//! The events are derived from the requests and their responses.
 
 use std::collections::BTreeSet;
 

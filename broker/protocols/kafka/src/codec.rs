@@ -1,4 +1,6 @@
-//! Kafka's encoding of values. *Flexible* versions of a message have compact lengths and tagged fields, which are skipped.
+//! Encodes and decodes the basic types of the Kafka wire protocol, such as numbers, strings and arrays.
+//!
+//! The *flexible* versions of a request or response have compact lengths and tagged fields. Tagged fields are skipped.
 //!
 //! | value | older versions | flexible versions (KIP-482) |
 //! |---|---|---|

@@ -1,4 +1,4 @@
-//! The error codes that Holdfast sends, by Kafka's names.
+//! The Kafka error codes that Holdfast sends to clients, named as in Apache Kafka.
 
 /// The code decides whether a client retries, joins its group again, or gives up. So it is chosen for that effect where
 /// Holdfast's reason has no name in Kafka.

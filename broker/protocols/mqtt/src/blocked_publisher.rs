@@ -1,5 +1,6 @@
-//! Selects the packets that are still processed while an MQTT client is blocked from publishing, such as
-//! acknowledgements that free memory and disk space.
+//! Decides which of an MQTT client's packets the broker still processes while the client is blocked from publishing.
+//!
+//! Acknowledgements are an example, because they free memory and disk space.
 //!
 //! A device publishes and subscribes on one connection, so reading cannot simply stop. Its publishes stay in the input.
 //! An acknowledgement must not overtake them, since they may result from the acknowledged message. So earlier publishes

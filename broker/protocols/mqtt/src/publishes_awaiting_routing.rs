@@ -1,5 +1,6 @@
-//! Buffers an MQTT client's publishes, in order, until they can be routed. QoS 2 state and retained messages must be
-//! stored first.
+//! Buffers an MQTT client's publishes, in order, until they can be routed.
+//!
+//! A publish waits until its QoS 2 state and its retained copy, if it has any, are stored.
 //!
 //! If a retained message were routed before it is stored, a client that subscribes in between would keep the old value.
 //! Both kinds of state are stored for many messages at a time.

@@ -1,4 +1,6 @@
-//! The topics below `$SYS` that health checks read. They pass through no queue, and have QoS 0.
+//! Serves MQTT's `$SYS` topics, which give health checks information about the broker.
+//!
+//! Their values are sent with QoS 0, and do not pass through a queue.
 
 use std::collections::BTreeSet;
 

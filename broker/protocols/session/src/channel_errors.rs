@@ -1,4 +1,4 @@
-//! Closes a channel with an error, after the confirms of its earlier publishes.
+//! Closes an AMQP channel after an error, but first sends the publisher confirms for earlier messages.
 //!
 //! After `channel.close`, the client ignores everything else that it receives on the channel. The broker ignores the
 //! input that the client had sent before it read the close. An error therefore also loses pending confirms and later

@@ -1,4 +1,6 @@
-//! Executes the methods of a channel, and turns the engine's replies into responses for the client.
+//! Handles the AMQP 0-9-1 methods that a client sends on a channel.
+//!
+//! Also turns the engine's replies into responses for the client.
 
 use holdfast_amqp_codec::{Method, MethodId, ReplyCode, ShortStr};
 

@@ -1,4 +1,4 @@
-//! The limits of a connection, and the server properties that it announces.
+//! The configuration of an AMQP connection: its limits, and the server properties announced to the client.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, ShortStr};
 

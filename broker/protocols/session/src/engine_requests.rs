@@ -1,5 +1,5 @@
-//! The requests that a client connection sends to the broker's engine, which runs the queues and exchanges, and the
-//! replies and deliveries that come back.
+//! The requests, replies and deliveries that pass between a client connection and the broker's engine (the part that
+//! runs queues and exchanges).
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Properties, ReplyCode, ShortStr};

@@ -1,5 +1,6 @@
-//! Splits the client's bytes into frames. Checks that the connection and the channel allow each frame in their present
-//! phase.
+//! Splits a client's input into AMQP 0-9-1 frames and dispatches them.
+//!
+//! Checks that each frame is allowed in the current state of its connection and channel.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{Frame, FrameKind, Method, MethodId, ReplyCode};

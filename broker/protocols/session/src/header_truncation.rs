@@ -1,4 +1,4 @@
-//! Shortens message headers that are larger than the consumer's frames.
+//! Shortens a message's headers if they exceed the maximum frame size of the consumer's connection.
 //!
 //! A content header must fit into one frame. A publisher's own headers do, but the broker adds headers (`x-death`,
 //! `x-delivery-count`), and a consumer may have negotiated smaller frames. The delivery then omits headers that the

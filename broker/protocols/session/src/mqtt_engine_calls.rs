@@ -1,5 +1,7 @@
-//! The requests and replies for MQTT operations that AMQP has no method for, such as claiming a client id or storing a
-//! retained message.
+//! Defines the MQTT-specific requests that a client's session sends to the broker's core, such as claiming a client id
+//! or storing a retained message, and their replies.
+//!
+//! AMQP has no methods for these operations.
 //!
 //! They travel between the MQTT adapter and the engine.
 

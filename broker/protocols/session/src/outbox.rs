@@ -1,4 +1,6 @@
-//! Buffers a connection's output: bytes for the client, requests for the engine, and events for its protocol adapter.
+//! Buffers a client connection's output, such as bytes to send to the client and requests to the rest of the broker.
+//!
+//! The requests go to the engine. Events for the connection's protocol adapter are buffered here too.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,6 @@
-//! STOMP frames. The parser looks at each byte once, in whatever pieces the input arrives.
+//! Defines STOMP frames and their incremental parser.
+//!
+//! The parser looks at each byte only once, however the input is split across reads.
 //!
 //! ```text
 //! COMMAND EOL

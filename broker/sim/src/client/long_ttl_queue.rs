@@ -1,5 +1,6 @@
-//! Defines a queue whose queue TTL and message TTL are far longer than any simulation, to detect early expiry caused by
-//! wrong clocks.
+//! Defines a test queue that reveals premature expiry caused by wrong clocks.
+//!
+//! Its queue TTL and message TTL are far longer than any simulation.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue};
 

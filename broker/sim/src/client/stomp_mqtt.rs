@@ -1,4 +1,6 @@
-//! Producers and consumers that speak STOMP or MQTT 3.1.1. The name of their queue decides which.
+//! Simulated producers and consumers that speak STOMP or MQTT 3.1.1.
+//!
+//! Each client chooses its protocol by the name of its queue.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;

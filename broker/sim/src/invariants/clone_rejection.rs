@@ -1,4 +1,5 @@
-//! Checks that no member accepts a process on a cloned disk as the original member.
+//! Checks that a broker started from a copy of a member's disk is never mistaken for that member by the rest of the
+//! cluster.
 
 use crate::Violation;
 use crate::broker_process::Process;

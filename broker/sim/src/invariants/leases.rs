@@ -1,5 +1,6 @@
-//! Checks the time-limited leases that let members trust their leadership or metadata without a Raft read: no lease may
-//! last too long, and no member may act without a lease that it needs.
+//! Checks in simulations that no lease lasts too long, and that no member acts without a lease that it needs.
+//!
+//! These time-limited leases let a member trust its leadership or its copy of the metadata without a Raft read.
 //!
 //! A lease must not outlast the responses that prove it (docs/internals/decisions.md, "Leases instead of reads through
 //! Raft").

@@ -1,4 +1,6 @@
-//! Checks that no replica is reported as diverged, unless disks were restored from copies of different ages.
+//! Checks that the broker raises no false alarm that the replicas of a Raft group have diverged.
+//!
+//! Such an alarm is accepted only if disks were restored from copies of different ages.
 
 use crate::Violation;
 use crate::broker_process::Process;

@@ -1,4 +1,4 @@
-//! Checks that each Raft voter stores the payloads of all messages that are still needed.
+//! Checks in the simulator that no voting Raft replica is missing the payload of a queued message that is still needed.
 
 use holdfast_machines::Machine;
 use holdfast_machines::ids::{RaftGroupId, ReplicaId};

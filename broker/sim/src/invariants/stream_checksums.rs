@@ -1,5 +1,6 @@
-//! Checks that the messages stored by each stream replica match their checksums, so that merging, moving and copying
-//! log entries has corrupted nothing.
+//! Checks that the messages stored by each stream replica match their checksums.
+//!
+//! This detects corruption caused by merging, moving or copying Raft log entries.
 
 use holdfast_machines::queue::QueueMachine;
 

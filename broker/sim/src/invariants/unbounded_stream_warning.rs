@@ -1,4 +1,4 @@
-//! Checks that a member warns of a stream without limits, which can fill its disk.
+//! Checks that the broker warns about a stream that has no retention limits and so could fill the disk.
 
 use holdfast_machines::queue::{QueueMachine, Stream};
 

@@ -1,6 +1,8 @@
-//! A scenario in which replication policies change while members crash and are partitioned. Queues get more or fewer
-//! replicas. New replicas wait to be synchronised (`ha-sync-mode: manual`). Synchronisations are requested, and
-//! cancelled halfway.
+//! A simulation scenario that uses policies to change the number of replicas of queues during crashes and network
+//! partitions.
+//!
+//! New replicas wait to be synchronised (`ha-sync-mode: manual`). The scenario requests synchronisations, and cancels
+//! some halfway.
 //!
 //! No disk is removed or damaged here: a policy may require a single replica, and nobody can restore its data.
 

@@ -1,6 +1,8 @@
-//! A scenario in which queues with two replicas repeatedly lose one of their two disks for good. Their policy
-//! (`ha-promote-on-failure: always`) lets them continue from the other replica by themselves. Both replicas have every
-//! confirmed message, so nothing may be lost.
+//! A simulator scenario in which queues with two replicas permanently lose one, and must recover without losing a
+//! confirmed message.
+//!
+//! Disks are lost repeatedly. The queues' policy (`ha-promote-on-failure: always`) lets them continue automatically
+//! from the surviving replica, which has every confirmed message.
 //!
 //! Sometimes a disk is lost while its queues move. A moving group has an old and a new pair of voters, on three members
 //! together. If one member is in both pairs, its loss breaks both.

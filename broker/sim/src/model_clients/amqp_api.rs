@@ -1,5 +1,6 @@
-//! The asynchronous AMQP API that the simulated client programs call. Each call that awaits an answer ends with
-//! [`Stop::Lost`] if the connection is lost.
+//! The asynchronous AMQP client API that simulated clients use to talk to the broker.
+//!
+//! A call that awaits a response fails with [`Stop::Lost`] if the connection is lost.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeSet;

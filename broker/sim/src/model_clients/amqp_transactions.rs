@@ -1,4 +1,7 @@
-//! A client that checks AMQP transactions by publishing and acknowledging on several queues of its own.
+//! A simulated client that tests AMQP transactions: it publishes and acknowledges messages in transactions that span
+//! several queues.
+//!
+//! The client has these queues to itself.
 //!
 //! Each queue must have all messages that a commit publishes to it, or none of them, even if the connection is lost
 //! before the answer. Nothing of a transaction that was not committed may be there. If a commit has acknowledged a

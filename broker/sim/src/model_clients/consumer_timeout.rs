@@ -1,4 +1,5 @@
-//! Checks the acknowledgement timeout (`x-consumer-timeout`) with two consumers of one queue.
+//! A simulated client that checks the broker's timeout for unacknowledged messages (`x-consumer-timeout`). It runs two
+//! consumers on one queue.
 //!
 //! The first one never acknowledges: its channel must be closed, and its messages go to the second one. The second one
 //! always acknowledges in time, so its channel must stay open.

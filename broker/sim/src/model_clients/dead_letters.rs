@@ -1,4 +1,4 @@
-//! A client that checks dead-lettering: it rejects messages of a queue whose dead-letter exchange has several queues.
+//! A simulated client that rejects messages, and checks that they reach all queues bound to the dead-letter exchange.
 //!
 //! Each of these must receive each message exactly once, even if one of them is unavailable for long and the leader of
 //! the source queue dies meanwhile. Each dead-letter queue is read on a channel of its own, so that messages are

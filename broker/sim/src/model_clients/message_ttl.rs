@@ -1,5 +1,6 @@
-//! A client that checks message TTL on a queue of its own. It must receive every message that has not expired yet, and
-//! none that has. A message that it returns to the queue keeps its expiry time.
+//! A simulated client that checks message TTL: it must receive every unexpired message, and no expired one.
+//!
+//! It uses a queue of its own. A requeued message must keep its expiry time.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! A simulated stream consumer that shares its name, and thus its stored offset, with other consumers.
+//! A simulated stream consumer that has a name, under which the broker stores its offset.
+//!
+//! Other consumers use the same name, and so share that offset.
 //!
 //! It acknowledges in any order, and leaves with unacknowledged messages.
 

@@ -1,5 +1,7 @@
-//! A nondeterministic model of a queue with several features: tracks every state that is consistent with what its only
-//! client has seen.
+//! A reference model with which the simulator checks a queue. It tracks every state that the queue could be in, given
+//! what the queue's only client has observed.
+//!
+//! The model combines several queue features.
 //!
 //! A client cannot know whether a message expired just before or just after its request. What follows depends on that:
 //! whether the next message is a duplicate, whether the queue is full, which message it drops. So both states are kept,

@@ -1,5 +1,7 @@
-//! A client that checks basic operations against the model of its own queue: it publishes, gets, settles, purges,
-//! causes channel errors and reopens the channel.
+//! A simulated client that runs basic AMQP operations on a queue, and compares the results with a reference model.
+//!
+//! The client has the queue to itself. It publishes, gets, settles, purges, causes channel errors and reopens the
+//! channel.
 
 use holdfast_amqp_codec::{BasicProperties, FieldTable, Method, ShortStr};
 

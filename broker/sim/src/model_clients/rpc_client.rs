@@ -1,4 +1,5 @@
-//! An RPC client that checks direct reply-to (`amq.rabbitmq.reply-to`).
+//! A simulated client that sends requests through a queue and checks the replies, to test RabbitMQ's direct reply-to
+//! (`amq.rabbitmq.reply-to`).
 //!
 //! Each answer must reach the channel that asked, and no other one, at most once, and after all answers that its sender
 //! has sent before. While members or links fail, answers may be lost. Afterwards, each answer must arrive.

@@ -1,5 +1,7 @@
-//! An RPC server that responds to all RPC clients by direct reply-to, through whichever member it is connected to. Like
-//! many servers, it sometimes asks first whether the client still waits.
+//! A simulated application that answers RPC requests, using RabbitMQ's direct reply-to.
+//!
+//! It serves all RPC clients, through whichever member it is connected to. Like many real servers, it sometimes asks
+//! the broker whether a client is still waiting before it replies.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

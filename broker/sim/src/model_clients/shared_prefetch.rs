@@ -1,5 +1,7 @@
-//! Checks consumers of several queues that share the prefetch limit of their channel. Together they must not receive
-//! more than the prefetch allows, and each message must be delivered in the end, whichever queue it is in.
+//! A simulated client that checks a channel-wide prefetch limit by consuming from several queues on one channel.
+//!
+//! Together its consumers must not receive more than the limit allows, and every message of every queue must be
+//! delivered eventually.
 
 use holdfast_amqp_codec::{FieldTable, Method};
 

@@ -1,5 +1,6 @@
-//! The model of routing that all simulated clients share: which queue each exchange and routing key leads to, which
-//! messages each queue must therefore have, and which RPC responses were sent.
+//! The model of routing that all simulated clients share, which predicts the messages that each queue must receive.
+//!
+//! It records which queue each exchange and routing key leads to, and which RPC responses were sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,7 @@
-//! A client that publishes to all streams, and records in their history what was sent and confirmed.
+//! A simulated client that publishes to every stream, and records which messages it sent and which the broker
+//! confirmed.
+//!
+//! These records go into each stream's history.
 
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;

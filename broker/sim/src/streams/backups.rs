@@ -1,5 +1,6 @@
-//! Simulates backups of streams under load, and checks that each contains everything that clients had been told before
-//! the backup was requested.
+//! Simulates backups of streams under load, and checks that each backup is complete.
+//!
+//! A backup must contain everything that the broker had reported to clients before the backup was requested.
 //!
 //! If a backup has a reader's result or a stored offset, it must have the message too.
 

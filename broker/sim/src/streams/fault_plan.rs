@@ -1,4 +1,4 @@
-//! Generates the scenario and the fault schedule for a simulation of streams, from a random seed.
+//! Uses a random seed to generate the scenario and the fault schedule of a simulation that tests streams.
 
 use holdfast_engine::admin::AdminAction;
 use holdfast_machines::field_table::{Arguments, Value};

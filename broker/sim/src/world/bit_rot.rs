@@ -1,5 +1,6 @@
-//! Corrupts records on the disk of a running member, and checks their repair once they are found: by a scrub, a
-//! delivery, a read of the log, or a final full scan.
+//! Simulates bit rot on the disk of a running member, and checks that the broker repairs the corrupted records.
+//!
+//! The repair is checked once the damage is found: by a scrub, a delivery, a read of the log, or a final full scan.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -1,4 +1,6 @@
-//! Checks invariants during a run: those of members after each event, and those of clients after each response.
+//! Checks invariants while a simulation runs.
+//!
+//! The members are checked after each event, and the clients after each response.
 
 use std::collections::BTreeMap;
 

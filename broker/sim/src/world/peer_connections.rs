@@ -1,4 +1,4 @@
-//! Simulates the connections between members: dials, delays, partitions and breaks them.
+//! Simulates the network connections between members, including delays, partitions and disconnects.
 
 use bytes::Bytes;
 use holdfast_engine::{FRAME_OVERHEAD_BYTES, Input, LinkId, LinkOrigin};

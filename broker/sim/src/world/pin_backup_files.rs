@@ -1,4 +1,6 @@
-//! Carries out simulated members' requests to pin files until a backup has copied them, and to release them.
+//! Simulates pinning a member's files, which keeps them on disk while a backup copies them.
+//!
+//! It carries out the members' requests to pin files and to release them.
 //!
 //! The server does the same with real files. A set of pinned files is a *hold*.
 

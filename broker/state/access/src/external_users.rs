@@ -1,4 +1,5 @@
-//! Users authenticated by a token issuer, Kubernetes or LDAP, and how their names relate to the cluster's stored users.
+//! Builds the identity of a user who logs in through an external provider, such as a token issuer, Kubernetes or LDAP.
+//! Checks for a conflict if the cluster has its own user of the same name.
 
 use holdfast_machines::meta::UserInfo;
 

@@ -1,4 +1,5 @@
-//! Errors in mapping an externally authenticated user to an identity.
+//! The errors that occur when a user has been authenticated by an external identity provider, but cannot be mapped to
+//! an identity in the broker.
 
 use crate::external_users::PROVIDER_TAG;
 use crate::scopes::{MAX_BYTES, MAX_SCOPES};

@@ -1,4 +1,6 @@
-//! Checks JWT signatures with `ring`, as the crypto provider of `jsonwebtoken`. It only verifies, and has no HMAC.
+//! Verifies JWT signatures with the `ring` library.
+//!
+//! This is a crypto provider for the `jsonwebtoken` crate. It cannot sign tokens, and does not support HMAC.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::ErrorKind;

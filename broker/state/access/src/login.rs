@@ -1,4 +1,4 @@
-//! Login attempts, their check against a stored user, and the reasons for refusing them.
+//! Checks a client's login attempt against the stored user account, and defines the reasons why a login can be refused.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -1,4 +1,6 @@
-//! Stored users who may log in only from a member's own host, like RabbitMQ's `loopback_users`.
+//! Restricts certain users to logins from localhost, like RabbitMQ's `loopback_users`.
+//!
+//! This applies to users that are stored in the cluster.
 
 use std::net::{IpAddr, Ipv4Addr};
 

@@ -1,5 +1,7 @@
 //! Parses login names of the form `VHOST:USER`, which MQTT and Kafka clients use because their protocols have no
-//! virtual hosts. Both names may have colons themselves.
+//! virtual hosts.
+//!
+//! `VHOST` and `USER` may themselves contain colons.
 
 use holdfast_machines::meta::MetaMachine;
 

@@ -1,5 +1,5 @@
-//! Assertions for code that must not panic in production: [`invariant!`](crate::invariant!) and
-//! [`impossible!`](crate::impossible!).
+//! Assertion macros that panic in debug builds, but only report the failure in production:
+//! [`invariant!`](crate::invariant!) and [`impossible!`](crate::impossible!).
 //!
 //! A panic in a replicated machine would hit every replica, and again at each replay. So a violation panics only with
 //! debug assertions. A release build logs and counts it, and continues with the code after the macro.

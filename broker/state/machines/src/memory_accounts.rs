@@ -1,5 +1,5 @@
-//! Accounts for memory usage by virtual host and user, so that when a limit is reached, those who used the memory are
-//! refused.
+//! Tracks memory usage for each virtual host and user, so that the broker can refuse the heavy users first when memory
+//! reaches a limit.
 //!
 //! Whatever clients make a member keep is charged to an [`Owner`] in [`MemoryAccounts`].
 //!

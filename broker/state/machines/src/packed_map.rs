@@ -1,4 +1,6 @@
-//! A sorted map of small records that needs only a few bytes for each, since a queue can hold many millions.
+//! A compressed sorted map that takes only a few bytes per record.
+//!
+//! The size matters because a queue can hold many millions of these small records.
 //!
 //! The records are in blocks of up to [`BLOCK`]. A block is *open* (plain records) or *packed* (each record stored as
 //! its difference to the one before). Only a few recently changed blocks are open, so changes of a short map

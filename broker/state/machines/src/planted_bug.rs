@@ -1,4 +1,6 @@
-//! The macro that plants a bug for the simulator to find. `mutants.rs` lists the bugs.
+//! A macro that inserts a deliberate bug, to test that the simulator detects it.
+//!
+//! `mutants.rs` lists the bugs.
 
 /// Marks the place of a planted bug, in one line that a reader can skip.
 ///

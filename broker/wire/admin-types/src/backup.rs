@@ -1,5 +1,7 @@
-//! Admin API types for backups (`/v1/backup/barriers`). Members agree on a consistent position in all queues (a
-//! barrier), and keep the files for that position until they are copied (a hold).
+//! The request and response types of the admin API for taking backups (`/v1/backup/barriers`).
+//!
+//! Members agree on a consistent position in all queues (a *barrier*). They keep the files for that position until the
+//! backup has copied them (a *hold*).
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Policies and operator policies, with RabbitMQ's field names.
+//! Admin API types for RabbitMQ-style policies and operator policies. They use RabbitMQ's field names.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

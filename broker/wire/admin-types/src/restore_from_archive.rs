@@ -1,5 +1,7 @@
-//! Admin API types (`/v1/source`) that make a member with an empty disk read a continuous backup (an archive), to
-//! restore a cluster or to follow one as a standby.
+//! Admin API types for restoring a cluster from a backup archive, and for running a standby cluster that keeps reading
+//! the primary's archive.
+//!
+//! The requests (`/v1/source`) go to a member with an empty disk. An archive is a continuous backup.
 
 use serde::{Deserialize, Serialize};
 

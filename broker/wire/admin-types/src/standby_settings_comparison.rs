@@ -1,5 +1,7 @@
-//! Admin API types for comparing a standby cluster with its primary in the settings that clients depend on, such as
-//! listeners and the CA. A standby does not inherit these settings.
+//! Admin API types for checking that a standby cluster has the same client-facing settings as its primary, such as
+//! listeners and the CA.
+//!
+//! A standby does not inherit these settings.
 
 use std::collections::BTreeSet;
 

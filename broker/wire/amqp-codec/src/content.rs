@@ -1,4 +1,4 @@
-//! Encodes and decodes content headers, and splits message bodies into frames.
+//! Encodes and decodes AMQP 0-9-1 content headers, and splits message bodies into frames.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

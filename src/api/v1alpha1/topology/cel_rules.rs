@@ -1,4 +1,4 @@
-//! Adds CEL validation rules to the field schemas of the topology CRDs.
+//! Adds CEL validation rules to the fields of the CRDs that declare broker objects, such as `Queue` and `User`.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{CustomResourceDefinition, ValidationRule};
 use schemars::Schema;

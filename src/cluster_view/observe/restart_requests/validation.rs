@@ -1,5 +1,6 @@
-//! Decides whether a new restart or replacement request is rejected. An accepted one still waits at each step until
-//! that step is safe.
+//! Validates a user's request to restart or replace members.
+//!
+//! Only new requests are validated. After a request is accepted, each of its steps still waits until it is safe.
 
 use kube::ResourceExt;
 

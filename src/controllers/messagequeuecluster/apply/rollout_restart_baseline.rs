@@ -1,4 +1,7 @@
-//! Annotates each StatefulSet once, so that only a later `kubectl rollout restart` counts as a restart request.
+//! Records a baseline annotation on each StatefulSet, so that the operator can tell a new `kubectl rollout restart`
+//! from an old one.
+//!
+//! The annotation is written once, and only later restarts count as requests.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,7 @@
-//! Builds the list of CA certificates that clients should trust besides the cluster's own CA, for the Secret with which
-//! applications connect.
+//! Builds the bundle of additional CA certificates that clients need to verify the brokers.
+//!
+//! Clients trust these besides the cluster's own CA. The bundle is stored in the Secret that holds the connection
+//! details for applications.
 //!
 //! The list has the CAs of `listeners.clientTLS`, and keeps the former ones until every member serves the present
 //! certificate.

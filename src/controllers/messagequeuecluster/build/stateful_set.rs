@@ -1,4 +1,6 @@
-//! Renders one member's ConfigMap, and its StatefulSet of at most one pod.
+//! Builds the StatefulSet and the ConfigMap for one member.
+//!
+//! Each member has its own StatefulSet, with at most one pod.
 
 use holdfast_admin::LIVE_SETTINGS_FILE;
 use k8s_openapi::api::{

@@ -1,4 +1,6 @@
-//! Ensures that a cluster is bootstrapped only once (docs/internals/decisions.md, "Founding happens once").
+//! Ensures that a cluster is bootstrapped only once.
+//!
+//! For the reasons, see "Founding happens once" in docs/internals/decisions.md.
 //!
 //! ```text
 //! nothing known, all disks blank ──► Record: PVC annotations and Secret, then status.clusterID

@@ -1,5 +1,7 @@
-//! Decides which members are replaced by new ones: those that cannot return, those whose zone is drained, those that a
-//! user has named, and those of another storage class.
+//! Decides which members of a cluster the operator must replace with new ones.
+//!
+//! A member is replaced if it is permanently lost, its zone is drained, a user requests it, or its volume does not have
+//! the desired storage class.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Plans a rolling restart: which members' pod templates are written now, and which pod is removed.
+//! Plans the next step of a rolling restart: which members get the new pod template, and which pod is restarted.
 //!
 //! A member gets a new template only when it is that member's turn. A pod that is created again earlier still has the
 //! old template, so a bad template never reaches a second member.

@@ -1,5 +1,6 @@
-//! Plans the restore of a backup's volume snapshots into a new cluster. Jobs send the data to the first, still empty
-//! member, which then bootstraps the cluster.
+//! Plans how a new cluster is restored from a backup's volume snapshots.
+//!
+//! Kubernetes Jobs send the data to the first member while it is still empty. That member then bootstraps the cluster.
 //!
 //! These Jobs are called loaders.
 

@@ -1,4 +1,6 @@
-//! Chooses the next member to replace because it has another storage class than the spec names.
+//! Chooses the next member to replace after the storage class in a cluster's spec has changed.
+//!
+//! The candidates are the members whose storage class differs from the spec's.
 
 use super::super::{
     observe::{MemberFacts, ObservedCluster},

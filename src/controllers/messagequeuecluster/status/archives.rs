@@ -1,5 +1,6 @@
-//! Computes the status fields and Events that report how a cluster writes a backup archive, follows one as a standby,
-//! or is restored from one.
+//! Computes a cluster's status fields and Kubernetes Events about continuous backups (archives).
+//!
+//! A cluster may write an archive, follow one as a standby, or be restored from one.
 //!
 //! The fields are `status.archive`, `status.standby` and `status.restore`.
 

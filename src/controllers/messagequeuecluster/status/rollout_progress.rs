@@ -1,4 +1,4 @@
-//! Tracks whether the spec is in effect, and detects a change that makes no progress.
+//! Tracks whether a cluster's latest spec has been fully rolled out, and detects a rollout that is stuck.
 
 use std::time::Duration;
 

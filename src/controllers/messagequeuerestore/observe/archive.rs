@@ -1,4 +1,4 @@
-//! Finds the archive that a restore is to read, and checks its Secrets.
+//! Finds the backup archive that a `MessageQueueRestore` refers to, and checks the Secrets needed to read that archive.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;

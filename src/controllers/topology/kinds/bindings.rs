@@ -1,4 +1,5 @@
-//! Declares, compares and deletes the binding of a `Binding` resource.
+//! Reconciles a `Binding` custom resource: checks whether its AMQP binding exists in the broker, and declares or
+//! deletes the binding.
 //!
 //! A binding is identified by all its fields, so it can be missing, but never differ from its spec.
 

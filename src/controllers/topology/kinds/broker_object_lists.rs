@@ -1,4 +1,5 @@
-//! Holds the management API's lists of broker objects, indexed by the keys that identify them.
+//! Indexes the lists of broker objects, such as queues, that the operator fetches from the management API, so that each
+//! object can be looked up by its key.
 
 use std::{collections::HashMap, fmt};
 

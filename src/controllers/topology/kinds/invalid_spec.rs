@@ -1,5 +1,7 @@
-//! The errors for a topology resource, such as a `Queue` or `User`, whose spec or Secret is invalid. The messages never
-//! reveal a Secret's values.
+//! The errors reported when a custom resource such as a `Queue` or `User` has an invalid spec, or refers to an invalid
+//! Secret.
+//!
+//! The error texts never reveal a Secret's values.
 
 use super::queues::TYPE;
 

@@ -1,4 +1,4 @@
-//! Converts the limits of virtual hosts and users to the form of the management API.
+//! Converts the limits in the Kubernetes spec of a virtual host or user to the format of the broker's management API.
 
 use serde_json::{Value, json};
 

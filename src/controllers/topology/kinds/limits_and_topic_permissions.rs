@@ -1,5 +1,7 @@
-//! Checks whether a declared topic permission, user limit or virtual host limit is in effect in the broker, and which
-//! permissions it restricts.
+//! Checks whether the broker has applied the topic permissions, user limits and virtual host limits declared in
+//! Kubernetes resources.
+//!
+//! It also determines which permissions each of them restricts.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,6 @@
-//! Declares, compares and deletes permissions and topic permissions.
+//! Keeps users' permissions and topic permissions in the broker in line with their Kubernetes custom resources.
+//!
+//! It declares, compares and deletes them.
 
 use serde_json::{Value, json};
 

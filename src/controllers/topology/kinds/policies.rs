@@ -1,4 +1,7 @@
-//! Declares, compares and deletes policies and operator policies.
+//! Manages the RabbitMQ-style policies that Kubernetes resources describe: declares them in the broker, compares them
+//! with the spec, and deletes them.
+//!
+//! This includes what RabbitMQ calls operator policies.
 
 use serde_json::{Value, json};
 

@@ -1,5 +1,7 @@
-//! Declares, compares and deletes the queue or stream of a `Queue` resource. Includes the check that protects stored
-//! messages when the resource is deleted.
+//! Manages the queue or stream that a `Queue` resource describes: declares it in the broker, compares it with the spec,
+//! and deletes it.
+//!
+//! A check protects stored messages when the resource is deleted.
 
 use serde_json::{Value, json};
 

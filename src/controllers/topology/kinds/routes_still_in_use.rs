@@ -1,5 +1,5 @@
-//! Finds the non-empty queues of a virtual host, and the exchanges and bindings through which their messages may still
-//! be routed, so that these are not deleted.
+//! Finds what the operator must not delete yet from a virtual host: non-empty queues, and the exchanges and bindings
+//! that their messages may still pass through.
 //!
 //! A message is routed again when its delay ends, or as a dead letter. The routing keys are not known, so every binding
 //! of an exchange counts.

@@ -1,4 +1,6 @@
-//! Declares, compares and deletes shovels and federation upstreams, which are runtime parameters of the cluster.
+//! Keeps the broker's shovels and federation upstreams in line with their Kubernetes custom resources.
+//!
+//! They are declared, compared and deleted as runtime parameters of the cluster.
 
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};

@@ -1,4 +1,6 @@
-//! Declares, compares and deletes a user, with its tags and limits.
+//! Reconciles a `User` resource with the user account in the broker.
+//!
+//! Declares the account with its tags and limits, compares it with the resource, and deletes it.
 
 use serde_json::{Value, json};
 

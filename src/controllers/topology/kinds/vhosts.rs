@@ -1,4 +1,5 @@
-//! Declares, compares and deletes a virtual host, with its limits.
+//! Manages a virtual host and its limits in the broker: creates it, compares it with its Kubernetes resource, and
+//! deletes it.
 
 use holdfast_admin::percent_encoded;
 use serde_json::{Value, json};

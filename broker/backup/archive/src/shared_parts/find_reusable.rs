@@ -1,5 +1,4 @@
-//! Finds the data objects of an earlier backup that a new snapshot of a stream can reuse instead of uploading them
-//! again.
+//! Finds stream data that an earlier backup has already uploaded, so that a new backup can reuse those objects.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,4 +1,6 @@
-//! Deletes the data objects that backups share, once no retained index page of the backup archive refers to them.
+//! Deletes shared data objects from the backup archive once no remaining backup needs them.
+//!
+//! An object is needed as long as a retained index page of the archive refers to it.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,7 @@
-//! Deduplicates stream data between full (base) backups. Snapshots of a stream keep their messages in data objects,
-//! called *shared parts*, to which several backups may refer.
+//! Deduplicates stream data between full backups, by storing it in objects (*shared parts*) to which several backups
+//! may refer.
+//!
+//! These objects hold the messages of a stream's snapshots. Full backups are also called base backups.
 //!
 //! This needs format 2 of the archive.
 //!

@@ -1,5 +1,6 @@
-//! Splits the messages of a stream's snapshot into data objects that several backups can share, and prepares for upload
-//! those that are not stored yet.
+//! Splits a stream's snapshot into parts that several backups can share, so that only new parts need uploading.
+//!
+//! Each part is a data object that holds some of the stream's messages.
 //!
 //! It cuts where the earlier state was cut, so a record that is dropped or rewritten changes only its own part.
 

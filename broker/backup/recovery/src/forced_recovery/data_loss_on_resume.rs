@@ -1,5 +1,5 @@
-//! Checks what finishing an interrupted forced recovery would lose: the messages that were confirmed to publishers in
-//! the meantime.
+//! Checks whether resuming an interrupted forced recovery would lose messages that were confirmed to publishers since
+//! the interruption.
 //!
 //! An interrupted recovery is finished with the inventories with which it was begun, so that all its parts belong to
 //! one plan. Members on which it was not carried out yet may have been started. They may have formed a majority of the

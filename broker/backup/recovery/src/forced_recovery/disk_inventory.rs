@@ -1,5 +1,6 @@
-//! Takes the inventory of a stopped member's disk (`survey` in the API and the commands): which copies of Raft groups
-//! it has, and in what state.
+//! Lists the Raft replicas on a stopped member's disk and the state of each, to prepare a recovery from lost quorum.
+//!
+//! The API and the commands call this inventory a `survey`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

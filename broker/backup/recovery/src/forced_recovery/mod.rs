@@ -1,5 +1,7 @@
-//! Forced recovery: a majority of the disks is lost for good, and the cluster continues from those that are left
-//! (docs/internals/decisions.md, "Identity and incarnation").
+//! Forced recovery, which restarts a cluster from its surviving disks after a majority of its disks is permanently
+//! lost.
+//!
+//! See docs/internals/decisions.md, "Identity and incarnation".
 //!
 //! | module | holds |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! Plans a forced recovery from the inventories of all remaining disks: which copy each Raft group continues from, and
-//! what is lost.
+//! Plans the forced recovery of a cluster that has permanently lost quorum: chooses the surviving replica from which
+//! each Raft group continues, and works out what is lost.
+//!
+//! The plan is based on the inventories of all remaining disks.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

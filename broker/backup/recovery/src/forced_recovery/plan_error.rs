@@ -1,4 +1,5 @@
-//! The errors that prevent a forced recovery plan, each with its remedy.
+//! The errors that can occur when planning a forced recovery from a permanent loss of quorum. Each error tells the
+//! administrator what to do next.
 
 /// Why there is no plan. Members are named as in the metadata on the disks.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

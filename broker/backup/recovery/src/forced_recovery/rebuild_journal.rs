@@ -1,4 +1,6 @@
-//! Builds a member's new journal (its on-disk Raft log store) from the old one, as a forced recovery plan prescribes.
+//! Rebuilds a member's write-ahead log (journal) during a forced recovery from a permanent loss of quorum.
+//!
+//! The new journal is built from the old one, as the recovery plan prescribes.
 
 use std::collections::BTreeMap;
 

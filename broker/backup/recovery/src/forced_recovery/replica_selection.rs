@@ -1,4 +1,4 @@
-//! Chooses the surviving replica from which a Raft group continues.
+//! Chooses the surviving replica from which to recover a Raft group that has lost quorum.
 //!
 //! An intact copy with everything that can have been confirmed comes first. Otherwise, the copy with the smallest loss
 //! is chosen. The loss counts its unreadable entries and messages, and the entries that it lacks of the furthest log:

@@ -1,5 +1,7 @@
-//! Caches the SHA-256 of the journal's segments from one backup to the next, also across restarts. Streams keep most
-//! segments for long, and each backup would read them all again.
+//! Caches the SHA-256 checksums of write-ahead log files (journal segments), so that a backup need not reread the files
+//! that an earlier backup has hashed.
+//!
+//! The cache survives restarts. It matters for streams, which keep most of their segments for a long time.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,5 +1,7 @@
-//! Describes, verifies and expires holds: the journal files that a member keeps until a backup has copied them. These
-//! functions are slow and must not run on the core thread.
+//! Manages *holds*: sets of write-ahead log files that a member keeps until a backup has copied them.
+//!
+//! The functions here describe, verify and expire holds. They are slow and must not run on the core thread, which runs
+//! the main event loop.
 
 mod checksum_cache;
 mod pinned_file_errors;

@@ -1,5 +1,6 @@
-//! The errors of reading the journal files that a member has pinned for a backup (a *hold*), or a Raft group's data in
-//! those files.
+//! The errors that can occur when reading write-ahead log (journal) files that are pinned for a backup.
+//!
+//! A set of pinned files is a *hold*. The errors concern either the files or a Raft group's data in them.
 
 use std::io;
 

@@ -1,4 +1,6 @@
-//! Builds the journal of a new cluster's bootstrap member from a backup's copies of the old members' files.
+//! Turns the files of a backup into the write-ahead log (journal) from which a restored cluster's first member starts.
+//!
+//! The files are the backup's copies of the old members' files.
 
 use std::collections::{BTreeMap, BTreeSet};
 

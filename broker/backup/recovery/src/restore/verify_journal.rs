@@ -1,4 +1,6 @@
-//! Verifies a restored journal against the manifest, by reading it as the bootstrap member will at startup.
+//! Verifies that a restored write-ahead log (the journal) matches the backup's manifest.
+//!
+//! It reads the journal in the same way as the new cluster's first member will at startup.
 
 use std::collections::{BTreeMap, BTreeSet};
 

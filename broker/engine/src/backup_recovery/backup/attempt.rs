@@ -1,4 +1,6 @@
-//! The state machine for one attempt to agree on consistent log positions of all Raft groups (a *cut*) for a backup.
+//! The state machine for one attempt to choose the point at which a consistent backup is taken.
+//!
+//! This point, called a *cut*, consists of one log position for each Raft group.
 //!
 //! It runs on the member that coordinates the backup. This is pure state; `now` is an argument.
 //!

@@ -1,5 +1,7 @@
-//! Coordinates a cluster-wide backup, on the member that got the request. The members agree on consistent Raft log
-//! positions, pin the files that contain them, and store the manifest.
+//! Coordinates a cluster-wide backup from the member that received the backup request.
+//!
+//! The members agree on consistent Raft log positions, pin the files that contain those positions, and store the
+//! backup's manifest.
 //!
 //! Attempts at the barrier are repeated until one gives such positions (a *cut*). Pinning the files is called *sealing*
 //! the cut. Every disk stores the manifest.

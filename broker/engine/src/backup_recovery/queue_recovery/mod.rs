@@ -1,5 +1,6 @@
-//! Forced recovery of single queues whose Raft groups have permanently lost quorum, while the metadata group still has
-//! it.
+//! Forcibly recovers individual queues whose Raft groups have permanently lost quorum.
+//!
+//! The metadata Raft group must still have its quorum.
 //!
 //! | module | holds |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! Plans the recovery of queues from the members' reports: which replica each Raft group continues from, and what is
-//! lost.
+//! Plans the recovery of queues that have lost quorum: chooses the surviving replica from which each Raft group
+//! continues, and works out what is lost.
+//!
+//! The plan is based on what the members report about their replicas.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

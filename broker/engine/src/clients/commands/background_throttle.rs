@@ -1,5 +1,7 @@
-//! Throttles the commands to Raft groups for which no client waits, so that a mass disconnect does not wake thousands
-//! of idle groups at once.
+//! Throttles background Raft commands, such as the cleanup after a client disconnects.
+//!
+//! No client waits for these commands. Without the throttle, a mass disconnect would wake thousands of idle Raft groups
+//! at once.
 //!
 //! These commands only attach a command sequence again, or notify an idle group that sessions have ended. There are
 //! thousands when a fleet disconnects or a peer connection breaks, and they then wait for a slot. Any other command to

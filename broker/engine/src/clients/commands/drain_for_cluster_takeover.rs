@@ -1,4 +1,5 @@
-//! Drains and closes all client connections when another cluster takes over, in a switchover or a failover.
+//! Drains and closes all client connections when another cluster replaces this one as the primary, in a switchover or a
+//! failover.
 //!
 //! An acknowledgement that crosses the broker's `connection.close` is lost, and the successor would deliver its message
 //! again. A hand-over therefore stops the deliveries first, and closes each consumer's connection once it has settled

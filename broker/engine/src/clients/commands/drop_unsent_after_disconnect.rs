@@ -1,4 +1,5 @@
-//! Drops the unsent commands of disconnected clients when the target Raft group has had no leader for a while.
+//! Drops operations, such as publishes, that a disconnected client has left waiting to be sent to a Raft group. This
+//! happens only after the group has had no leader for a while.
 //!
 //! Clients may reconnect again and again while a queue is unavailable, and each session leaves publishes and consumers
 //! behind.

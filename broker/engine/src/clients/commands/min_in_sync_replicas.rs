@@ -1,5 +1,6 @@
-//! Enforces `min-in-sync-replicas`: the member that a publisher is connected to refuses messages that too few replicas
-//! would store.
+//! Enforces `min-in-sync-replicas` by rejecting a publish if too few replicas would store it.
+//!
+//! The check runs on the member that the publisher is connected to (its gateway).
 
 use holdfast_machines::ids::{QueueId, RaftGroupId, ReplicaId};
 use holdfast_machines::meta::MetaMachine;

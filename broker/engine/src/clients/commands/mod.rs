@@ -1,5 +1,6 @@
-//! Sends commands to the leaders of Raft groups, for this member's sessions and for itself, and tracks who waits for
-//! the responses.
+//! Sends commands to the leaders of Raft groups, and tracks who is waiting for each response.
+//!
+//! The commands come from this member's client sessions, or from the member itself.
 //!
 //! | file | holds |
 //! |---|---|

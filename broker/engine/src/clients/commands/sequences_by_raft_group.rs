@@ -1,4 +1,5 @@
-//! Holds the commands that this member sends to queues, in one numbered sequence for each Raft group.
+//! Keeps this member's outgoing queue commands, such as publishes, in a separate numbered sequence for each destination
+//! Raft group.
 //!
 //! There may be thousands of groups, so time limits are checked only for sequences that are not idle.
 

@@ -1,4 +1,5 @@
-//! Closes a connection or one of its channels, and tracks the queues that must be notified.
+//! Closes a client connection or one of its channels. Also tracks which queues a channel gets messages from, so that
+//! they can be notified when it closes.
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_machines::ids::{QueueId, RaftGroupId};

@@ -1,4 +1,5 @@
-//! Counts open connections and channels by user and virtual host, so that a login under a limit need not scan them all.
+//! Counts the open connections and channels of each user and virtual host, so that limits can be checked at login
+//! without scanning every connection.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! Classifies a connection by its origin: a network client, the broker's own process, or a shovel or federation link.
-//! The origin decides whether the connection is listed and counts towards limits.
+//! Distinguishes the connections of network clients from those that the broker opens internally, for itself or for a
+//! shovel or federation link.
+//!
+//! A connection's origin decides whether it is listed and counts towards limits.
 //!
 //! [`holdfast_session::Needs`] describes what its protocol needs.
 

@@ -1,4 +1,4 @@
-//! Tracks the client connections whose protocol, such as Kafka's, is not built on the broker's AMQP session.
+//! Tracks client connections, such as Kafka connections, that bypass the broker's AMQP connection handling.
 //!
 //! The protocol's own module gets their bytes, logs them in through [`crate::clients::Logins`], and reads
 //! [`RawConnectionEvent`]s. Limits, lists and closing treat them like all others.

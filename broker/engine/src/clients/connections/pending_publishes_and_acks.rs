@@ -1,5 +1,5 @@
-//! Tracks a channel's unfinished publishes, acknowledgements and rejections, so that a response can wait until all
-//! earlier ones have completed.
+//! Tracks which publishes, acknowledgements and rejections of an AMQP channel are still in progress. This lets the
+//! broker delay its reply to a later request until they have completed.
 
 use std::collections::{BTreeMap, VecDeque};
 

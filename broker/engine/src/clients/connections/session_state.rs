@@ -1,4 +1,6 @@
-//! The state of a connection with an AMQP session: its channels, and the responses that wait for earlier commands.
+//! The state of a client's AMQP connection, including its channels and its pending responses.
+//!
+//! A response is pending while it waits for earlier commands to complete.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,4 +1,4 @@
-//! Counts the traffic of each connection, channel and exchange. Only reports use these counts.
+//! Counts the traffic of each connection, channel and exchange, for monitoring only.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Delivers messages to consumers, and manages their credit: how many messages a queue may send before it gets new
-//! credit ([`QueueCommand::Credit`]).
+//! Delivers messages to consumers, with credit-based flow control.
+//!
+//! A consumer's credit is the number of messages that the queue may still send to it ([`QueueCommand::Credit`]).
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! Dispatches the synchronous AMQP methods of a channel. They are checked against the local metadata, and then sent to
-//! the metadata group or to the queue's Raft group.
+//! Dispatches the synchronous AMQP methods of a channel, such as `queue.declare`.
+//!
+//! Each is checked against this member's copy of the metadata, and then sent to the metadata Raft group or to the
+//! queue's Raft group.
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_machines::codec::Message;

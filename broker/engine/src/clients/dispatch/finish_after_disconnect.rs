@@ -1,4 +1,6 @@
-//! Finishes the requests of clients that close their socket without waiting for a response.
+//! Finishes the requests that a client sent just before it closed its socket.
+//!
+//! Some clients do not wait for a response.
 //!
 //! Their sessions stay until the publishes, settlements and commits that have arrived are carried out, together with
 //! the calls before them.

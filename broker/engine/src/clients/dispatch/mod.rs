@@ -1,4 +1,4 @@
-//! Dispatches client requests and the responses of Raft groups to their handlers.
+//! Passes each client request, and each response from a Raft group, to the code that handles it.
 //!
 //! These are the methods of [`super::Clients`] itself.
 //!

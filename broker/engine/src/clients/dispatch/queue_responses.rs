@@ -1,5 +1,7 @@
-//! Passes the confirms, deliveries and replies that arrive from the queues' Raft groups to the clients and requests
-//! that wait for them on this member.
+//! Handles the responses that this member receives from queues: passes each confirm, delivery or reply to the client
+//! that waits for it.
+//!
+//! The responses are outputs of the queues' Raft groups. A reply goes to its pending request.
 //!
 //! These outputs of a state machine are called *effects*.
 

@@ -1,4 +1,4 @@
-//! The request loop of client sessions: takes their requests, dispatches each to its handler, and sends their output.
+//! The loop that dispatches each pending client request to its handler, and sends the resulting output to the clients.
 
 use holdfast_access::{Identity, LoginRefusal};
 use holdfast_amqp_codec::ReplyCode;

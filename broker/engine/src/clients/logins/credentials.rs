@@ -1,5 +1,6 @@
-//! The credentials that a client presents at login, such as a password, token or certificate, and the checks that the
-//! member can make locally without waiting.
+//! Defines the credentials that a client presents at login, such as a password, token or certificate.
+//!
+//! Also performs the checks on them that this member can complete locally, without waiting.
 
 use bytes::Bytes;
 use holdfast_access::LoginRefusal;

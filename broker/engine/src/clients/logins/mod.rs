@@ -1,5 +1,6 @@
-//! Logs clients in, with the same two steps in every protocol: the client is authenticated, and then enters a virtual
-//! host. Both need fresh metadata.
+//! Handles client logins for every protocol: authenticates the client, and then admits it to a virtual host.
+//!
+//! Both steps need an up-to-date copy of the cluster's metadata.
 //!
 //! | file | holds |
 //! |---|---|

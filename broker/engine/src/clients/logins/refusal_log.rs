@@ -1,4 +1,4 @@
-//! Logs refused logins. Anybody can cause them, so their rate is limited.
+//! Logs refused logins at a limited rate, so that unauthenticated clients cannot flood the log.
 
 const LINES: u32 = 10;
 const PERIOD_MS: u64 = 10_000;

@@ -1,5 +1,6 @@
-//! Rejects publishes to queues that the Kubernetes operator has closed, so that it can count their messages reliably
-//! before deleting the queues.
+//! Rejects publishes to a queue that the Kubernetes operator has closed in preparation for deleting it.
+//!
+//! This lets the operator count the queue's messages reliably first.
 //!
 //! Once a queue is closed, this member confirms no publish to it. So a later count includes every confirmed message.
 

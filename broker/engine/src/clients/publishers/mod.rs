@@ -1,5 +1,7 @@
-//! The publish path: checks the permission, finds the routes, sends one command for each queue, and confirms the
-//! publish once all of them are durable.
+//! Handles a message that a client publishes: checks permissions, routes the message to its queues, and confirms it
+//! once all of them have stored it durably.
+//!
+//! One command is sent for each queue.
 //!
 //! | file | holds |
 //! |---|---|

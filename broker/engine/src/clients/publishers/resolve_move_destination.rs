@@ -1,5 +1,6 @@
-//! Finds and checks the destination when the management API moves a message to another queue and keeps its original
-//! routing key.
+//! Looks up and checks the destination queue of a message that is being moved through the management API.
+//!
+//! This is for moves in which the message keeps its original routing key.
 
 use holdfast_access::{Operation, Permit, Resource};
 use holdfast_machines::Publication;

@@ -1,5 +1,7 @@
-//! Lets clients that both consume and publish exceed a storage quota by a bounded amount. A worker publishes its result
-//! before it acknowledges its job, so it must exceed the quota to free any space.
+//! Lets clients that both consume and publish exceed a storage quota by a limited amount, so that they can keep
+//! draining their queues.
+//!
+//! A worker publishes its result before it acknowledges its job, so it must exceed the quota to free any space.
 //!
 //! Each kind of work has a ceiling for the whole virtual host, which no requeue or reconnect raises. That of work which
 //! grows is lower, which leaves headroom for work that frees space.

@@ -1,5 +1,7 @@
-//! Stores the publishes that a quota is still delaying, before a shutdown or a switchover to another cluster
-//! disconnects all clients.
+//! Flushes the published messages that a quota is holding back, so that they are not lost when all clients are
+//! disconnected.
+//!
+//! This happens before a shutdown, and before a switchover to another cluster.
 //!
 //! A worker may have acknowledged its job on another connection, so nothing would bring these messages back.
 

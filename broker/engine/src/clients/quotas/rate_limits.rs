@@ -1,4 +1,5 @@
-//! Limits the publish rates of virtual hosts and users, and computes this member's share of each limit.
+//! Enforces the publish rate limits of virtual hosts and users. Each limit applies to the whole cluster, so this member
+//! computes its own share.
 
 use std::collections::BTreeMap;
 

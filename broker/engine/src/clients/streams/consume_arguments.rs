@@ -1,5 +1,6 @@
-//! Validates the arguments of `basic.consume` on a stream, and refuses the methods that streams do not support. The
-//! codes are those of RabbitMQ.
+//! Validates the arguments of `basic.consume` on a stream, and refuses the AMQP methods that streams do not support.
+//!
+//! Errors have the same reply codes as in RabbitMQ.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};

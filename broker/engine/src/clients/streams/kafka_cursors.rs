@@ -1,5 +1,6 @@
-//! Tracks the read position (cursor) of each Kafka connection in the streams that it has read lately, so that the cache
-//! keeps what was read ahead for the connection.
+//! Tracks each Kafka connection's read position (cursor) in the partitions that it has recently read.
+//!
+//! Each partition is a stream. The cursors tell the cache which prefetched data to keep.
 //!
 //! Kafka connections read whole record batches.
 

@@ -1,5 +1,6 @@
-//! Limits the memory that stream readers use on a member: stored offsets, and records of unsettled deliveries. Readers
-//! do not publish, so the memory alarm does not stop them.
+//! Limits the memory that a member spends on stream consumers' offsets and unacknowledged deliveries.
+//!
+//! The memory alarm cannot do this, because it stops only publishers.
 
 use std::collections::{BTreeMap, BTreeSet};
 

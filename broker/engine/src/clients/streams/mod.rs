@@ -1,5 +1,7 @@
-//! Serves the clients that read streams. A reader is only a cursor on the member that its client is connected to, so
-//! deliveries and acknowledgements write nothing.
+//! Serves the clients that read streams (append-only logs, like Kafka partitions).
+//!
+//! A client's read position is only a cursor on the member that it is connected to, so deliveries and acknowledgements
+//! write nothing to the Raft log.
 //!
 //! The stream's Raft group knows only the consumers that have a name.
 //!

@@ -1,4 +1,4 @@
-//! Implements the bugs that are planted in stream readers for the simulator to find.
+//! Deliberate bugs in reading from streams, which tests switch on to check that the simulator detects them.
 
 use holdfast_machines::queue::{Stream, StreamStart};
 use holdfast_session::Outcome;

@@ -1,5 +1,7 @@
-//! Fetches stream messages from the nearest replica: this member's, then one in its zone, then the leader's, then any
-//! other. Readers that want the same messages wait for one fetch.
+//! Fetches a stream's messages from the nearest replica.
+//!
+//! It prefers this member's replica, then one in the same zone, then the leader's, then any other. Readers that want
+//! the same messages share one fetch.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
-//! Counts the messages of a stream that a shovel or federation link has not read yet. A shovel with
-//! `src-delete-after: queue-length` takes this count as the stream's length.
+//! Counts how many of a stream's messages a shovel or federation link has yet to read.
+//!
+//! A shovel with `src-delete-after: queue-length` takes this count as the stream's length.
 
 use crate::clients::{Connections, Streams};
 use crate::cluster::Cluster;

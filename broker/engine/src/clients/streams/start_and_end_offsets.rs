@@ -1,4 +1,5 @@
-//! Asks a stream's leader for a reader's start offset, and watches the stream's end offset.
+//! Asks a stream's leader at which offset a consumer should start reading, and keeps track of where the stream
+//! currently ends.
 //!
 //! Other replicas must not answer: they may be behind, or have entries that a backup in progress will not include.
 

@@ -1,5 +1,6 @@
-//! Cancels commands that still wait to be sent to a Raft group, but are no longer needed. Later commands take over
-//! their sequence numbers.
+//! Cancels commands that have become unnecessary while waiting to be sent to a Raft group.
+//!
+//! Later commands take over the sequence numbers of the cancelled ones.
 
 use holdfast_machines::codec::Codec;
 use holdfast_machines::invariant;

@@ -1,5 +1,7 @@
-//! Counts the unconfirmed bytes that publishes routed to several queues have sent to one Raft group, so that such
-//! publishes can be throttled.
+//! Counts the unconfirmed bytes of fan-out messages (those routed to several queues), so that their publishers can be
+//! throttled.
+//!
+//! Each count covers the commands sent to one Raft group.
 //!
 //! [`crate::clients::commands::fan_out_pacing`] throttles these *paced* commands.
 //!

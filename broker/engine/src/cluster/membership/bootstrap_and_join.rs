@@ -1,5 +1,6 @@
-//! Bootstraps or joins a cluster from an empty disk, and registers each start of this member's process (a *boot*) in
-//! the cluster's metadata.
+//! Lets a member with an empty disk bootstrap a new cluster or join an existing one.
+//!
+//! Also registers each start of this member's process (a *boot*) in the cluster's metadata.
 
 use holdfast_journal::BatchId;
 use holdfast_machines::ids::{BootId, Incarnation, MemberId, RaftGroupId};

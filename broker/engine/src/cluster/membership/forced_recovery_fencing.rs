@@ -1,5 +1,6 @@
-//! Keeps out members whose disks date from before a forced recovery of the cluster. Each forced recovery begins a new
-//! cluster *epoch*, and members compare their epochs.
+//! Fences off members whose disks date from before the cluster was forcibly recovered from a loss of quorum.
+//!
+//! Each forced recovery begins a new cluster *epoch*, and members compare their epochs.
 
 use crate::cluster::member_identity::Membership;
 use crate::cluster::network::handshake::Hello;

@@ -1,4 +1,4 @@
-//! This member's persistent identity, and the id of the current run of its process (its *boot*).
+//! Holds this member's persistent identity, and its boot id, which changes each time the process starts.
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, BatchId, Op};

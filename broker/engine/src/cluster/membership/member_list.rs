@@ -1,4 +1,6 @@
-//! A read-only view of the members and their liveness, with the names of members and queues for reports and logs.
+//! A read-only view of the cluster's members and whether each is reachable.
+//!
+//! It also looks up the names of members and queues, for use in reports and logs.
 
 use std::collections::BTreeSet;
 

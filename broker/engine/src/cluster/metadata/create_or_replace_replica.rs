@@ -1,4 +1,5 @@
-//! Creates this member's replica of the metadata group, and has it replaced if it is damaged or lost.
+//! Creates this member's replica of the metadata Raft group, and arranges a replacement if the replica is damaged or
+//! lost.
 
 use holdfast_machines::AnyMachine;
 use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId};

@@ -1,5 +1,7 @@
-//! Tracks whether this member's copy of the cluster's metadata is up to date: the Raft index that it has applied, and
-//! its lease from the metadata leader.
+//! Tracks whether this member's copy of the cluster's metadata is up to date.
+//!
+//! It keeps the last applied Raft index, and the lease that the leader of the metadata Raft group has granted to this
+//! member.
 
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
 

@@ -1,5 +1,7 @@
-//! On the leader of the metadata Raft group, grants the leases that prove a member's metadata is fresh. Replies to a
-//! change only once every member with a lease has applied it.
+//! The leader of the metadata Raft group grants read leases to members here. It also delays the reply to each metadata
+//! write until all lease holders have applied the write.
+//!
+//! A lease thus proves that a member's copy of the metadata is up to date.
 
 use std::collections::VecDeque;
 

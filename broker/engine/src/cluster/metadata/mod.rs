@@ -1,5 +1,7 @@
-//! This member's access to the Raft group that stores the cluster's metadata: the local replica, requests to the
-//! leader, and the leases that prove the local copy up to date.
+//! Gives this member access to the cluster's metadata, which is stored in a Raft group of its own.
+//!
+//! This module covers the local replica of that group, requests to its leader, and the leases that prove that the local
+//! replica is up to date.
 //!
 //! It is Raft group 0.
 //!

@@ -1,5 +1,5 @@
-//! Ignores the messages of a duplicate process, which has another member's identity because it runs on a copy of that
-//! member's disk.
+//! Ignores cluster traffic from a clone: a broker process that was started on a copy of a member's disk, and so
+//! duplicates that member's identity.
 //!
 //! The duplicate's votes and acknowledgements would count for a disk that never made them.
 //! [`super::cloned_member_detection`] decides which process is the member.

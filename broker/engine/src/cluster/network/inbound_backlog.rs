@@ -1,4 +1,7 @@
-//! Buffers the incoming Raft messages of queues when more arrive than one iteration of the event loop may handle.
+//! Buffers Raft traffic from other members when it arrives faster than this member's event loop can handle it.
+//!
+//! Each iteration of the loop handles a limited number of Raft messages (*envelopes*). Only those for the queues' Raft
+//! groups are buffered.
 //!
 //! These envelopes wait here, as they might in the network. The members' heartbeats, and messages about leases and the
 //! metadata, overtake them.

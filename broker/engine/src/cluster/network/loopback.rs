@@ -1,5 +1,6 @@
-//! Carries the messages that this member sends to itself, for example when it leads a queue that one of its own clients
-//! uses. They are the same messages as between two members, but are not encoded.
+//! Carries the RPCs that this member sends to itself, for example when one of its clients uses a queue that it leads.
+//!
+//! They are the same peer messages that pass between two members, but are not encoded.
 
 use holdfast_machines::codec::Batch;
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId, SessionId};

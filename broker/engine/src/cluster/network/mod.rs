@@ -1,4 +1,6 @@
-//! Sends messages to other members, and to this member itself.
+//! The network layer between the cluster's members: their connections, and the sending of RPCs.
+//!
+//! A member can also send to itself.
 //!
 //! | file | holds |
 //! |---|---|

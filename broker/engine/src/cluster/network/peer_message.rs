@@ -1,4 +1,4 @@
-//! The messages between members, and their encoding.
+//! Defines the RPC messages that cluster members send to each other, and their binary encoding.
 //!
 //! A frame is a sequence of messages. A message is a tag and its fields in the format of [`holdfast_machines::codec`].
 //! Frames on one link stay in order, and some messages do not even need that ([`PeerMessage::lane`]). Arbitrary bytes

@@ -1,4 +1,4 @@
-//! Measures how fast this member works, as one sample a second to compare with its peers.
+//! Samples this member's responsiveness once a second, so that a member that is slower than its peers can be detected.
 //!
 //! It uses only the timer ticks and messages that the member has anyway.
 

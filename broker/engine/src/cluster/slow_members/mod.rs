@@ -1,5 +1,6 @@
-//! Detects members that are much slower than their peers, so that Raft leaderships can move away from them. Each member
-//! judges only itself, and tells the others.
+//! Detects members that are much slower than their peers, so that Raft leadership can move to faster members.
+//!
+//! Each member decides only whether it is slow itself, and reports the result to its peers.
 //!
 //! `placement` moves the leaders. See docs/internals/decisions.md, "Slow members".
 //!

@@ -1,5 +1,6 @@
-//! Decides whether this member has become slow or has recovered, from how its speed has compared with that of the other
-//! members, second by second.
+//! Decides whether this member is persistently slower than the other members, and when it has recovered.
+//!
+//! The decision rests on a history of speed comparisons, one for each second.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! Computes the cluster's agreed time from readings of the members' wall clocks (docs/internals/decisions.md, "Group time").
+//! Computes one cluster-wide time from the members' wall clocks.
+//!
+//! See docs/internals/decisions.md, "Group time".
 //!
 //! Once a member has the agreed time, it counts on by its monotonic clock. The wall clocks only correct it, and only
 //! while those of more than half of all members agree: slowly if it is near them, and by a jump if it stays far away.

@@ -1,4 +1,6 @@
-//! Polls the other members' clocks, compares them ([`clocks`]), and reports clock skew.
+//! Compares the members' clocks to agree on a cluster-wide time and to report clock skew.
+//!
+//! This file polls the other members, and [`clocks`] does the comparison.
 
 pub(crate) mod clocks;
 

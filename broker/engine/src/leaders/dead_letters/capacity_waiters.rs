@@ -1,4 +1,4 @@
-//! Tells the queues that wait to send dead letters to a full queue when that queue has capacity again.
+//! Notifies source queues when their full dead-letter queue has space again, so that they can resume dead-lettering.
 //!
 //! This runs on the full queue's leader. The requests to be told are only in memory, and their senders repeat them.
 

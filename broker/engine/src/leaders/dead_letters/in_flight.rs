@@ -1,4 +1,6 @@
-//! Tracks the dead letters that a Raft group has sent, until all their target queues have stored them.
+//! Tracks dead-lettered messages from the time they are sent until all their target queues have stored them.
+//!
+//! They are tracked for the Raft group that sent them.
 //!
 //! Dead letters are named by their own numbers here, whether or not they are parked.
 

@@ -1,5 +1,7 @@
-//! A compact set of the sequence numbers of dead letters. Millions may wait for a full queue, so each takes only about
-//! a byte.
+//! A compact set of the sequence numbers of dead-lettered messages.
+//!
+//! Millions of these messages may be waiting because their target queue is full, so each number takes only about a
+//! byte.
 
 use holdfast_machines::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};
 

@@ -1,5 +1,5 @@
-//! Sets aside (*parks*) dead letters that are unroutable or wait for a full queue, so that they do not block those
-//! behind them.
+//! Sets aside (*parks*) dead-lettered messages that cannot be routed or whose target queue is full, so that they do not
+//! block later ones.
 //!
 //! When the metadata change, parked letters are checked again. They are sent from where they are, so they never hold up
 //! others again.

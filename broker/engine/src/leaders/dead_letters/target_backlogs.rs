@@ -1,4 +1,5 @@
-//! Holds back the dead letters for target queues that refuse messages while they are full (`reject-publish`).
+//! Keeps dead-lettered messages waiting while their target queue is full and rejects publishes (overflow mode
+//! `reject-publish`).
 //!
 //! Each such queue has a backlog: the numbers of the letters that wait for it, in order. Letters are offered until the
 //! queue refuses one. From then on, its leader is asked for capacity ([`super::capacity_waiters`]), and only as many

@@ -1,4 +1,4 @@
-//! Remembers which members the rebalancer must not make the leader of which Raft groups, and until when.
+//! Temporarily stops the rebalancer from making a particular member the leader of a particular Raft group.
 //!
 //! These groups can still move to other members.
 

@@ -1,4 +1,5 @@
-//! Tracks the live records of one Raft group, and the segment that each is in.
+//! Tracks which of a Raft group's records in the write-ahead log are still needed (*live*), and which segment file
+//! contains each record.
 
 use super::segment_usage::SegmentTable;
 use crate::format::record::{CheckpointMark, Summary};

@@ -1,4 +1,6 @@
-//! Tracks which Raft groups have records in which segments, whether live or dead.
+//! Tracks which Raft groups have records in each segment file of the write-ahead log (the journal).
+//!
+//! Both live and dead records count.
 
 use crate::indexes::no_scan_map::LargeMap;
 use crate::types::RaftGroupKey;

@@ -1,4 +1,5 @@
-//! Tracks how much live data each journal segment contains, so that garbage collection can choose segments to empty.
+//! Tracks how much live data is in each segment file of the write-ahead log (the journal), so that garbage collection
+//! can choose which files to reclaim.
 //!
 //! Running totals and ordered sets answer each query without walking all segments.
 

@@ -1,5 +1,8 @@
-//! A check for tests: recounts the live records in all journal segments, and panics if the journal's running totals or
-//! sorted sets of segments disagree.
+//! Lets tests verify the space accounting of the write-ahead log (the journal) by recounting all records that are still
+//! in use.
+//!
+//! Panics if the recount disagrees with the journal's running totals, or with the sorted sets in which it lists its
+//! segments.
 
 use super::Accounting;
 use super::segment_usage::SegmentUse;

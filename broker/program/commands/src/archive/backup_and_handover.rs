@@ -1,5 +1,7 @@
-//! `holdfast-broker archive backup|release|hand-over`: asks the primary cluster to take a named backup in its backup
-//! archive, to stop retaining one, or to hand the archive over to a standby cluster.
+//! `holdfast-broker archive backup|release|hand-over`: commands that take a named backup, let a named backup expire, or
+//! hand the backup archive over to a standby cluster.
+//!
+//! Each sends a request to the primary cluster.
 //!
 //! Each command is safe to repeat.
 

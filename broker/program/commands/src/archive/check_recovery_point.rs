@@ -1,5 +1,6 @@
-//! Reports the point in time that a restore from the backup archive has chosen. Refuses the restore if data is missing
-//! at that time, unless `--allow-partial` is given.
+//! Checks that the backup archive has complete data for the time chosen in a point-in-time restore.
+//!
+//! It reports the chosen time, and refuses the restore if data is missing, unless `--allow-partial` is given.
 
 use holdfast_admin::NamedQueues;
 use holdfast_archive::{Plan, TOLERANCE_MS, time_text};

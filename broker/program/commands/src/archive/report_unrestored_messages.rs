@@ -1,5 +1,6 @@
-//! Explains which messages `restore lost-messages` leaves out by default after a failover: those of compacted topics,
-//! retained messages, and records of Kafka transactions.
+//! Tells the user which of the messages lost in a failover are skipped by the command `restore lost-messages`.
+//!
+//! By default it skips messages of compacted topics, retained messages, and records of Kafka transactions.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! `holdfast-broker standby status|promote|cancel`: shows a standby's status, promotes it, or cancels the promotion.
+//! `holdfast-broker standby status|promote|cancel`: shows the status of a standby cluster, promotes that cluster to
+//! primary, or cancels the promotion.
 
 use std::time::Duration;
 

@@ -1,6 +1,8 @@
-//! `holdfast-broker restore queue|topic|vhost`: restores a queue, a stream, a topic or a virtual host from a backup or
-//! an archive into a running cluster, under a new name. Messages that have already arrived are not sent again, so the
-//! command can be repeated after any failure.
+//! `holdfast-broker restore queue|topic|vhost`: restores a backed-up queue, stream, topic or virtual host into a
+//! running cluster, under a new name.
+//!
+//! The source is a backup or an archive. Messages that are already restored are not sent again, so the command can be
+//! repeated after any failure.
 
 use std::path::PathBuf;
 

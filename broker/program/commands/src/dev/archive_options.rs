@@ -1,5 +1,6 @@
-//! The backup archive options of `holdfast-broker dev`, the local development cluster: where the cluster writes its own
-//! archive, and which archive it follows as a standby.
+//! The command-line options for continuous backup in `holdfast-broker dev`, the local development cluster.
+//!
+//! They say where the cluster writes its own backup archive, and which archive it follows as a standby.
 
 use clap::Args;
 use holdfast_server::config::archive::{ArchiveConfig, SourceConfig};

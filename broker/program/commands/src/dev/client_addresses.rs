@@ -1,4 +1,5 @@
-//! Formats the client addresses that `dev` prints, one line for each protocol.
+//! Formats the addresses at which clients can reach a local development cluster (`holdfast-broker dev`), one line for
+//! each protocol.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;

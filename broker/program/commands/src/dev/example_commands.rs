@@ -1,4 +1,7 @@
-//! Example commands that `dev` prints for pasting into another terminal. Each is on an indented line of its own.
+//! The example shell commands that `holdfast-broker dev` prints so that users can try out their local development
+//! cluster.
+//!
+//! Each is on an indented line of its own, for pasting into another terminal.
 
 use std::path::Path;
 

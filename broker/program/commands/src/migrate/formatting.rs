@@ -1,5 +1,6 @@
-//! Formats names and numbers for the terminal output of a migration. Names are untrusted input, so line breaks and
-//! control characters in them are made harmless.
+//! Formats numbers and the names of queues and other objects for the terminal output of a migration from RabbitMQ.
+//!
+//! Names are untrusted input, so line breaks and control characters in them are made harmless.
 
 use serde_json::Value as Json;
 

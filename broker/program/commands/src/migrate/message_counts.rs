@@ -1,4 +1,5 @@
-//! The table of message counts in both clusters that `migrate` prints at its end.
+//! Builds the table printed at the end of a migration from RabbitMQ, which shows the message counts in the old and the
+//! new cluster.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,5 +1,5 @@
-//! Adds findings to the migration report about Holdfast's support for the RabbitMQ cluster's plugins, client protocols
-//! and authentication back ends.
+//! Checks whether Holdfast supports the plugins, client protocols and authentication back ends that a RabbitMQ cluster
+//! uses. The findings go into the migration report.
 
 use std::collections::{BTreeMap, BTreeSet};
 

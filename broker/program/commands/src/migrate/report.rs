@@ -1,4 +1,6 @@
-//! The migration report: findings in sections, each with the names of the affected objects.
+//! Builds the report about a migration from RabbitMQ.
+//!
+//! The findings are grouped into sections, and list the names of the affected objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,4 +1,6 @@
-//! Export and import of definitions. The file `-` is the standard output or input.
+//! The `rabbitmqctl` commands that export and import definitions (users, queues, exchanges and so on).
+//!
+//! The file name `-` means standard output or standard input.
 
 use std::io::Read;
 

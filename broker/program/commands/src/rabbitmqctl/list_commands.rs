@@ -1,4 +1,4 @@
-//! Commands that print a list, such as `list_queues`, and their columns.
+//! Implements the `rabbitmqctl` commands that print a list, such as `list_queues`, and defines their columns.
 
 use std::collections::BTreeMap;
 

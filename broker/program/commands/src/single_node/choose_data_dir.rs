@@ -1,5 +1,7 @@
-//! Chooses a single-node broker's data directory in a container: a usable volume mounted at RabbitMQ's data path, or
-//! else the volume of Holdfast's image.
+//! Chooses the data directory of a single-node broker that runs in a container.
+//!
+//! A usable volume mounted at RabbitMQ's data path is preferred. Otherwise it is the volume that Holdfast's image
+//! declares.
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,5 @@
-//! Configures a single-node broker's listeners for the protocols that RabbitMQ offers as plugins, such as MQTT and
-//! STOMP, from those plugins' keys in `rabbitmq.conf`.
+//! Reads the settings of RabbitMQ's protocol plugins, such as MQTT and STOMP, from `rabbitmq.conf`, and configures a
+//! single-node broker's listeners to match.
 
 use holdfast_server::config::listeners::{KINDS, ListenerConfig, ListenerKind};
 use holdfast_server::fatal_error::Failure;

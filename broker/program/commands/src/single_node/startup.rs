@@ -1,5 +1,7 @@
-//! Prepares a single member for clients: the first start bootstraps the cluster, and each start imports the definitions
-//! and logs when clients can connect.
+//! Gets a single-node broker ready for clients.
+//!
+//! The first start bootstraps the cluster. Every start imports the definitions, and writes a log line once clients can
+//! connect.
 
 use std::io::Write;
 use std::path::Path;

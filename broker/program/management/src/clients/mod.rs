@@ -1,4 +1,5 @@
-//! Routes for clients: their connections, channels, consumers, message flow and memory usage.
+//! Management API routes about the connected clients: their connections, channels, consumers, message flow and memory
+//! usage.
 
 pub(crate) mod close_connections;
 pub(crate) mod connections;

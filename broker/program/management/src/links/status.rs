@@ -1,4 +1,6 @@
-//! Routes for the status of shovels and federation links: in RabbitMQ's formats, and in one list with all details.
+//! Management API routes that report the status of shovels and federation links.
+//!
+//! Besides RabbitMQ's formats, they offer one combined list with all details.
 
 use std::sync::Arc;
 

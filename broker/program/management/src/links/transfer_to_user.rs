@@ -1,5 +1,5 @@
-//! Transfers a user's shovels and federation upstreams to another user. They would otherwise stop when the user who
-//! created them is deleted.
+//! Transfers a user's shovels and federation upstreams to another user, so that they keep working when their creator is
+//! deleted.
 
 use std::sync::Arc;
 

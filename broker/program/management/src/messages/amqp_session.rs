@@ -1,5 +1,8 @@
-//! An AMQP session inside this process. The management API uses it to publish, get, declare and delete as a client
-//! would. The session has the caller's identity, so the caller's permissions and all rules for clients apply.
+//! An in-process AMQP client session, through which the management API works on messages and queues on behalf of an
+//! HTTP caller.
+//!
+//! It publishes, gets, declares and deletes as a client would. The session has the caller's identity, so the caller's
+//! permissions and all rules for clients apply.
 
 use std::time::Duration;
 

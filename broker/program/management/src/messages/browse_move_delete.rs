@@ -1,5 +1,7 @@
-//! Routes that browse messages without consuming them, delete selected ones, and move messages: to another queue or
-//! exchange, or from a dead-letter queue back to the queue that dead-lettered them.
+//! Management API routes that browse, move and delete the messages in a queue.
+//!
+//! Browsing does not consume messages, and deleting affects only the selected ones. Messages can move to another queue
+//! or exchange, or from a dead-letter queue back to their original queue.
 //!
 //! A moved message is removed from its queue only after its copy is stored, so no message is lost. If this process ends
 //! between the two steps, the message is in both queues.

@@ -1,5 +1,6 @@
-//! Consumes and publishes messages in batches when the management API moves them, without waiting for a response to
-//! each message.
+//! Moves messages for the management API by consuming and republishing them in batches.
+//!
+//! Batching avoids waiting for a response to each message.
 
 use std::time::Duration;
 

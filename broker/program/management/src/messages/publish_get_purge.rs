@@ -1,4 +1,4 @@
-//! Publishing to an exchange, getting messages from a queue, and purging it.
+//! Management API routes that publish a message to an exchange, get messages from a queue, and purge a queue.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Computes and looks up the message ids with which a management API request selects a queue's messages to move or
+//! Gives queued messages ids and finds messages by id, so that a management API request can say which ones to move or
 //! delete.
 //!
 //! Only ready messages can be selected.

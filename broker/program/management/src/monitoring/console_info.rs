@@ -1,4 +1,4 @@
-//! The route that tells the web console, when it loads, the cluster's identity and the logged-in user's permissions.
+//! The route that the web console calls at startup to get the cluster's identity and the logged-in user's permissions.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Routes for monitoring: the status of the cluster, its members and its archive, and health checks.
+//! The management API's monitoring endpoints: health checks, and the status of the cluster, its members and its backup
+//! archive.
 
 pub(crate) mod archive_status;
 pub(crate) mod certificate_expiry;

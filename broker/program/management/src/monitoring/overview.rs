@@ -1,4 +1,4 @@
-//! Routes for the overview of the cluster and for its members, which RabbitMQ calls nodes.
+//! The management API's endpoints for the cluster overview and for the members ("nodes" in RabbitMQ).
 
 use std::ops::Add;
 use std::sync::Arc;

@@ -1,6 +1,8 @@
-//! Authenticates the caller of a request, and checks the user's tags. A user needs one of RabbitMQ's tags: `management`
-//! shows the user's own virtual hosts, `policymaker` can also set policies there, `monitoring` shows everything, and
-//! `administrator` may do everything.
+//! Authenticates the user who sends a management API request, and checks that the user has a RabbitMQ tag that grants
+//! access.
+//!
+//! Users tagged `management` see their own virtual hosts. With `policymaker` they can also set policies there, with
+//! `monitoring` they see everything, and with `administrator` they may do everything.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

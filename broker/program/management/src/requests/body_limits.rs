@@ -1,4 +1,5 @@
-//! Reads the bodies of requests, within limits for each body and for all of them together.
+//! Reads the HTTP request bodies of the management API, limiting both the size of each body and the total memory that
+//! they use.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Builds the JSON objects of a response with only the fields that are needed, so that the others are never computed.
+//! Builds the JSON objects of a management API response, computing only the fields that the request needs.
 //!
 //! A list is sorted and filtered by a few fields, and a query may ask for only some columns.
 

@@ -1,6 +1,7 @@
-//! Adds time series of queue lengths and message rates to responses, for charts. As in RabbitMQ, a query asks for them
-//! with `lengths_age` and `lengths_incr`, or `msg_rates_age` and `msg_rates_incr`: how far back, and how far apart, in
-//! seconds.
+//! Adds time series of queue lengths and message rates to management API responses, for charts.
+//!
+//! As in RabbitMQ, the query parameters `lengths_age` and `msg_rates_age` say how far back a series goes, and
+//! `lengths_incr` and `msg_rates_incr` set the interval between samples. All are in seconds.
 
 use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{LeaderQueueStats, Sample};

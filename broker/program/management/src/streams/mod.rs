@@ -1,5 +1,6 @@
-//! Routes that are specific to streams, below `/api/holdfast`. Streams are declared, bound and deleted as other queues
-//! are.
+//! The management API routes that are specific to streams, under `/api/holdfast`.
+//!
+//! Streams are declared, bound and deleted through the same routes as queues.
 
 pub(crate) mod list_streams_and_consumers;
 pub(crate) mod read_seek_trim;

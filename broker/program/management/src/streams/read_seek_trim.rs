@@ -1,5 +1,7 @@
-//! Routes that read a stream's messages from a given position, set or delete a consumer's stored offset, and trim the
-//! messages before a position.
+//! The management API's endpoints for reading a stream, trimming its oldest messages, and setting or deleting a
+//! consumer's stored offset.
+//!
+//! Reading starts at a given position, and trimming ends before one.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
-//! Routes that list, create and delete bindings. A binding's `properties_key` distinguishes it from others between the
-//! same exchange and destination.
+//! The management API's endpoints that list, create and delete bindings.
+//!
+//! A binding's `properties_key` distinguishes it from others between the same exchange and destination.
 
 use std::sync::Arc;
 

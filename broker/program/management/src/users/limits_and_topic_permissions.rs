@@ -1,4 +1,6 @@
-//! Routes for topic permissions, and for the limits and descriptions of virtual hosts and users.
+//! Management API routes for RabbitMQ-style topic permissions, user limits and virtual host limits.
+//!
+//! The descriptions of virtual hosts and users are also handled here.
 
 use std::sync::Arc;
 

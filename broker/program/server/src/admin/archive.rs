@@ -1,5 +1,6 @@
-//! Admin API routes for the cluster's archive, its continuous backup in object storage: the status, named backups, and
-//! the hand-over to a standby cluster.
+//! Admin API routes for the cluster's continuous backup in object storage (the archive).
+//!
+//! They cover its status, named backups, and the hand-over to a standby cluster.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Restores a queue or a virtual host from a backup into this cluster, under a new name.
+//! The admin API's endpoints for restoring a backed-up queue or virtual host into the running cluster, under a new
+//! name.
 //!
 //! `POST /v1/restore-in-place`: the body is a [`RestoreStep`], as sent by `holdfast-broker restore queue` and `restore
 //! vhost`. The answer comes when the step is durable on a majority. Any step can be repeated, on any member.

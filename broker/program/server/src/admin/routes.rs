@@ -1,4 +1,4 @@
-//! The router of the admin API, and the calls about the cluster, its members and its users.
+//! The HTTP router of the admin API, and the handlers for requests about the cluster, its members and its users.
 
 use std::path::PathBuf;
 use std::sync::Arc;

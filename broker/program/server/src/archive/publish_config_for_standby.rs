@@ -1,5 +1,7 @@
-//! Writes a summary of this member's configuration, such as its listeners, CA and volume size, to the backup archive. A
-//! standby cluster compares its own configuration with this summary (the *profile*).
+//! Writes a summary of this member's configuration to the backup archive, so that a standby cluster can check whether
+//! its own configuration matches.
+//!
+//! The summary is called the *profile*. It includes the listeners, the CA and the volume size.
 
 use std::path::Path;
 use std::time::Duration;

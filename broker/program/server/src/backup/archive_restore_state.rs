@@ -1,5 +1,6 @@
-//! The state files of a member that restores from a backup archive or follows one as a standby. They record what the
-//! member was told to do, and what its new cluster was bootstrapped from.
+//! The state files that a member keeps when it reads a backup archive, either for a restore or as a standby.
+//!
+//! They record what the member was told to do, and what its new cluster was bootstrapped from.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};

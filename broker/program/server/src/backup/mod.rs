@@ -1,5 +1,7 @@
-//! File handling for backups and restores: keeps a running member's files until they are copied, and builds a new
-//! journal from such copies or from an archive in object storage.
+//! The server's file handling for backups and restores.
+//!
+//! A backup keeps a running member's files until they are copied. A restore builds a new write-ahead log (journal) from
+//! such copies, or from an archive in object storage.
 
 pub(crate) mod archive_restore_state;
 pub mod open_backup_files;

@@ -1,5 +1,7 @@
-//! The configuration of backup archives. The section `archive` says where the cluster writes its own, and `source`
-//! names an archive that an empty member may restore from or follow as a standby.
+//! The configuration of the backup archives that a cluster writes and reads.
+//!
+//! The section `archive` says where the cluster writes its own archive. The section `source` names an archive that a
+//! member without data may restore from, or follow as a standby.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -1,5 +1,7 @@
-//! The `shovels` section of the broker's configuration: where shovels and federation links may connect, and which files
-//! their URIs may name.
+//! The allowlists that restrict which hosts shovels and federation links may connect to, and which local files they may
+//! use.
+//!
+//! They form the `shovels` section of the broker's configuration. The files are named in a link's URIs.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,6 @@
-//! Measures this process's memory usage and limit, and keeps the memory high watermark.
+//! Measures how much memory the broker process uses and how much it may use.
+//!
+//! Also holds the value of the memory high watermark.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};

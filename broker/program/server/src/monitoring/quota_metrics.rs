@@ -1,4 +1,6 @@
-//! Metrics of quotas and their usage. Every member reports the stats of the whole cluster, so queries take their `max`.
+//! Prometheus metrics of quotas and their usage.
+//!
+//! Every member reports the values for the whole cluster, so a query should aggregate them with `max`.
 
 use std::time::Duration;
 

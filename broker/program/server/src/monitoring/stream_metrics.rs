@@ -1,5 +1,7 @@
-//! Prometheus metrics of streams: totals for this member, and separate series for each stream that the member leads and
-//! for that stream's named consumers.
+//! Exports Prometheus metrics about streams and their consumers.
+//!
+//! There are totals for this member, and separate series for each stream that the member leads and for that stream's
+//! named consumers.
 
 use std::fmt::{self, Write};
 

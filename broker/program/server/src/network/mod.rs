@@ -1,5 +1,7 @@
-//! Sockets: listeners, AMQP clients, links between members, connections to other brokers and HTTP, with the limits that
-//! all of them share.
+//! The broker's network I/O: listeners, AMQP client connections, HTTP, and connections to other members and to remote
+//! brokers.
+//!
+//! The limits that all these sockets share are also here.
 
 pub mod clients;
 mod dead_connections;

@@ -1,4 +1,4 @@
-//! Dials and accepts the peer connections between members, with mutual TLS and frames in both directions.
+//! Opens and accepts the mutual TLS connections between members, and sends and receives frames on them.
 //!
 //! Every member dials every address that its engine names, so two members have two connections, one dialled by each.
 //! The engine sends on both, and receives on both. One is for messages that must stay in order. The other is for

@@ -1,4 +1,4 @@
-//! The header of the PROXY protocol, versions 1 and 2, in which a load balancer names its client.
+//! The PROXY protocol header (versions 1 and 2), with which a load balancer passes on the client's original address.
 
 use std::io;
 use std::net::SocketAddr;

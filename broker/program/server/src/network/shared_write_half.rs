@@ -1,5 +1,7 @@
-//! Shares the write half of a socket between the connection's Tokio task and the broker's main event loop (the core
-//! thread), so that the loop can write directly.
+//! Lets the broker's main event loop write directly to a socket, by sharing the socket's write half with the
+//! connection's Tokio task.
+//!
+//! The loop runs on the core thread.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

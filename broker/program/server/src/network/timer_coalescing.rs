@@ -1,5 +1,6 @@
-//! Aligns the periodic checks of all sockets to common ticks, so that they share their wake-ups. Waking a thread costs
-//! more than such a check.
+//! Aligns the periodic timers of all sockets so that they fire together, which saves thread wake-ups.
+//!
+//! Waking a thread costs more than the check that a timer triggers.
 
 use std::sync::LazyLock;
 use std::time::Duration;

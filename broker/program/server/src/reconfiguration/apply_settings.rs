@@ -1,5 +1,7 @@
-//! Computes a running member's limits from its reloadable settings and its memory limit, and passes them to the
-//! components that enforce them.
+//! Applies reloaded settings to a running member: computes its new limits, and passes them to the components that
+//! enforce them.
+//!
+//! The results also depend on how much memory the member may use.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! Finds the user that a client's certificate names.
+//! Extracts the user name from a client's TLS certificate.
 
 use std::fmt::Write;
 

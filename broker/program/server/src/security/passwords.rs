@@ -1,5 +1,7 @@
-//! Password hashes (argon2id). They are computed on other threads, few at a time. Recent logins are remembered, so
-//! that many clients can reconnect without a new hash for each.
+//! Hashes and verifies user passwords with argon2id.
+//!
+//! Hashes are computed on background threads, a few at a time. Recent logins are cached, so that many clients can
+//! reconnect without a new hash for each.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,5 +1,7 @@
-//! Detects a data directory that was copied to another host, path or namespace. A copy elsewhere must not act as its
-//! original: it would dial the original's members, run its shovels, and write to its archive.
+//! Detects that a member's data directory was copied to another host, path or namespace.
+//!
+//! A broker started from the copy must not act as the original member: it would connect to the original cluster, run
+//! that cluster's shovels, and write to its backup archive.
 
 use std::fs::read_to_string;
 use std::path::Path;

@@ -1,5 +1,6 @@
-//! A thread pool that processes a member's Raft groups in parallel. The groups are divided among workers, which can run
-//! on separate threads.
+//! A thread pool that processes a member's Raft groups in parallel.
+//!
+//! The groups are divided among workers, which can run on separate threads.
 //!
 //! In each round the core thread passes every busy worker to that worker's thread, runs one worker itself, and waits
 //! until all are done. Between rounds, only the core thread uses the replicas.

@@ -1,5 +1,7 @@
-//! The Tokio runtimes that serve sockets. Each kind of traffic has threads of its own, so that work for one kind holds
-//! up no other. Above all, a member whose heartbeats wait behind an HTTP request is soon taken for dead.
+//! Creates a separate Tokio runtime for each kind of network traffic, so that one kind cannot delay another.
+//!
+//! This matters most for heartbeats: if an HTTP request delayed them, the other members would soon conclude that this
+//! member is down.
 
 use std::io;
 use std::time::Duration;

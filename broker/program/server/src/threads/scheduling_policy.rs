@@ -1,5 +1,5 @@
-//! Switches the OS scheduling policy under heavy traffic, so that a woken thread of the member does not preempt the
-//! running one.
+//! Switches the OS scheduling policy of the broker's threads under heavy traffic, so that they do not preempt each
+//! other when they wake up.
 //!
 //! See docs/internals/decisions.md, "Heavy traffic waits for a core".
 

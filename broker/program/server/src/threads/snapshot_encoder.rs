@@ -1,5 +1,6 @@
-//! Background threads that serialize the state of long queues and read message payloads for Raft snapshots, so that the
-//! broker's main event loop is not held up.
+//! Encodes Raft snapshots on background threads, so that the broker's main event loop is not held up.
+//!
+//! The threads serialize the state of long queues, and read message payloads.
 
 use std::sync::mpsc::{Sender, channel};
 

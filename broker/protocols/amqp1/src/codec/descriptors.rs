@@ -1,4 +1,6 @@
-//! The descriptors of the AMQP 1.0 types that the broker knows. A peer may send the number or the name.
+//! The descriptors (type identifiers on the wire) of the AMQP 1.0 types that the broker supports.
+//!
+//! A peer may send a descriptor as a numeric code or as a symbolic name.
 
 macro_rules! kinds {
     ($($variant:ident $code:literal $name:literal)*) => {

@@ -1,5 +1,6 @@
-//! Rejects messages that ask for scheduled delivery in the style of ActiveMQ, Artemis or Azure Service Bus. Queues here
-//! cannot do that, and a message that comes early does more harm than an error.
+//! Rejects AMQP 1.0 messages that ask for scheduled delivery in the style of ActiveMQ, Artemis or Azure Service Bus.
+//!
+//! Holdfast's queues do not support this, and delivering a message too early would do more harm than an error.
 
 use holdfast_session::Refusal;
 

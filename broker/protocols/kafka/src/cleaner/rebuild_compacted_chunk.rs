@@ -1,4 +1,5 @@
-//! Rebuilds a section of the log (a chunk) from the records that survive compaction.
+//! Rewrites one section (a chunk) of a Kafka partition so that it contains only the records that survive log
+//! compaction.
 //!
 //! The resulting messages cover all of the chunk's offsets. Surviving records merge into batches that end at their last
 //! record and keep their compression codec. AMQP messages keep their format, and empty batches cover the remaining

@@ -1,5 +1,7 @@
-//! Converts between Kafka records and AMQP messages, so that one log serves both protocols.
-//! Each is stored as it came, and converted only when the other protocol reads it.
+//! Converts between Kafka records and AMQP messages, so that clients of both protocols can share one stream.
+//!
+//! Data is stored in the format in which it was published, and converted only when a client of the other protocol reads
+//! it.
 
 use std::collections::BTreeMap;
 

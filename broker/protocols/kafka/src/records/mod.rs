@@ -1,4 +1,4 @@
-//! Record batches in Kafka's format 2.
+//! Reads and writes Kafka record batches (message format v2).
 //!
 //! ```text
 //! batch:    0 base offset │ 8 size │ 12 leader epoch │ 16 format │ 17 CRC-32C of the rest │ 21 attributes │

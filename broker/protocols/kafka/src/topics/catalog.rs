@@ -1,5 +1,6 @@
-//! Looks up Kafka topics among the broker's streams. A RabbitMQ-style super stream (a partitioned stream) is a topic,
-//! and so is any other stream whose name Kafka allows.
+//! Looks up Kafka topics, which the broker stores as RabbitMQ-style streams.
+//!
+//! A super stream (a partitioned stream) is a topic, and so is any other stream whose name Kafka allows.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

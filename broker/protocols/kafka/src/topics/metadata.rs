@@ -1,6 +1,8 @@
-//! Handles Metadata, FindCoordinator and DescribeCluster, which show the cluster as one broker, with id 0, that leads
-//! and coordinates everything. Every member responds as that broker, so any load balancer works and clients never see a
-//! leader change.
+//! Handles Kafka's Metadata, FindCoordinator and DescribeCluster requests, presenting the whole cluster to clients as a
+//! single broker.
+//!
+//! That broker has id 0, and leads and coordinates everything. Every member responds as that broker, so any load
+//! balancer works and clients never see a leader change.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

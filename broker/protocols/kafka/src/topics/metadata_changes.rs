@@ -1,5 +1,5 @@
-//! Collects the topic changes that one Kafka request asks for as commands for the metadata Raft group, and records
-//! their outcomes.
+//! Turns the topic changes in one Kafka request into commands for the metadata Raft group, and records each command's
+//! outcome.
 //!
 //! The request's handler runs twice: first to collect the commands, and then to respond with their outcomes.
 

@@ -1,5 +1,6 @@
-//! Decides which replication factor and replicas Kafka clients are shown for a topic. These can differ from the real
-//! replicas, which the cluster and its policies place.
+//! Decides which replication factor and replicas Kafka clients are shown for a topic.
+//!
+//! The real replicas can differ, because the cluster places them according to its own policies.
 //!
 //! Tools compare the replication factor with the one that they asked for, and some create the topic again if the two
 //! differ. So the requested factor is stored and shown.

@@ -1,4 +1,5 @@
-//! The extra calls and events that the broker's AMQP 0-9-1 channels offer in order to serve AMQP 1.0 clients.
+//! The broker serves AMQP 1.0 clients on top of its AMQP 0-9-1 channels. This module defines the extra channel calls
+//! and events that AMQP 1.0 needs.
 //!
 //! Each AMQP 1.0 link is a channel whose errors never close the connection, and whose consumer gets only as many
 //! messages as the client has granted credit for.

@@ -1,5 +1,7 @@
-//! The events, such as deliveries and confirms, that the broker passes to the adapter of a protocol like MQTT or STOMP
-//! in place of AMQP 0-9-1 frames.
+//! The events, such as deliveries and confirms, that the broker passes to its adapters for protocols like MQTT and
+//! STOMP.
+//!
+//! They take the place of AMQP 0-9-1 frames.
 
 use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
 

@@ -1,5 +1,7 @@
 //! The framework for protocol adapters, which translate protocols such as MQTT and STOMP to operations on AMQP 0-9-1
-//! channels. So the same confirms, permissions, limits and alarms apply to each protocol.
+//! channels.
+//!
+//! Because of this translation, the same confirms, permissions, limits and alarms apply to every protocol.
 //!
 //! A [`ProtocolAdapter`] exchanges typed methods with the session's channels. These methods are never encoded.
 //!

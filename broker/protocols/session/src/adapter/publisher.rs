@@ -1,5 +1,5 @@
-//! Publishes messages with publisher confirms on behalf of another protocol's adapter, such as MQTT's, and returns the
-//! results in publishing order.
+//! Lets a protocol adapter, such as the one for MQTT, publish messages through an AMQP 0-9-1 session and receive the
+//! confirms in publishing order.
 
 use std::collections::VecDeque;
 

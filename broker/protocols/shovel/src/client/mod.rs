@@ -1,4 +1,6 @@
-//! The client's side of one AMQP 0-9-1 connection: handshake, heartbeats and the frames of messages.
+//! The AMQP 0-9-1 client with which a shovel or federation link talks to a broker.
+//!
+//! It handles one connection's handshake, heartbeats and message frames.
 //!
 //! The caller opens channels and matches replies. Whatever a peer sends, the client keeps no more than one frame and one
 //! message, both of a limited size.

@@ -1,5 +1,7 @@
 //! The header that identifies a message moved by a shovel or federation link, so that the destination can drop
-//! duplicates. The code calls this header a mark.
+//! duplicates.
+//!
+//! The code calls this header a *mark*.
 //!
 //! It is the first header and has a fixed size, so nobody searches for it. No queue stores it.
 

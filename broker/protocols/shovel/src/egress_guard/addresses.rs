@@ -1,4 +1,5 @@
-//! Parses the hosts of URIs, and classifies sensitive addresses, such as loopback and cloud metadata services.
+//! Parses the host in the URI of a shovel or federation link, and recognizes sensitive addresses, such as loopback and
+//! cloud metadata services.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

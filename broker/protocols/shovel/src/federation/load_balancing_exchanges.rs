@@ -1,5 +1,5 @@
-//! Detects upstream exchanges that route each message to only one of their bindings, since federating them can take
-//! messages away from the upstream's own queues.
+//! Detects upstream exchanges that load-balance, routing each message to only one binding. Federating such an exchange
+//! can take messages away from the upstream broker's own queues.
 //!
 //! Unless the upstream gives federation links a copy, a link's binding competes with the others.
 

@@ -1,5 +1,7 @@
-//! Federation: an exchange or a queue of this cluster gets the messages of one in another cluster, its *upstream*. The
-//! names, arguments and headers are RabbitMQ's, so that either broker can be at either end.
+//! Implements RabbitMQ-style federation, in which a local exchange or queue receives messages from its counterpart in
+//! another cluster (the *upstream*).
+//!
+//! It uses the same names, arguments and headers as RabbitMQ, so either end can be Holdfast or RabbitMQ.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,6 @@
-//! Handles input, setup requests, timeouts and failures on both AMQP connections of a shovel or federation link: to its
-//! source and to its destination.
+//! Manages the two AMQP connections of a shovel or federation link: one to its source, and one to its destination.
+//!
+//! This covers their input, setup requests, timeouts and failures.
 
 use bytes::Bytes;
 use holdfast_amqp_codec::Method;

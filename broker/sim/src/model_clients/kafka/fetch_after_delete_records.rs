@@ -1,5 +1,6 @@
-//! A simulated Kafka client that checks that deleted records are no longer served. It deletes the records that its own
-//! connection is about to fetch.
+//! A simulated Kafka client that checks that Fetch does not return records removed by DeleteRecords.
+//!
+//! It deletes the records that its own connection is about to fetch.
 
 use holdfast_kafka::Code;
 use holdfast_kafka::codec::{Batches, Placed};

@@ -1,4 +1,6 @@
-//! Simulated Kafka clients. Like real ones, they keep their state when they connect again, and retry.
+//! Simulated Kafka clients.
+//!
+//! Like real clients, they retry requests and keep their state across reconnections.
 //!
 //! `producer` has the producer, `consumer` the reader, `fetch_after_delete_records` the client that deletes records, and `consumer_groups` the
 //! members of both kinds of consumer group. `transactional_producer` writes in transactions, and `read_committed` reads them.

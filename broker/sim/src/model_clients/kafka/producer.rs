@@ -1,4 +1,4 @@
-//! An idempotent producer, which reacts to errors as librdkafka or as Java's client does.
+//! A simulated idempotent Kafka producer, which imitates the error handling of either librdkafka or the Java client.
 
 use std::collections::VecDeque;
 

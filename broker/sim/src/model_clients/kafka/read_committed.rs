@@ -1,4 +1,4 @@
-//! Consumers that check transactions by reading only committed records, over Kafka's protocol and over AMQP.
+//! Simulated Kafka and AMQP consumers that read only committed records, to check the outcome of Kafka transactions.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

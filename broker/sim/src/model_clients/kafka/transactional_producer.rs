@@ -1,5 +1,7 @@
-//! A simulated Kafka producer that uses either version of the transaction protocol. To test the broker, it also
-//! abandons transactions, fences itself, and sends late copies of its requests.
+//! A simulated Kafka producer that writes in transactions.
+//!
+//! It uses the transaction protocol from either before or after KIP-890. To test the broker, it also abandons
+//! transactions, fences its own earlier instance, and sends delayed duplicates of its requests.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! The error for an operation that a client is not authorized to perform, with RabbitMQ's text where there is one.
+//! The error for an operation that a client is not authorized to perform.
+//!
+//! The wording is RabbitMQ's wherever RabbitMQ has the same error.
 
 use std::fmt;
 

@@ -1,4 +1,6 @@
-//! Maps user tags to management roles, which authorize cluster-wide requests rather than access to a queue or exchange.
+//! Derives a user's management role from the user's tags.
+//!
+//! A role authorizes cluster-wide requests, not access to a queue or exchange.
 
 use crate::Identity;
 

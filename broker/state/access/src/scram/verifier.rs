@@ -1,4 +1,6 @@
-//! The stored SCRAM credential (verifier) against which a login is checked. Its text is that of RFC 5803.
+//! The stored SCRAM credential (verifier) against which a login is checked.
+//!
+//! It is written in the text format of RFC 5803.
 
 use std::fmt;
 use std::num::NonZero;

@@ -1,5 +1,6 @@
-//! Encodes and decodes the payload of a Raft log entry: batches of commands from the members that clients are connected
-//! to (gateways).
+//! Encodes and decodes the payload of a Raft log entry, which consists of batches of commands.
+//!
+//! The batches come from the members that clients are connected to (gateways).
 //!
 //! ```text
 //! entry   = version u8 | time_ms u64 le | batch…

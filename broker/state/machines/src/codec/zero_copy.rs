@@ -1,4 +1,4 @@
-//! Zero-copy encoding: the output is a list of buffers that shares large byte strings with their source.
+//! Encodes values without copying their large byte strings, by producing a list of shared buffers.
 
 use super::{Codec, Writer};
 use bytes::Bytes;

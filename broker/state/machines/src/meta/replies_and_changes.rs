@@ -1,5 +1,5 @@
-//! The outputs of applying a command to the cluster's metadata: the reply to the member that sent it, and notices of
-//! what changed.
+//! The types that the metadata state machine returns after applying a command: a reply for the command's sender, and
+//! notifications of what changed.
 
 use super::topology::refuse_publishes_before_delete::ClosedQueues;
 use crate::codec::{codec_enum, codec_struct};

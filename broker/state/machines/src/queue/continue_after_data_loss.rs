@@ -1,5 +1,6 @@
-//! Lets queues continue from a replica that lacks log entries or message contents, as a last resort after a permanent
-//! loss of quorum.
+//! Lets queues resume from an incomplete replica, as a last resort after a permanent loss of quorum.
+//!
+//! The replica may lack log entries or message contents.
 //!
 //! This happens when a forced recovery of their Raft group finds no better replica.
 

@@ -1,5 +1,6 @@
-//! Stores dead-lettered messages until their target queues have them. Also records which ones each target queue has
-//! received, so that duplicates are dropped.
+//! Stores dead-lettered messages until they have reached their target queues.
+//!
+//! Also records which dead letters each target queue has received, so that duplicates are dropped.
 //!
 //! **Exactly once from queue to queue.**
 //! - A log entry may reject a message, or return it to its queue more often than the delivery limit allows. The same

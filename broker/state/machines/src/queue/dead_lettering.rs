@@ -1,5 +1,5 @@
-//! Dead-lettering in the queue state machine: hands out the dead letters that leave its queues, and stores those that
-//! arrive from other Raft groups.
+//! Dead-lettering in the queue state machine: lists the dead-lettered messages that await forwarding, and stores those
+//! that arrive from queues in other Raft groups.
 
 use super::command::{IfFull, Span};
 use super::dead_letter_store::{DeadLetter, DeadLetterOrigin, DeadMessage};

@@ -1,5 +1,7 @@
-//! Queues with `x-message-deduplication`: they take no second message with the same `x-deduplication-header` while the
-//! first one is in the queue or unacknowledged. The publisher of such a duplicate gets a confirm.
+//! Drops duplicate messages in queues declared with `x-message-deduplication`.
+//!
+//! A message is a duplicate if another with the same `x-deduplication-header` is still queued or unacknowledged. The
+//! publisher of a duplicate still gets a confirm.
 
 use super::in_place_restore::Restore;
 use super::message_properties::header;

@@ -1,4 +1,7 @@
-//! Remembers the deleted queues of a Raft group in bounded memory.
+//! Remembers which queues of a Raft group have been deleted, to distinguish them from queues that have not been created
+//! yet.
+//!
+//! It needs only a bounded amount of memory.
 
 use crate::codec::codec_struct;
 use crate::ids::QueueId;

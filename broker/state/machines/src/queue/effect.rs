@@ -1,5 +1,6 @@
-//! The outputs (effects) of the queue state machine, such as publisher confirms, deliveries and replies. Each goes to
-//! the member that a client is connected to, or to the Raft leader.
+//! The outputs (effects) of the queue state machine, such as publisher confirms, deliveries and replies.
+//!
+//! Each effect is addressed either to the member that a client is connected to, or to the Raft leader.
 
 use super::mqtt_state::{PacketId, Search};
 use crate::MachineVersion;

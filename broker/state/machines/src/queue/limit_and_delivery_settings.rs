@@ -1,5 +1,6 @@
-//! The settings that limit a queue and order its deliveries, such as what happens when the queue is full. They come
-//! from queue arguments and policies.
+//! A queue's limits and delivery settings, such as maximum length, overflow behaviour, message TTL and priorities.
+//!
+//! They come from queue arguments and policies.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
 

@@ -1,5 +1,6 @@
-//! Puts back the messages that were lost in a failover to a standby cluster, by appending them to a queue that stays in
-//! use.
+//! Restores messages that a queue lost in a failover to a standby cluster.
+//!
+//! The messages are appended while the queue stays in use.
 //!
 //! Each has a position in its source, a queue of the former primary. A queue remembers the position of the last message
 //! that it took from each source, and takes only the next one. So any number of restores may run or be interrupted, and

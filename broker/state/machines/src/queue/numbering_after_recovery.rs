@@ -1,5 +1,6 @@
-//! Keeps a Raft group from assigning a sequence number twice when it has lost quorum and is forced to continue from an
-//! older state. Each such new start (an incarnation) gets its own range of numbers.
+//! Keeps a Raft group from reusing sequence numbers after a forced recovery from quorum loss.
+//!
+//! Each recovery starts a new *incarnation* of the group, with its own range of numbers.
 //!
 //! After a forced recovery, a group continues from an older state in a new incarnation. It may not know all numbers
 //! that it assigned before, but other groups and gateways may. The numbers of each incarnation therefore begin above

@@ -1,5 +1,6 @@
-//! Deliberate bugs in queues and streams, which check that the simulator finds such bugs: when each is triggered, and
-//! what it does.
+//! Deliberate bugs in queues and streams, which tests switch on to check that the simulator detects them.
+//!
+//! This file defines when each bug is triggered, and what it does.
 
 use super::command::{Outcome, Span};
 use super::machine::QueueMachine;

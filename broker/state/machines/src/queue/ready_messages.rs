@@ -1,5 +1,6 @@
-//! The ready messages of a queue, ordered by priority, and within a priority by the time of publishing. In a queue with
-//! `x-delayed-retry-min`, a returned message is delayed for a while before it can be delivered again.
+//! Holds the messages of a queue that await delivery, ordered by priority and then by time of publishing.
+//!
+//! In a queue with `x-delayed-retry-min`, a requeued message is delayed for a while before it can be delivered again.
 
 use super::browsing::Bookmark;
 use super::message_groups::{GroupedMessages, Taker};

@@ -1,5 +1,6 @@
-//! The replicated clock of a Raft group, which advances with the timestamps of its log entries (docs/internals/decisions.md,
-//! "Group time").
+//! The replicated clock of a Raft group, which advances with the timestamps of the group's log entries.
+//!
+//! See docs/internals/decisions.md, "Group time".
 //!
 //! A group is *without cluster time* while its leader knows no agreed time. Its time then lags, and jumps forward with
 //! the next agreed stamp. That jump did not pass for the time limits that began without cluster time, so these are

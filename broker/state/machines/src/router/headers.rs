@@ -1,5 +1,6 @@
-//! Matching of message headers with the bindings of a headers exchange (AMQP 0-9-1 §3.1.3.4, with RabbitMQ's
-//! `-with-x`).
+//! Matches a message's headers against the bindings of a headers exchange.
+//!
+//! Follows AMQP 0-9-1 §3.1.3.4, and also supports RabbitMQ's match modes `all-with-x` and `any-with-x`.
 
 use crate::field_table::{Arguments, Value};
 

@@ -1,5 +1,6 @@
-//! Keeps Raft log entries, and the replicas of deleted Raft groups, until the continuous backup (the archive) has
-//! copied them.
+//! Delays the deletion of Raft log entries until the continuous backup (the archive) has copied them.
+//!
+//! The replicas of deleted Raft groups are kept until then too.
 //!
 //! The archived index is a floor of compaction on every replica, and outranks the forced compactions. The host does not
 //! limit what it keeps. Its caller measures that with [`Host::count_retained`], and gives up the oldest part.

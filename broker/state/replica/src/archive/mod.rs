@@ -1,5 +1,5 @@
-//! What Raft replicas do for the continuous backup (the archive): they retain their logs, report their log positions,
-//! and supply the data.
+//! The Raft replicas' part in continuous backup: they keep log entries until these are archived, report their log
+//! positions, and supply the data to upload.
 //!
 //! | file | holds |
 //! |---|---|

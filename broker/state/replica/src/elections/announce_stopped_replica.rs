@@ -1,5 +1,7 @@
-//! Tells the other replicas of a Raft group that this replica has stopped taking part (resigned), although its member
-//! is still up. The notice is repeated regularly.
+//! Tells the other replicas of a Raft group that this replica has stopped, although the broker process is still
+//! running.
+//!
+//! Such a replica is said to have resigned. The notice is repeated regularly.
 //!
 //! If the leader of a quiesced group resigns, its followers must be told, even if a link loses the first message.
 //! Otherwise they would stay quiesced for ever, since the leader's member is alive. If a follower resigns, neither the

@@ -1,4 +1,6 @@
-//! Restarts a Raft group that has permanently lost quorum from one surviving replica on a running member.
+//! Recovers a Raft group from permanent quorum loss, by rebuilding the group around one surviving replica.
+//!
+//! The member that holds this copy of the group keeps running.
 //!
 //! That copy becomes the first replica of the group's next incarnation. `holdfast_machines::meta::NextIncarnation`
 //! describes what the metadata does for this.

@@ -1,4 +1,4 @@
-//! Forced recovery of a Raft group that has permanently lost quorum, from a surviving replica.
+//! Forces a Raft group back into service from a surviving replica after the group has permanently lost quorum.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,7 @@
-//! Counts the in-sync replicas, and the replicas on which an entry is durable. Some confirms wait for more copies than
-//! a majority (`min-in-sync-replicas`).
+//! Counts how many replicas of a Raft group are in sync, and how many have a given log entry on disk.
+//!
+//! The setting `min-in-sync-replicas` needs these counts: it can make a publisher confirm wait for more replicas than a
+//! majority.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

@@ -1,5 +1,7 @@
-//! A partial replica follows its group, but lacks the messages from before its creation. A queue with `ha-sync-mode:
-//! manual` gets such a replica when its number of replicas is raised.
+//! Supports partial replicas, which receive a queue's new messages but lack the older ones, like RabbitMQ's
+//! unsynchronised mirrors.
+//!
+//! A queue with `ha-sync-mode: manual` gets such a replica when its number of replicas is raised.
 //!
 //! The first Raft snapshot of a partial replica brings the machine's state, but no message contents. From then on the
 //! replica gets every entry, like any learner. New messages are therefore on its disk too, but a long queue is copied

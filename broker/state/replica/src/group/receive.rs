@@ -1,4 +1,4 @@
-//! Handles the messages that a running replica receives from its peers.
+//! Handles the Raft protocol messages that a running replica receives from the other replicas of its group.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::ids::{MemberId, ReplicaId};

@@ -1,5 +1,6 @@
-//! Runs the ticks of a Raft group. An idle group quiesces: it gets no ticks until there is work again
-//! (docs/internals/decisions.md, "One Raft group for each queue").
+//! Runs the timer ticks of a Raft group, and suspends them while the group is idle.
+//!
+//! Such a group is said to quiesce. See docs/internals/decisions.md, "One Raft group for each queue".
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

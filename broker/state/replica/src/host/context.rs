@@ -1,4 +1,6 @@
-//! The state that is shared by all Raft replicas in a `Host`, the component that runs many Raft groups on a member.
+//! The state that a member's Raft replicas share across Raft groups.
+//!
+//! It belongs to the `Host`, the component that runs these replicas.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

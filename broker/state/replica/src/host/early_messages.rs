@@ -1,5 +1,6 @@
-//! Buffers messages for Raft groups that this member does not know yet. A peer may have learned of a new group from the
-//! metadata a moment earlier.
+//! Buffers Raft protocol messages that arrive for a new Raft group before this member knows that the group exists.
+//!
+//! The sender may have learned of the group from the cluster's metadata a moment earlier.
 
 use std::collections::BTreeMap;
 

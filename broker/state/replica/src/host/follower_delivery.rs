@@ -1,5 +1,6 @@
-//! Lets a member deliver messages to its consumers from its own follower replica, so that the Raft leader need not send
-//! the contents once for replication and again for delivery.
+//! Lets a member deliver messages to consumers from its local Raft follower.
+//!
+//! The leader then need not send each payload twice, once for replication and again for delivery.
 
 use bytes::Bytes;
 use holdfast_journal::EntryReader;

@@ -1,4 +1,6 @@
-//! The multi-Raft host: all replicas of a member, and the calls that drive them.
+//! Runs all Raft replicas of one member, and provides the API through which the broker drives them.
+//!
+//! This component is called the multi-Raft *host*.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,6 @@
-//! Catches panics in the code of a replica. raft-rs panics if its state is inconsistent, or if its storage cannot read
-//! an entry. Only the affected replica is then taken out of service, and the process continues.
+//! Catches a panic in a Raft replica, so that only that replica stops and the process continues.
+//!
+//! raft-rs panics if its state is inconsistent, or if its storage cannot read an entry.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};

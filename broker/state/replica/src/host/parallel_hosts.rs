@@ -1,5 +1,6 @@
-//! Lets a member split its Raft groups into several sets (hosts) that run in parallel and share memory, the disk and
-//! one write-ahead log.
+//! Lets a member divide its Raft groups into sets, called *hosts*, that run in parallel.
+//!
+//! The hosts share memory, the disk and one write-ahead log.
 //!
 //! They also share the numbers of write batches, and the journal's maintenance reports.
 //!

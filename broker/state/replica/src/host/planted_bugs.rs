@@ -1,4 +1,4 @@
-//! Injects the panics with which the simulator tests that a replica recovers from them.
+//! Injects panics into Raft replicas, so that the simulator can test that the replicas recover.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

@@ -1,5 +1,6 @@
-//! Creates the replicas of new groups, adds replicas to existing groups, starts replicas from their disk, and destroys
-//! replicas.
+//! Creates a member's Raft replicas, loads them from disk, and destroys them.
+//!
+//! A new replica belongs to a new Raft group, or is added to an existing one.
 //!
 //! All initial replicas start in term 1, with their vote given to the chosen leader. Their log begins at index 1,
 //! which stands for the creation itself. The chosen leader first makes this creation record durable. Then it becomes

@@ -1,4 +1,4 @@
-//! Reports how far this member's replicas lag behind their leaders, for its log and its status.
+//! Measures how far this member's Raft replicas lag behind their leaders, for logging and status reports.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

@@ -1,4 +1,7 @@
-//! Detects that two replicas' Raft logs have forked, by recording and comparing how each recent term began.
+//! Detects that the Raft logs of two replicas hold conflicting histories (a fork), as can happen after members start
+//! from outdated disks.
+//!
+//! Replicas record how each recent term began, and compare these records.
 //!
 //! These records outlast compaction and restarts.
 //!

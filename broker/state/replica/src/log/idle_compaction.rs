@@ -1,5 +1,7 @@
-//! Compacts the Raft logs of slow and idle queues. These may never write enough to trigger a regular compaction, and
-//! each would keep megabytes of consumed messages.
+//! Compacts the Raft logs of queues with little or no traffic.
+//!
+//! Such a queue may never write enough to trigger a regular compaction, and would otherwise keep megabytes of consumed
+//! messages.
 
 use std::ops::Bound::{Excluded, Unbounded};
 

@@ -1,4 +1,6 @@
-//! A group's log in the form that raft-rs reads. The index is in memory, and payloads are in the cache or on disk.
+//! Presents a Raft group's log to the raft-rs library.
+//!
+//! The index of the entries is in memory, and their payloads are in the cache or on disk.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Limits how much log is replayed at startup, with one budget for all Raft groups.
+//! Keeps restarts fast by limiting the amount of Raft log that a member must replay at startup. All its Raft groups
+//! share this limit.
 //!
 //! See docs/internals/decisions.md, "Checkpoints".
 //!

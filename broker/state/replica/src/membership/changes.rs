@@ -1,4 +1,4 @@
-//! Membership changes: checks the proposed ones, and applies the committed ones.
+//! Validates proposed changes to a Raft group's membership, and applies them once they are committed.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::ids::ReplicaId;

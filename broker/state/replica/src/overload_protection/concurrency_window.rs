@@ -1,4 +1,5 @@
-//! An adaptive limit on how much work a member has in flight.
+//! Limits how much work a member has in flight, much like TCP's congestion window. The limit halves when the member's
+//! timer ticks run late, and grows slowly while they are on time.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! Limits how many Raft groups leave their idle state and hold elections at once, since a member's failure or return
-//! affects thousands.
+//! Limits how many Raft groups hold elections at the same time.
+//!
+//! When a member fails or returns, thousands of idle groups may need to wake up.
 //!
 //! With the limit, each election ends before its timeout, and no iteration of the event loop is long.
 

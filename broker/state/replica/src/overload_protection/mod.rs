@@ -1,5 +1,6 @@
-//! Overload protection: bounds the work that a member has in flight, so that it makes progress under any load
-//! (docs/internals/decisions.md, "Overload").
+//! Protects a member from overload by limiting how much Raft work, such as elections and heartbeats, it does at once.
+//!
+//! The member thus makes progress under any load (docs/internals/decisions.md, "Overload").
 //!
 //! | file | holds |
 //! |---|---|

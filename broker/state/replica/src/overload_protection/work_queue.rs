@@ -1,4 +1,4 @@
-//! A FIFO queue of work for many Raft groups, with a limit on how many are in flight.
+//! A FIFO queue of Raft groups that have work pending, which limits how many groups are served at once.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,5 +1,5 @@
-//! Repairs a running replica whose log has damaged records. The replica stops, gets the lost records back from its
-//! peers, and continues where it stopped.
+//! Repairs damaged records in a replica's Raft log without restarting the broker. The replica pauses, fetches the lost
+//! records from its peers, and resumes.
 //!
 //! For other members, this looks like a restart of the process, so it is safe:
 //! - While the replica is stopped, it neither votes, campaigns, acknowledges nor leads.

@@ -1,5 +1,6 @@
-//! Repairs a replica at startup, after a damaged disk has lost known parts of its log. The replica gets these parts
-//! back from its peers, and continues as the same replica.
+//! Repairs a replica's damaged Raft log at startup, by fetching the lost entries from its peers.
+//!
+//! It must be known which parts of the log the disk has lost. The replica keeps its identity.
 //!
 //! This is safe for two reasons:
 //! - Until everything is durable again, the replica neither votes, campaigns nor acknowledges, as if its member were

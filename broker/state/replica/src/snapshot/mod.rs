@@ -1,4 +1,6 @@
-//! Transfers Raft snapshots from a leader to a follower, with a protocol of its own instead of raft-rs' messages.
+//! Transfers Raft snapshots from a leader to a follower.
+//!
+//! The transfer uses Holdfast's own protocol, not the snapshot messages of the `raft-rs` library.
 //!
 //! | file | holds |
 //! |---|---|

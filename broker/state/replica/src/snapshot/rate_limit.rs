@@ -1,4 +1,4 @@
-//! Limits the rate at which Raft snapshots are sent. The disks and the network are needed for clients too.
+//! Limits the rate at which Raft snapshots are sent, to leave disk and network bandwidth for clients.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,5 @@
-//! Receives a Raft snapshot on a follower, and writes its message contents to disk as they arrive.
+//! Receives a Raft snapshot on a follower. The payloads of the queued messages in the snapshot are written to disk as
+//! they arrive.
 //!
 //! raft-rs gets the snapshot only when all these payloads are durable in the journal and the machine's state is
 //! complete. The leader is answered only when the log's new position is durable too.

@@ -1,5 +1,4 @@
-//! Sends a Raft snapshot to a follower: the state machine's state, and the contents of the stored messages that the
-//! follower lacks.
+//! Sends a Raft snapshot to a follower, together with the payloads of the queued messages that the follower lacks.
 //!
 //! They are sent in chunks that bypass raft-rs.
 //!

@@ -1,4 +1,5 @@
-//! Determines each member's pod template during a rolling update, and its health with that template.
+//! Determines, during a rolling update, which version of the pod template each member runs and whether the member is
+//! healthy.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,5 +1,6 @@
-//! Computes the conditions that summarise all backup schedules of a cluster. A cluster without schedules does not have
-//! them.
+//! Computes the status conditions that summarise a cluster's scheduled backups.
+//!
+//! These conditions are omitted if the cluster has no backup schedule.
 
 use super::super::super::observe::scheduled_backup_health::ScheduleFacts;
 use crate::{

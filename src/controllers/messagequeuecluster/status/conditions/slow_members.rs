@@ -1,4 +1,6 @@
-//! The condition `MemberSlow`. The brokers work around a slow member, so the cluster stays `Ready` and is not `Degraded`.
+//! Computes the status condition `MemberSlow`, which reports that a member of the cluster is slow.
+//!
+//! The brokers work around a slow member, so the cluster stays `Ready` and is not `Degraded`.
 
 use std::collections::BTreeMap;
 

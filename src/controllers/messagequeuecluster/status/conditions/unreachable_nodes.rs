@@ -1,5 +1,6 @@
-//! Reports members whose Kubernetes node is unreachable, as long as the operator does not consider them permanently
-//! lost.
+//! Writes the status message about members whose Kubernetes node is unreachable.
+//!
+//! It covers the time until the operator considers such a member permanently lost.
 
 use jiff::SignedDuration;
 

@@ -1,4 +1,6 @@
-//! Reports the queues that would become unavailable if a zone failed, from the reports of all brokers.
+//! Reports in the cluster's status which queues would become unavailable if an availability zone failed.
+//!
+//! It combines information from all brokers.
 
 use std::collections::BTreeMap;
 

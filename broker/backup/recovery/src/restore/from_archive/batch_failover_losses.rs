@@ -1,4 +1,7 @@
-//! Selects and batches the messages that one queue has lost in a failover and that the new primary still lacks.
+//! Selects the messages that a queue lost in a failover to a standby cluster, and groups them into batches to be
+//! restored.
+//!
+//! Messages that the new primary already has are left out.
 
 use std::collections::BTreeMap;
 

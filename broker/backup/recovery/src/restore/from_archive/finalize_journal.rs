@@ -1,5 +1,5 @@
-//! The last step of a restore from the backup archive: prepares the restored journal so that the first member of a new
-//! cluster can start from it.
+//! The last step of a restore from the backup archive: prepares the restored write-ahead log (journal) so that the
+//! first member of a new cluster can start from it.
 //!
 //! Only checkpoints are written.
 

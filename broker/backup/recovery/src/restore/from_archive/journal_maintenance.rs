@@ -1,4 +1,6 @@
-//! Runs the journal's background maintenance on the restore's own thread.
+//! Runs the maintenance tasks of the write-ahead log (journal) during a restore from the backup archive.
+//!
+//! These normally run in the background, but here they run on the restore's thread.
 
 use holdfast_journal::{FileSystem, Op};
 

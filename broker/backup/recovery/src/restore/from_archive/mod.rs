@@ -1,5 +1,7 @@
-//! Restores a cluster from the backup archive: replays the archived snapshots and log entries into a journal, from
-//! which the new cluster's first member starts.
+//! Restores a cluster from the backup archive.
+//!
+//! The archived Raft snapshots and log entries are replayed into a write-ahead log (journal), from which the new
+//! cluster's first member starts.
 //!
 //! The journal is written as a Raft follower would write it (docs/internals/decisions.md, "One reader for restores and
 //! standbys").

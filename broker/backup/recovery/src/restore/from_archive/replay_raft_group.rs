@@ -1,4 +1,6 @@
-//! Applies one Raft group's archived snapshots and entries to the journal that is being restored, as a follower would.
+//! Restores one Raft group by replaying its snapshots and log entries from the backup archive.
+//!
+//! They are applied to the new write-ahead log (journal) as a follower would apply them.
 
 use bytes::Bytes;
 use holdfast_archive::{LogPosition, Piece};

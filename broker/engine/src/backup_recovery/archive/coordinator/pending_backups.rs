@@ -1,4 +1,6 @@
-//! Tracks the requests to create a backup, or to stop retaining one, until the backup archive has recorded them.
+//! Tracks pending requests to create or release a backup in object storage (the backup archive).
+//!
+//! A request is pending until the archive has recorded it. A released backup is no longer retained.
 //!
 //! Pending requests are not replicated: callers repeat them.
 

@@ -1,5 +1,6 @@
-//! Computes the status of the backup archive, on the leader of the metadata Raft group, and logs changes of that
-//! status.
+//! Computes the status of the backup archive, and logs when that status changes.
+//!
+//! This runs on the leader of the metadata Raft group.
 
 use holdfast_archive::{Gap, Head, PointRef, TOLERANCE_MS, time_text};
 use holdfast_machines::ids::RaftGroupId;

@@ -1,5 +1,7 @@
-//! Keeps this member's view of the backup archive up to date, from the status that the metadata Raft leader broadcasts
-//! and from the cluster's metadata.
+//! Tracks the status of the backup archive on this member, by listening to broadcasts from the leader of the metadata
+//! Raft group.
+//!
+//! It also takes information about the archive from the cluster's metadata.
 
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::meta::{self, ArchiveRecord};

@@ -1,5 +1,6 @@
-//! Tracks how quickly each member responds while the cluster creates a recovery point for backups, and chooses the slow
-//! members that the next attempt leaves out.
+//! Tracks how quickly each member responds while the cluster creates a backup's recovery point.
+//!
+//! It also chooses the slow members that the next attempt leaves out.
 //!
 //! A member that is left out is still sent each `Close`, with a limit of 0. Its response shows when it is quick again.
 

@@ -1,5 +1,5 @@
-//! Records the log positions of this member's Raft replicas, from which the metadata leader builds a recovery point for
-//! backups.
+//! Records the log positions of this member's Raft replicas. The leader of the metadata Raft group combines the
+//! members' positions into a point to which a backup can be restored.
 //!
 //! Only positions that the leader may not know yet are recorded.
 

@@ -1,5 +1,6 @@
-//! Schedules the attempts to create a recovery point for backups, and limits how long each attempt may pause publisher
-//! confirms and deliveries.
+//! Schedules the creation of recovery points: the moments to which a cluster can be restored from its backup archive.
+//!
+//! Also limits how long each attempt to create one may pause deliveries and publisher confirms.
 
 use holdfast_machines::time::{Duration, Instant};
 

@@ -1,5 +1,6 @@
-//! Uploads this member's Raft log entries and snapshots to the backup archive when the metadata leader asks for them,
-//! and retains entries that are not archived yet.
+//! Uploads this member's Raft log entries and snapshots to the backup archive.
+//!
+//! The leader of the metadata Raft group asks for the uploads. Entries are retained until they are archived.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Keeps MQTT client ids unique: a connection claims its id in the metadata, and releases it when it ends.
+//! Keeps MQTT client ids unique across the cluster. Each connection claims its id in the cluster's metadata, and
+//! releases the id on disconnect.
 
 use holdfast_access::{Identity, Operation, Resource};
 use holdfast_amqp_codec::{ReplyCode, ShortStr};

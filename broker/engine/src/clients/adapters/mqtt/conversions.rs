@@ -1,4 +1,4 @@
-//! Converts between the types of an MQTT session and those of the state machines.
+//! Converts between the Rust types of the MQTT protocol code and those of the broker's Raft state machines.
 
 use holdfast_amqp_codec::{Properties, ShortStr};
 use holdfast_machines::codec::{Codec, Message};

@@ -1,5 +1,6 @@
-//! Skips QoS 0 messages for offline MQTT sessions that are configured not to keep them. Such a message is not routed to
-//! them, so their queues stay idle.
+//! Skips QoS 0 messages for offline MQTT sessions that are configured not to keep such messages.
+//!
+//! The messages are left out during routing, so the sessions' queues stay idle.
 
 use std::cell::LazyCell;
 

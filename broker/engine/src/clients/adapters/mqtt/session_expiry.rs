@@ -1,6 +1,7 @@
-//! Expires the sessions of disconnected MQTT clients, and publishes their wills. The metadata leader scans the
-//! sessions, and measures how long each client has been gone. It publishes a will before it removes it, so a new leader
-//! may repeat one. A new leader also restarts all timers.
+//! Expires the sessions of disconnected MQTT clients, and publishes their last-will messages.
+//!
+//! The leader of the metadata Raft group scans the sessions, and measures how long each client has been gone. A will is
+//! published first and removed afterwards, so a new leader may publish it again. A new leader also restarts all timers.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! After a forced failover, keeps trying to write the record that fences off the former primary cluster into that
-//! cluster's backup archive.
+//! After a forced failover, keeps trying to fence the former primary cluster by writing a record to its backup archive.
 //!
 //! The new primary already serves clients, but the former one stops only once the archive has this record.
 

@@ -1,5 +1,6 @@
-//! Before a restore or a standby bootstraps a new cluster, checks that the location for that cluster's own backup
-//! archive is usable and empty.
+//! Checks that a new cluster has a usable, empty location for its own backup archive.
+//!
+//! The check runs before the cluster is created from another cluster's archive, by a restore or from a standby.
 //!
 //! Two clusters must never share an archive URL, so a URL that already has index pages is refused.
 

@@ -1,5 +1,6 @@
-//! A member's self-test over the Kafka protocol: produces a record to the member's own canary stream, which serves as
-//! the topic, and fetches the record back.
+//! A member's self-test (canary) over the Kafka protocol: produces a test record and fetches it back.
+//!
+//! The member's own canary stream serves as the topic.
 
 use holdfast_kafka::Code;
 use holdfast_kafka::codec::{Batches, Format, Placed, Reader, Wire, Writer};

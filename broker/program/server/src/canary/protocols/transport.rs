@@ -1,5 +1,6 @@
-//! Sends and receives bytes for the probes with which a member tests its own listeners, either directly on a socket or
-//! in WebSocket frames (RFC 6455).
+//! Sends and receives bytes for the canary, the built-in client with which a member tests its own listeners.
+//!
+//! The bytes travel either directly on a socket or in WebSocket frames (RFC 6455).
 
 use std::io;
 

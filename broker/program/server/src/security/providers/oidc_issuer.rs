@@ -1,5 +1,6 @@
-//! Fetches and caches the signing keys (JWKS) of one token issuer, and verifies its tokens. While the issuer is
-//! unavailable, the last set stays in use, and a copy on disk outlasts a restart.
+//! Fetches and caches the signing keys (JWKS) of one OpenID Connect issuer, and verifies login tokens with them.
+//!
+//! While the issuer is unavailable, the cached keys stay in use. A copy on disk survives a restart.
 
 use std::fs::File;
 use std::io::{self, Write};

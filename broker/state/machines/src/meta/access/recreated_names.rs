@@ -1,5 +1,8 @@
-//! Detects that a user or virtual host was deleted and created again under the same name. A member that lags may apply
-//! the deletion and the creation together, or get a snapshot instead of both, and must still close the old connections.
+//! Detects that a user or virtual host was deleted and created again under the same name, so that its old connections
+//! can be closed.
+//!
+//! A member that lags may never see the name missing: it may apply the deletion and the creation together, or get a
+//! snapshot instead of both.
 
 use crate::codec::codec_struct;
 use crate::meta::machine::MetaMachine;

@@ -1,4 +1,5 @@
-//! The changes to the cluster's metadata for continuous backup, restores, and forced recovery after a loss of quorum.
+//! The parts of the metadata state machine that handle continuous backup, restores, and forced recovery from quorum
+//! loss.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,5 +1,6 @@
-//! Tracks which Raft groups still lack a majority of their intended voters after a restore from the backup archive,
-//! which starts each with one replica.
+//! Tracks which Raft groups still have too few replicas after a restore from the backup archive.
+//!
+//! A restored group starts with one replica, and is tracked until it has a majority of its intended voters.
 //!
 //! After a switchover, a group's confirms wait until it has had that majority once, because a planned step must not put
 //! a confirmed message on one disk alone. Exists from [`crate::MachineVersion::ARCHIVE`] on.

@@ -1,4 +1,6 @@
-//! Restores a topic, a stream or the streams of a virtual host into a running cluster.
+//! The metadata state machine's part in restoring backed-up streams into a running cluster.
+//!
+//! A restore covers one Kafka topic, one stream, or the streams of a virtual host.
 //!
 //! Each stream is filled like a queue (`in_place_restore.rs`), but all stay locked until one command opens them, and adds their
 //! exchanges and bindings. So no client sees some partitions without the others, or without its group's offsets.

@@ -1,5 +1,6 @@
-//! Cluster-wide metadata: members, the version of the state machines, global parameters, and the queues for health
-//! checks.
+//! The replicated metadata about the cluster itself, such as its members and global parameters.
+//!
+//! It also includes the version of the Raft state machines, and the queues that health checks use.
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Tracks and raises the cluster-wide version of the state machines, which fixes what the commands in Raft logs mean.
+//! Tracks and raises the cluster-wide version of the Raft state machines. This version determines how replicas
+//! interpret the commands in their logs.
 //!
 //! The metadata Raft group changes its [`MachineVersion`] first, and the other groups follow.
 

@@ -1,4 +1,4 @@
-//! Expands the variable `{client_id}` in the patterns of topic permissions.
+//! Substitutes an MQTT client's id for `{client_id}` in the regular expressions of topic permissions.
 
 use std::sync::{Mutex, PoisonError};
 

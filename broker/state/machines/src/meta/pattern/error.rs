@@ -1,4 +1,4 @@
-//! The errors for regular expressions that are rejected.
+//! The errors that explain why the broker rejects a user-supplied regular expression.
 
 use super::MAX_TEXT_BYTES;
 use super::backtracking::{MAX_STEPS, USUAL_NAME};

@@ -1,4 +1,4 @@
-//! Regular expressions for names, used by permissions and policies.
+//! The regular expressions with which permissions and policies match the names of queues and exchanges.
 //!
 //! A member checks the size of a pattern before it proposes the command that sets it. The machine itself accepts
 //! patterns of any size, so that those in old logs and snapshots keep their meaning.

@@ -1,5 +1,6 @@
-//! Expands the variables `{username}` and `{vhost}` in the patterns of topic permissions. A name is text, never a part
-//! of the regular expression.
+//! Expands the variables `{username}` and `{vhost}` in the regular expressions of topic permissions.
+//!
+//! The substituted values are escaped, so they match literally.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,5 @@
-//! Matches the regular expressions that use neither look-around nor back-references.
+//! Matches names against regular expressions that need no backtracking, because they use neither look-around nor
+//! back-references.
 //!
 //! They mean the same as in the `regex_lite` crate.
 

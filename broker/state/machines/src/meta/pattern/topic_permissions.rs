@@ -1,4 +1,6 @@
-//! Matches routing keys against the patterns of topic permissions, which may contain variables.
+//! Matches routing keys against the regular expressions of RabbitMQ-style topic permissions.
+//!
+//! The expressions may contain variables.
 
 use super::interpreted::{self, Variables};
 use super::name_variables::{Spelling, has_wildcard_word};

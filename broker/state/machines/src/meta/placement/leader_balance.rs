@@ -1,4 +1,4 @@
-//! Balances leaders: decides which Raft groups should be led by another of their voters.
+//! Chooses which Raft groups should change their leader, so that leaders are spread evenly across the members.
 //!
 //! A new queue is led by the member to which the declaring client is connected, unless an argument or policy says
 //! otherwise. A client that declares many queues through one connection therefore makes one member lead them all.

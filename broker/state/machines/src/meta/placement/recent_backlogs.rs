@@ -1,4 +1,5 @@
-//! Remembers queue backlogs that were consumed recently, so that replica balancing leaves disk space for their return.
+//! Remembers how large queues have recently been, so that replica balancing leaves enough disk space for them to fill
+//! up again.
 //!
 //! Otherwise each burst would push a replica off a member, and each pause would bring it back.
 

@@ -1,5 +1,7 @@
-//! The metadata for Kafka clients: topic settings, and the internal queue that stores consumer groups. A topic is a
-//! super stream or a single stream.
+//! Stores Kafka topics and their settings in the cluster's metadata.
+//!
+//! A topic is a super stream (a partitioned stream) or a single stream. The metadata also has the internal queue that
+//! stores consumer groups.
 //!
 //! Each partition has its own copy of the settings. Binding a stream to a super stream therefore changes nothing in it.
 

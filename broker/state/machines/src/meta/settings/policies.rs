@@ -1,4 +1,5 @@
-//! Policies: stored by virtual host, matched by name, and merged into the effective policy of each queue.
+//! Stores each virtual host's RabbitMQ-style policies, and computes a queue's effective policy from those that match
+//! its name.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
 use crate::field_table::{Arguments, Value};

@@ -1,4 +1,4 @@
-//! The validation errors of policies.
+//! The errors returned when a RabbitMQ-style policy for queues or exchanges is invalid.
 //!
 //! The metadata state machine stores these texts in its replies, so they are part of its replicated state.
 

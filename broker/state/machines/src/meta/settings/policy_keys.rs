@@ -1,4 +1,6 @@
-//! The keys of policies, their permitted values, and how the replication keys are combined.
+//! Defines the keys that a RabbitMQ-style policy may set, and their permitted values.
+//!
+//! Also defines how the values of the replication keys are combined.
 
 use crate::field_table::{Arguments, Value};
 use crate::meta::links::resolve_federation_policies::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};

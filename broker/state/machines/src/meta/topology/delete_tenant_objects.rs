@@ -1,5 +1,6 @@
-//! Deletes MQTT sessions, queues, exchanges or bindings of a user or virtual host at an administrator's request, to
-//! free the memory that their metadata take.
+//! Bulk-deletes the MQTT sessions, queues, exchanges or bindings that belong to one user or virtual host.
+//!
+//! An administrator requests this to free the memory used by their metadata.
 
 use crate::codec::codec_enum;
 use crate::memory_accounts::{MemoryAccounts, Owner};

@@ -1,5 +1,7 @@
-//! Charges the memory of each queue and exchange, with the bindings that lead to it, to the user who created it.
-//! Without a known creator, it is charged to its virtual host as a whole.
+//! Tracks how much memory the definitions of each user's queues, exchanges and bindings take.
+//!
+//! A queue or exchange is charged to its creator, together with the bindings that lead to it. If the creator is
+//! unknown, the virtual host as a whole is charged.
 
 use std::collections::{BTreeMap, BTreeSet};
 

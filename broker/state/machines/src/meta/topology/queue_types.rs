@@ -1,5 +1,6 @@
-//! The types of queues, and the one table of what each type accepts. It is modelled on the capabilities in RabbitMQ's
-//! `rabbit_queue_type.erl`.
+//! Defines the queue types, and the features that each type supports.
+//!
+//! This is the only such table. It is modelled on the capabilities in RabbitMQ's `rabbit_queue_type.erl`.
 //!
 //! A queue's type is stored as its argument `x-queue-type`, as the client sent it, and only this file reads that text.
 

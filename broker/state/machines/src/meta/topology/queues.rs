@@ -1,4 +1,6 @@
-//! Queues: declaration, comparison with existing queues, exclusive access, and deletion.
+//! Declares and deletes queues in the cluster's replicated metadata.
+//!
+//! Also checks that a repeated declaration matches the existing queue, and enforces exclusive access.
 
 use crate::field_table::{Arguments, Value};
 use crate::ids::{Incarnation, MemberId, QueueId, RaftGroupId, SessionId};

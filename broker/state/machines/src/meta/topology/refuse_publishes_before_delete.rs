@@ -1,5 +1,6 @@
-//! The command that makes queues refuse new messages. The operator sends it before it counts their messages and deletes
-//! the queues.
+//! The Raft command that makes queues refuse publishes when they are about to be deleted.
+//!
+//! The operator sends this command first, then counts the messages in the queues, and then deletes the queues.
 //!
 //! The metadata group only carries it: like any command, it is answered once every member that may confirm messages has
 //! applied it.

@@ -1,4 +1,6 @@
-//! Looks up the message groups of a queue by name and by number. There may be millions, so each takes few bytes and no
+//! A compact lookup table of a queue's message groups (messages that share a key and are delivered in order).
+//!
+//! A group is found by its name or its number. There may be millions of groups, so each takes few bytes and normally no
 //! allocation.
 
 use super::deterministic_slab::{MessageGroupNumber, SlotMap};

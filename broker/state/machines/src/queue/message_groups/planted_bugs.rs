@@ -1,4 +1,5 @@
-//! Deliberate bugs in the ordered delivery of message groups, which check that the simulator finds such bugs.
+//! Deliberate bugs in the ordered delivery of messages that share a key (message groups). Tests switch them on to check
+//! that the simulator detects them.
 
 use super::deterministic_slab::MessageGroupNumber;
 use super::ready_messages::GroupedMessages;

@@ -1,4 +1,5 @@
-//! Lets the message groups of a queue take turns, delivering one message each.
+//! Delivers from a queue's message groups in round-robin order, one message per group. A message group is the set of
+//! messages with the same group key.
 //!
 //! Within a round, the oldest message goes first. A log entry holds many messages and is read as a whole, so in any
 //! other order, a backlog on disk would cost one read for each message.

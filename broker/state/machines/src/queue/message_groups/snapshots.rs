@@ -1,4 +1,4 @@
-//! Writes a queue's message groups to Raft snapshots, and reads them back.
+//! Writes a queue's message groups (sets of messages with the same group key) to Raft snapshots, and reads them back.
 //!
 //! Each message is stored with the number of its group, from which the groups' lists are rebuilt.
 

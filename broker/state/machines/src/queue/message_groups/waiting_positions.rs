@@ -1,5 +1,6 @@
-//! A sorted set of the Raft log positions of the messages that wait in one message group (messages with the same
-//! ordering key).
+//! Tracks which messages are waiting for delivery in one message group (messages that share an ordering key).
+//!
+//! It stores their Raft log positions as a sorted set.
 //!
 //! Most groups have one message, and some have millions.
 

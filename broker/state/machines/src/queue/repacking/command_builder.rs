@@ -1,5 +1,7 @@
-//! Builds the commands that copy the few remaining messages of mostly consumed Raft log entries into a new entry, so
-//! that the old entries can be deleted.
+//! Builds the Raft commands that repack a queue: they copy unconsumed messages from old log entries into a new entry,
+//! so that the old entries can be deleted.
+//!
+//! This applies to entries whose messages have mostly been consumed.
 
 use super::find_live_messages::ScannedEntry;
 use crate::codec::{DecodeError, Message, entry_time_ms, message_at};

@@ -1,5 +1,5 @@
-//! Finds the messages that queues still hold in a range of Raft log entries, so that they can be rewritten to free disk
-//! space.
+//! Scans a range of Raft log entries for messages that are still in a queue. These messages can then be rewritten,
+//! which frees the disk space of the old entries.
 //!
 //! The state machine only keeps counts, so the scan visits the messages. It works in slices, on a copy that shares its
 //! records with the state machine.

@@ -1,4 +1,5 @@
-//! Records which Raft log entry holds a message after the message was rewritten (repacked) to free disk space.
+//! Tracks where each queued message is stored after it was copied to a new Raft log entry. Such copying (repacking)
+//! serves to free disk space.
 //!
 //! This takes about 5 bytes for a message, and 5 for an entry.
 

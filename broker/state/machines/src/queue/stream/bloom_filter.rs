@@ -1,5 +1,7 @@
-//! Bloom filters for RabbitMQ's stream filtering. Each run of consecutive messages (a chunk) has one for its filter
-//! values, so that a consumer skips chunks without reading them.
+//! Bloom filters for RabbitMQ-style stream filtering, which let a consumer skip chunks of a stream that contain no
+//! matching message.
+//!
+//! A chunk is a run of consecutive messages. Each chunk has one Bloom filter over the filter values of its messages.
 
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer};
 use crate::queue::message_properties::header;

@@ -1,4 +1,5 @@
-//! Deduplicates the batches of idempotent Kafka producers, by remembering each producer's last batches in the stream.
+//! Deduplicates the batches that idempotent Kafka producers append to a stream, by remembering each producer's most
+//! recent batches.
 //!
 //! The numbering of each member's commands is not enough, since a client may retry a batch at another member. A
 //! producer is forgotten when the stream's leader finds it idle.

@@ -1,4 +1,6 @@
-//! Merges the many small Raft log entries that hold a run of stream messages (a chunk) into one entry, called a pack.
+//! Merges many small Raft log entries of a stream into one large entry, to save memory and startup time.
+//!
+//! The merged entry is called a *pack*. It holds one *chunk*: a run of consecutive messages.
 //!
 //! A slow publisher makes a log entry for each message, and each entry that stays costs memory and time at every start.
 //! So the leader proposes the messages of a closed chunk again, in one command. The state machine compares them with

@@ -1,4 +1,5 @@
-//! Streams: queues that keep their messages, each under an offset, until retention takes them.
+//! Implements streams: append-only queues whose messages are read by offset and kept until a retention limit is
+//! reached.
 //!
 //! The machine keeps nothing for each message. It knows which log entries hold which offsets ([`Payload`]), and groups
 //! them into chunks. Readers are not part of the state, unless they have a name.

@@ -1,4 +1,6 @@
-//! Kafka's record batches, which a stream stores whole. A batch is one [`Message`] that covers several offsets.
+//! Represents Kafka record batches in a stream, which stores each batch as a unit.
+//!
+//! A batch is one [`Message`] that covers several offsets.
 
 use crate::codec::Message;
 use crate::queue::message_properties::header;

@@ -1,4 +1,5 @@
-//! Matches the common regular expressions of permissions without compiling them, to save memory.
+//! An interpreter for the simple regular expressions that are common in user permissions. It needs less memory than
+//! compiling each expression.
 //!
 //! Compiled, one takes up to 50 KiB, and a fleet of devices has five for each user.
 //!

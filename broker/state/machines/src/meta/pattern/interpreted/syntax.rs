@@ -1,4 +1,4 @@
-//! Defines the subset of regular expression syntax that the broker can match without compiling.
+//! Defines which regular expressions are simple enough for the broker to interpret directly instead of compiling them.
 //!
 //! All of the broker's regex engines accept this subset, and agree on its meaning.
 
