@@ -5,10 +5,12 @@
 
 use tracing_subscriber::EnvFilter;
 
+use super::renamed_log_targets::with_present_path;
+
 const PROGRAM: &str = "holdfast_node";
 /// The crates that [`PROGRAM`] stands for.
 const CRATES: [&str; 3] = ["holdfast_server", "holdfast_management", "holdfast_commands"];
-/// The names of parts after `holdfast_node::`, and the modules that they stand for.
+/// The names of parts after `holdfast_node::`, and the modules of 0.4.0 that they stand for.
 const PARTS: [(&str, &str); 21] = [
     ("admin", "holdfast_server::admin"),
     ("clients", "holdfast_server::network::clients"),
@@ -38,7 +40,8 @@ const ALIASES: [(&str, &str); 2] = [("holdfast_member", "holdfast_server"), ("ho
 
 /// Returns `None` if the text is no filter.
 pub(super) fn parse(text: &str) -> Option<EnvFilter> {
-    let directives: Vec<String> = text.split(',').flat_map(for_modules).collect();
+    let with_both_paths = |directive: String| with_present_path(&directive).into_iter().chain([directive]);
+    let directives: Vec<String> = text.split(',').flat_map(for_modules).flat_map(with_both_paths).collect();
     EnvFilter::builder().parse(directives.join(",")).ok()
 }
 
@@ -67,6 +70,7 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt;
 
     use super::*;
+    use crate::monitoring::renamed_log_targets::RENAMED;
 
     /// Whether debug lines pass: those of links, of the admin API, of log-ins to the management API, of replicas.
     fn passing(text: &str) -> [bool; 4] {
@@ -74,7 +78,7 @@ mod tests {
             [
                 enabled!(target: "holdfast_server::network::peers", Level::DEBUG),
                 enabled!(target: "holdfast_server::admin::restore", Level::DEBUG),
-                enabled!(target: "holdfast_management::requests::caller", Level::DEBUG),
+                enabled!(target: "holdfast_management::requests::authentication", Level::DEBUG),
                 enabled!(target: "holdfast_replica::host", Level::DEBUG),
             ]
         })
@@ -102,9 +106,14 @@ mod tests {
 
     #[test]
     fn every_part_stands_for_a_module_that_exists() {
-        for (_, module) in PARTS {
-            let (name, inside) = module.split_once("::").unwrap_or((module, "lib"));
-            let folder = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(name.trim_start_matches("holdfast_"));
+        let broker = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let parts = PARTS.map(|(_, module)| module);
+        for former in parts.into_iter().chain(RENAMED.iter().map(|(former, _)| *former)) {
+            let module = with_present_path(former).unwrap_or_else(|| former.to_owned());
+            let (name, inside) = module.split_once("::").unwrap_or((&module, "lib"));
+            let name = name.trim_start_matches("holdfast_");
+            let folders = ["program", "backup", "state", ""].map(|layer| broker.join(layer).join(name));
+            let folder = folders.iter().find(|folder| folder.is_dir()).unwrap();
             let path = folder.join("src").join(inside.replace("::", "/"));
             assert!(path.is_dir() || path.with_extension("rs").is_file(), "{module}");
         }

@@ -12,6 +12,7 @@ mod peer_metrics;
 pub(crate) mod probe_and_metrics_routes;
 pub(crate) mod queue_metrics;
 mod quota_metrics;
+mod renamed_log_targets;
 pub(crate) mod resource_usage;
 mod shovel_federation_metrics;
 pub(crate) mod startup_progress;
