@@ -1,8 +1,8 @@
 //! Simulates taking backups under load while members are killed, stopped and partitioned, and checks the messages in
 //! each backup.
 //!
-//! After each successful barrier, the held files of two members are copied slowly, while the members go on changing
-//! them. The messages in the copies are then compared with the clients' ledger.
+//! Each backup begins with a barrier. If that succeeds, the held files of two members are copied slowly, while the
+//! members go on changing them. The messages in the copies are then compared with the clients' ledger.
 //!
 //! Three promises are checked:
 //! - A message that was confirmed before the request of the barrier is in the backup. Messages that a consumer got

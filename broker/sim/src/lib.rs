@@ -13,9 +13,10 @@
 //! | `world` | the agenda of events in virtual time; links and client connections |
 //! | `broker_process`, `disk` | a machine: its process, and its disk, which keeps only synced data |
 //! | `network`, `fault_injection` | the links between machines, and the injected faults |
-//! | `client`, `ledger` | AMQP clients, and what they were told |
+//! | `client` | AMQP clients; the crate `holdfast-ledger` records what they were told |
 //! | `model_clients` | clients that know exactly which messages they must receive |
 //! | `invariants` | one promise in each file, with its source |
+//! | `main`, `rng`, `trace` | the command line; the seeded random numbers; the log of a run |
 //! | `violation` | the error that ends a run |
 //! | `seed_runner`, `minimize` | many seeds over threads, with reports; a failing run made smaller |
 //! | `dynamic_faults` | runs whose faults are drawn while they run: those of `membership`, `backups` and `raft_only` |
@@ -30,7 +31,7 @@
 //! | `quotas` | workers without confirms under changing quotas: no job is gone without its results |
 //! | `jms_prefetch_release` | a consumer that releases its prefetch after each message, under a delivery limit |
 //! | `mqtt_qos2_after_restore` | a QoS 2 publisher that goes on in a cluster with an older state of its session |
-//! | `restore_into_new_cluster` | a new cluster that is built from such copies, and whose messages are consumed |
+//! | `restore_into_new_cluster` | a new cluster that is built from a backup, and whose messages are consumed |
 //! | `restore_in_place` | a virtual host that is restored into that cluster, while its TTLs and delays end |
 //! | `cloned_disks` | copies of the disks that run beside their originals |
 //! | `diverged_replicas` | a cluster that starts from disks which were copied at different times |

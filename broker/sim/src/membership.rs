@@ -1,7 +1,7 @@
 //! Simulates membership changes under load: members are added and removed, and their disks are wiped or damaged.
 //!
-//! These are faults 18, 19, 25, 26 and 29. A replacement keeps the old name. Meanwhile other members are killed,
-//! stopped or partitioned.
+//! These are faults 18, 19, 25, 26 and 29 in [`crate::faults`]. A member that is replaced by a blank disk keeps its
+//! name. Meanwhile other members are killed, stopped or partitioned.
 //!
 //! A disk is removed or damaged only while the cluster is whole. Nobody can restore what two of three disks lost
 //! together. All other faults may happen at any time.

@@ -1,6 +1,6 @@
 //! Generates the plan of a simulator run from a random seed: its clients, its faults and the expected outcome.
 //!
-//! Parts of the plan can be left out, to replay a failing run in a simpler form.
+//! The plan is fixed before the run begins. Parts of it can be left out, to replay a failing run in a simpler form.
 
 use holdfast_machines::MachineVersion;
 

@@ -1,4 +1,4 @@
-//! The status of a shovel or federation link: its state, its message counts, and its current error.
+//! The types for the status of a shovel or federation link: its state, its message counts, and its current error.
 
 /// One of the two connections of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

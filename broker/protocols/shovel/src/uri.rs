@@ -1,4 +1,4 @@
-//! The address of a broker as users write it: `amqp[s]://user:password@host:port/vhost?options`.
+//! Parses the address of a broker as users write it: `amqp[s]://user:password@host:port/vhost?options`.
 
 use std::fmt;
 use std::net::Ipv6Addr;

@@ -1,7 +1,7 @@
 //! Records when clients saw each publish, confirm and ack, to check that each restore point of the backup archive has
 //! the right messages.
 //!
-//! There must be a moment, at the point's time, at which all of this holds for the queues that are not behind:
+//! There must be a moment, at the point's time, at which all of the following holds for the queues that are not behind:
 //!
 //! - A message that was confirmed before, and that no consumer had begun to settle, is there. So a message that a client
 //!   moves is in at least one of its two queues.

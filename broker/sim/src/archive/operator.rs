@@ -1,7 +1,7 @@
 //! Plays the Kubernetes operator in simulations of the backup archive: requests backups and switchovers, and drives the
 //! standby clusters.
 //!
-//! It retries its requests, and checks what the members report and keep.
+//! It retries its requests until they are done, and checks what the members report and keep.
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,8 @@
 //! These are the profiles `kafka` and `transactions`. They suffer the faults of [`crate::streams`]. In some runs,
 //! another cluster then begins from a backup, an archive or a forced recovery, and readers go on where they were.
 //!
-//! `history_checker` and `transaction_checker` have the promises. The clients are in [`crate::model_clients::kafka`].
+//! `history_checker` and `transaction_checker` check the guarantees. The clients are in
+//! [`crate::model_clients::kafka`].
 
 pub mod history_checker;
 pub mod transaction_checker;

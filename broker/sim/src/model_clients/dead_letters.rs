@@ -1,8 +1,9 @@
 //! A simulated client that rejects messages, and checks that they reach all queues bound to the dead-letter exchange.
 //!
-//! Each of these must receive each message exactly once, even if one of them is unavailable for long and the leader of
-//! the source queue dies meanwhile. Each dead-letter queue is read on a channel of its own, so that messages are
-//! rejected even while one of these queues does not answer. One of them is often full, and refuses dead letters then.
+//! Each of these queues must receive each message exactly once, even if one of them is unavailable for long and the
+//! leader of the source queue dies meanwhile. Each dead-letter queue is read on a channel of its own, so that messages
+//! are rejected even while one of these queues does not answer. One of them is often full, and refuses dead letters
+//! then.
 
 use std::collections::{BTreeMap, BTreeSet};
 

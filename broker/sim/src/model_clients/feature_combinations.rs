@@ -1,8 +1,8 @@
 //! A client that checks random combinations of queue features: deduplication, TTL, a length limit, priorities, a
 //! delivery limit, dead-lettering, and transient queues.
 //!
-//! It publishes along every kind of route, with confirms, without, and in transactions. `possible_queue_states` checks
-//! the responses.
+//! It has its queues to itself. It publishes along every kind of route, with confirms, without, and in transactions.
+//! `possible_queue_states` checks the responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 

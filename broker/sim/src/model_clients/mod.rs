@@ -25,8 +25,8 @@
 //! | `shared_prefetch` | several consumers that share queues and prefetches |
 //! | `rpc_client`, `rpc_server` | some ask, and get the answers without a queue; others answer |
 //! | `dead_letters` | dead letters with several targets |
-//! | `stream_writer`, `stream_reader`, `named_stream_consumer` | clients of streams, which share a book ([`crate::streams`]) |
-//! | `kafka` | Kafka clients, which share a book ([`crate::kafka`]) |
+//! | `stream_writer`, `stream_reader`, `named_stream_consumer` | clients of streams, which share a history ([`crate::streams`]) |
+//! | `kafka` | Kafka clients, which share a history ([`crate::kafka`]) |
 //! | `shared_routing_model` | what is known of routes and answers by all clients together |
 
 pub mod amqp_api;

@@ -1,7 +1,7 @@
 //! A simulated client that checks queue expiry (`x-expires`): its queue must exist while it is in use, and be deleted
 //! once it is not.
 //!
-//! Before the queue is deleted, its messages that are due must be in their dead-letter queue.
+//! Nobody else uses the queue. Before it is deleted, its messages that are due must be in their dead-letter queue.
 //!
 //! The time of `x-expires` does not run while the queue has no leader, and begins again with its next leader. The
 //! module [`super::shared_routing_model`] knows when no queue could have a leader.

@@ -1,9 +1,9 @@
 //! A simulated client that checks `x-single-active-consumer`: only one of a queue's consumers may receive messages at a
 //! time.
 //!
-//! The one that was started first receives all messages, in their order in the queue, until it ends. If the consumers
-//! have priorities, one with a higher priority takes over once the present one holds nothing. Until then, nobody
-//! receives a message.
+//! The consumer that was started first receives all messages, in their order in the queue, until it ends. If the
+//! consumers have priorities, one with a higher priority takes over once the present one holds nothing. Until then,
+//! nobody receives a message.
 
 use std::cmp::Reverse;
 

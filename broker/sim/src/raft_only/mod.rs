@@ -81,7 +81,7 @@ pub fn run_seed(seed: u64, mutation: Option<Mutation>, live: bool) -> Result<Out
     run(seed, mutation, &mut FaultRngs::new(seed, &PlanSubset::default()), live)
 }
 
-/// As [`run_seed`], but with the faults of `draws`, and with the result type of other runs.
+/// As [`run_seed`], but with the faults of `rngs`, and with the result type of other runs.
 ///
 /// # Errors
 /// As for [`run_seed`].

@@ -1,6 +1,6 @@
 //! The identity of an authenticated client, on which all permission checks are based.
 //!
-//! Its permissions are checked by the [`crate::Gate`], and never by a user's name alone.
+//! The [`crate::Gate`] makes these checks, and never goes by a user's name alone.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Verifies a JSON Web Token's signature, issuer, audience and validity period.
 //!
-//! `jsonwebtoken` checks signature, issuer and audience. The times are checked here, since that library would read the
-//! clock. Keys that a header names or contains (`jku`, `x5u`, `jwk`) are never used.
+//! `jsonwebtoken` checks the first three. The times are checked here, since that library would read the clock. Keys
+//! that a header names or contains (`jku`, `x5u`, `jwk`) are never used.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

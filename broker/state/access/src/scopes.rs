@@ -1,4 +1,5 @@
-//! Permissions in RabbitMQ's scope syntax: `configure|write|read:VHOST/NAME[/ROUTING-KEY]` and `tag:TAG`.
+//! Parses and evaluates permissions in RabbitMQ's scope syntax: `configure|write|read:VHOST/NAME[/ROUTING-KEY]` and
+//! `tag:TAG`.
 
 use std::collections::BTreeSet;
 

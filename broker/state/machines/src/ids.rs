@@ -1,4 +1,4 @@
-//! The ids of Raft groups, queues, members, sessions and messages. No id is ever reused.
+//! The types for the ids of Raft groups, queues, members, sessions and messages. No id is ever reused.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The requests that restore a queue or virtual host into a running cluster, step by step.
+//! The types for the requests that restore a queue or virtual host into a running cluster, step by step.
 //!
 //! The process that reads the backup sends them to a member of that cluster. This is called an in-place restore.
 //!

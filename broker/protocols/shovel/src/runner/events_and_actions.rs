@@ -1,5 +1,5 @@
-//! The input events and output actions of the state machine that runs a shovel or federation link, which does no I/O
-//! itself.
+//! The types for the input events and output actions of the state machine that runs a shovel or federation link, which
+//! does no I/O itself.
 
 use bytes::Bytes;
 

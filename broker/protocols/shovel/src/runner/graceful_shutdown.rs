@@ -1,6 +1,7 @@
 //! Stops a shovel or federation link without duplicating or requeueing messages.
 //!
-//! The link cancels its consumer, forwards and acknowledges what it has received, and closes both connections.
+//! The link cancels its consumer, forwards and acknowledges what it has received, and closes both connections in an
+//! orderly way.
 
 use super::connection_state::Caller;
 use super::events_and_actions::Action;

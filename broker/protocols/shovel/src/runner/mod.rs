@@ -10,6 +10,7 @@
 //! - `destination`: the publisher
 //! - `graceful_shutdown`: the orderly end
 //! - `error_messages`: causes and advice
+//! - `planted_bugs`: deliberate bugs that the simulator must find
 
 mod connection_handling;
 mod connection_state;

@@ -1,4 +1,4 @@
-//! Derives a user's management role from the user's tags.
+//! Defines the management roles, and which user tags grant each.
 //!
 //! A role authorizes cluster-wide requests, not access to a queue or exchange.
 

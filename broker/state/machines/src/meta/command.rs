@@ -1,4 +1,4 @@
-//! The commands that change the cluster's metadata, replicated through the metadata Raft group.
+//! The types for the commands that change the cluster's metadata, replicated through the metadata Raft group.
 
 use super::access::vhost_and_user_settings::{Limits, TopicPermission, VhostDetails};
 use super::backup_recovery::archive_state::ArchiveCommand;

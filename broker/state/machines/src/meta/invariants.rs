@@ -1,4 +1,4 @@
-//! Invariants of the metadata that hold after every log entry, checked by simulators and tests.
+//! Checks the invariants of the metadata, which must hold after every log entry. Used by simulators and tests.
 
 use super::command::Destination;
 use super::machine::MetaMachine;

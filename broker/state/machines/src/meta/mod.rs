@@ -3,7 +3,8 @@
 //!
 //! This group is also called group 0.
 //!
-//! `machine` applies a `command` to the `record_types`, and returns an `replies_and_changes`. The folders hold what the commands do.
+//! `machine` applies a `command` to the `record_types`, and returns `replies_and_changes`. The folders hold what the
+//! commands do.
 //!
 //! | folder | holds |
 //! |---|---|

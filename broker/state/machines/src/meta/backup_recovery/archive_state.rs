@@ -1,5 +1,5 @@
-//! The part of the cluster's replicated metadata that records who may write to the backup archive. It also records
-//! whether the cluster has stopped serving clients because of a switch to a standby cluster.
+//! The part of the cluster's replicated metadata that records who may have written to the backup archive. It also
+//! records whether the cluster has stopped serving clients because of a switch to a standby cluster.
 //!
 //! The switch is a hand-over or a takeover. The record exists from [`crate::MachineVersion::ARCHIVE`] on.
 

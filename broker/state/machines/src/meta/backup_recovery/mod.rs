@@ -3,7 +3,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `archive_state` | who may write to the archive |
+//! | `archive_state` | who may have written to the archive |
 //! | `cluster_restore` | turns a backup's metadata into those of a new cluster |
 //! | `replication_after_restore` | restored groups that still have one replica |
 //! | `in_place_restore` | restores into a running cluster |

@@ -3,7 +3,7 @@
 //! A restored group starts with one replica, and is tracked until it has a majority of its intended voters.
 //!
 //! After a switchover, a group's confirms wait until it has had that majority once, because a planned step must not put
-//! a confirmed message on one disk alone. Exists from [`crate::MachineVersion::ARCHIVE`] on.
+//! a confirmed message on one disk alone. This record exists from [`crate::MachineVersion::ARCHIVE`] on.
 
 use crate::codec::codec_struct;
 use crate::ids::{QueueId, RaftGroupId};

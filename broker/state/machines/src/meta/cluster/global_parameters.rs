@@ -1,4 +1,4 @@
-//! Global parameters: named values that belong to the whole cluster, such as its name.
+//! Stores global parameters: named values that belong to the whole cluster, such as its name.
 //!
 //! They exist from [`crate::MachineVersion::MANAGEMENT`] on.
 

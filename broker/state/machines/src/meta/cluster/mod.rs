@@ -1,7 +1,5 @@
 //! The replicated metadata about the cluster itself, such as its members and global parameters.
 //!
-//! It also includes the version of the Raft state machines, and the queues that health checks use.
-//!
 //! | file | holds |
 //! |---|---|
 //! | `members` | its bootstrap and its members |

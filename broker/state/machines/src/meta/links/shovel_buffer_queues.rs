@@ -1,4 +1,4 @@
-//! The replicated queues that buffer messages for shovels whose source is an exchange of this cluster.
+//! Names and finds the replicated queues that buffer messages for shovels whose source is an exchange of this cluster.
 //!
 //! Each shovel declares and binds such a queue (its *backlog*) itself, with its own permissions.
 

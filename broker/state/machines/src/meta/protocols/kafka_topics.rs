@@ -1,4 +1,4 @@
-//! Stores Kafka topics and their settings in the cluster's metadata.
+//! Stores the settings of Kafka topics in the cluster's metadata.
 //!
 //! A topic is a super stream (a partitioned stream) or a single stream. The metadata also has the internal queue that
 //! stores consumer groups.

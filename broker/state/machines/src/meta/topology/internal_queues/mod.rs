@@ -1,8 +1,7 @@
 //! Defines the queues that the broker keeps for its own features, and which operations are allowed on each.
 //!
-//! One table holds these rules.
-//!
-//! `names` derives the kind from a name, and is the only code that reads such names. `allowed_operations` is the table.
+//! `names` derives the kind from a name, and is the only code that reads such names. `allowed_operations` is the one
+//! table of these rules.
 //!
 //! Two things are outside the table, because they hold for every queue. Anybody in its virtual host may count its
 //! messages. The admin API may delete it, which is the last resort after its replicas are lost.
