@@ -1,11 +1,9 @@
 //! Builds a *cold segment*: a journal segment with only the long-lived message bodies that garbage collection moves out
 //! of old segments.
 //!
-//! The segment is built in a temporary file beside the log.
-//!
-//! Tasks write the records, so commits do not wait for them. The segment's number and its place in the log are not
-//! known yet, so gaps are left for all headers until it is [attached](crate::writing::attach_gc_segment). A start removes
-//! the file unread.
+//! The segment is built in a temporary file beside the log. Background tasks write the records, so commits do not wait
+//! for them. The segment's number and its place in the log are not known yet, so gaps are left for all headers until it
+//! is [attached](crate::writing::attach_gc_segment). A start removes the file unread.
 //!
 //! ```text
 //! ┌────────────────────────────┬──────┬────────────┬──────┬────────────┐

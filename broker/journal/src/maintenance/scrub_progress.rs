@@ -1,14 +1,14 @@
 //! Saves the position of the background scan for disk corruption (the [scrub](crate::maintenance::scrub)) in a file, so
 //! that the scan resumes after a restart.
 //!
-//! Scanning a terabyte takes 37 hours.
+//! Starting over would be costly: scanning a terabyte takes 37 hours.
 //!
 //! ```text
 //! scrub-progress   next_segment4 end_segment4 next_group8 crc4
 //! ```
 //!
 //! The file is only a hint, so it is never synced, and errors are ignored. If it is outdated, torn or missing, data are
-//! read once more. No start needs it, no hold has it, and builds that do not know it ignore it.
+//! read once more. No start needs it, no backup includes it, and builds that do not know it ignore it.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::encoding::Cursor;

@@ -1,8 +1,6 @@
 //! Reads older segment files of the write-ahead log at startup, to recover information that is missing or damaged in
 //! the newer ones.
 //!
-//! Normally, newer segments have a copy of that information.
-//!
 //! It rebuilds the list of segments if the newest header is damaged, and finds each segment's last batch if the next
 //! segment has no copy of that batch.
 

@@ -1,10 +1,8 @@
 //! Appends a marker to the write-ahead log (the journal) to record that all earlier writes have reached the disk.
 //!
-//! The marker is an empty batch, written when the journal is idle or closes.
-//!
 //! Each batch header says that the previous batch is durable. Nothing says so about the last batch, so damage to it
 //! looks like a torn write. A start would then drop the batch with its confirmed entries and votes. To prevent this,
-//! the journal appends an empty batch when nothing was written for a while. Losing an empty batch does no harm.
+//! the journal appends the marker, an empty batch, when it is idle or closes. Losing an empty batch does no harm.
 
 use crate::disk::filesystem::FileSystem;
 use crate::types::JournalError;

@@ -1,5 +1,5 @@
-//! Selects the broker's memory allocator (jemalloc), and configures how freed memory is returned to the operating
-//! system.
+//! Selects the broker's memory allocator (jemalloc or the C library's), and configures how freed memory is returned to
+//! the operating system.
 
 #![allow(unsafe_code, reason = "allocators are configured through C")]
 

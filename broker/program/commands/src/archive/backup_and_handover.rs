@@ -1,9 +1,7 @@
 //! `holdfast-broker archive backup|release|hand-over`: commands that take a named backup, let a named backup expire, or
 //! hand the backup archive over to a standby cluster.
 //!
-//! Each sends a request to the primary cluster.
-//!
-//! Each command is safe to repeat.
+//! Each sends a request to the primary cluster, and is safe to repeat.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! Checks that the backup archive has complete data for the time chosen in a point-in-time restore.
 //!
-//! It reports the chosen time, and refuses the restore if data is missing, unless `--allow-partial` is given.
+//! It reports the recovery point that is used, and refuses the restore if data is missing, unless `--allow-partial` is
+//! given.
 
 use holdfast_admin::NamedQueues;
 use holdfast_archive::{Plan, TOLERANCE_MS, time_text};

@@ -1,6 +1,7 @@
 //! Tells the user which of the messages lost in a failover are skipped by the command `restore lost-messages`.
 //!
-//! By default it skips messages of compacted topics, retained messages, and records of Kafka transactions.
+//! By default the command skips messages of compacted topics, retained messages, and records of Kafka transactions. The
+//! report says why, and how to restore them anyway.
 
 use std::collections::BTreeMap;
 

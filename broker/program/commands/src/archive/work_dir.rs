@@ -1,5 +1,5 @@
-//! The temporary directory for data that is downloaded from a backup archive, before that data is restored into a
-//! running cluster.
+//! Manages the temporary directory for data that is downloaded from a backup archive, before that data is restored into
+//! a running cluster.
 
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt;

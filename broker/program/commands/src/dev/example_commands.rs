@@ -1,5 +1,5 @@
-//! The example shell commands that `holdfast-broker dev` prints so that users can try out their local development
-//! cluster.
+//! Builds the example shell commands that `holdfast-broker dev` prints so that users can try out their local
+//! development cluster.
 //!
 //! Each is on an indented line of its own, for pasting into another terminal.
 

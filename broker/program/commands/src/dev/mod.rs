@@ -1,4 +1,4 @@
-//! `holdfast-broker dev`: a cluster on one machine, with a process for each member.
+//! `holdfast-broker dev`: runs a development cluster on one machine, with a process for each member.
 
 mod archive_options;
 mod client_addresses;

@@ -1,5 +1,5 @@
-//! A queue's name, settings and message counts, as a migration reads them from the management API of RabbitMQ or
-//! Holdfast.
+//! The types for a queue's name, settings and message counts, as a migration reads them from the management API of
+//! RabbitMQ or Holdfast.
 
 use std::collections::BTreeMap;
 use std::fmt;

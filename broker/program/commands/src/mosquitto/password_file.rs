@@ -1,4 +1,4 @@
-//! Mosquitto's `password_file`: a line `NAME:HASH` for each user.
+//! Parses Mosquitto's `password_file`, which has a line `NAME:HASH` for each user.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Commands that close connections.
+//! The `rabbitmqctl` commands that close client connections.
 
 use std::time::Duration;
 

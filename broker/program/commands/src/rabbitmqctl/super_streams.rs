@@ -1,4 +1,5 @@
-//! `rabbitmq-streams add_super_stream` and `delete_super_stream`.
+//! Implements `rabbitmq-streams add_super_stream` and `delete_super_stream`, which create and delete partitioned
+//! streams.
 
 use holdfast_machines::meta::exchange_by_key;
 use serde_json::{Value as Json, json};

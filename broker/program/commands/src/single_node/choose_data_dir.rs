@@ -1,7 +1,7 @@
 //! Chooses the data directory of a single-node broker that runs in a container.
 //!
-//! A usable volume mounted at RabbitMQ's data path is preferred. Otherwise it is the volume that Holdfast's image
-//! declares.
+//! A usable volume mounted at RabbitMQ's data path is preferred to the volume that Holdfast's image declares, unless
+//! the latter already has data.
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,5 @@
-//! Definitions: users, virtual hosts, permissions, policies, exchanges, queues and bindings in one JSON document, as
-//! RabbitMQ exports and imports it.
+//! Routes that export and import *definitions*: users, virtual hosts, permissions, policies, exchanges, queues and
+//! bindings in one JSON document, in RabbitMQ's format.
 
 mod dry_run;
 mod fail_closed_permissions;

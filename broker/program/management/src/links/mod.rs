@@ -1,7 +1,8 @@
 //! Management API routes that define, monitor and control shovels and federation links, together called *links*.
 //!
-//! `parameters` checks, stores and shows their definitions; `status` describes each link; `restart_pause_delete` also
-//! resumes; `transfer_to_user` changes their author; `shovel_preflight` finds out beforehand why a shovel cannot run.
+//! `parameters` checks, stores and shows their definitions; `status` describes each link; `restart_pause_delete`
+//! restarts, pauses, resumes and deletes links; `transfer_to_user` changes their author; `shovel_preflight` finds out
+//! beforehand why a shovel cannot run.
 
 pub(crate) mod parameters;
 pub(crate) mod restart_pause_delete;

@@ -1,10 +1,8 @@
 //! Middleware for management API requests that change something: authenticates and authorizes the caller, then enforces
 //! the limits on the request body.
 //!
-//! A handler gets a body that is in memory and safe to parse.
-//!
-//! The request then runs in a task of its own, so that a move or an import does not stop halfway if its connection
-//! ends.
+//! A handler gets a body that is in memory and safe to parse. The request runs in a task of its own, so that a move or
+//! an import does not stop halfway if its connection ends.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Errors in RabbitMQ's form: `{"error": "bad_request", "reason": "what is wrong"}`.
+//! The type for the management API's error responses, in RabbitMQ's form: `{"error": "bad_request", "reason": "what is
+//! wrong"}`.
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};

@@ -1,4 +1,5 @@
-//! Global parameters: named JSON values that belong to the whole cluster. One of them is the cluster's name.
+//! Routes that list, set and delete global parameters: named JSON values that belong to the whole cluster. One of them
+//! is the cluster's name.
 
 use std::sync::Arc;
 

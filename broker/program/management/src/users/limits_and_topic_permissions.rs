@@ -1,6 +1,6 @@
 //! Management API routes for RabbitMQ-style topic permissions, user limits and virtual host limits.
 //!
-//! The descriptions of virtual hosts and users are also handled here.
+//! A virtual host's description, tags and default queue type are also handled here.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
 //! Adds the broker's version, supported features and disk usage to the health report of the admin API.
+//!
+//! The rest of the report comes from the engine, which does not know these facts about the process.
 
 use holdfast_admin::Health;
 

@@ -1,4 +1,5 @@
-//! The state files that a member keeps when it reads a backup archive, either for a restore or as a standby.
+//! Reads and writes the state files that a member keeps when it reads a backup archive, either for a restore or as a
+//! standby.
 //!
 //! They record what the member was told to do, and what its new cluster was bootstrapped from.
 

@@ -1,7 +1,7 @@
 //! Scans the files that a member keeps for a backup, to describe them in the backup's manifest.
 //!
 //! This takes as long as reading the whole disk, so it runs on its own thread. The thread stops soon after the files
-//! (the *hold*) are released.
+//! (the *hold*) are no longer kept.
 
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

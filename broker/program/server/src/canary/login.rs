@@ -1,6 +1,6 @@
 //! The credentials with which a member's built-in test client (the canary) logs in.
 //!
-//! Its password exists only in this process, and it is not in the cluster's list of users.
+//! The password exists only in this process, and the canary is not in the cluster's list of users.
 
 use holdfast_access::{Identity, LoginAttempt, PermissionSource, Source};
 use holdfast_shovel::client::Credentials;

@@ -1,10 +1,8 @@
 //! Loads another cluster's backup archive into an empty member, either to restore that cluster or to act as its
 //! standby.
 //!
-//! That archive is called the *source*.
-//!
-//! One thread does all the work. The member stays blank and serves no clients until that thread installs the new
-//! cluster's journal and ends the process.
+//! That archive is called the *source*. One thread does all the work. The member stays blank and serves no clients
+//! until that thread installs the new cluster's journal and ends the process.
 //!
 //! | file | holds |
 //! |---|---|

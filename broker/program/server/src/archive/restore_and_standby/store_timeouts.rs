@@ -1,8 +1,8 @@
-//! Puts a timeout on each storage call with which a restore or a standby reads a backup archive, so that a hanging
+//! Puts a timeout on each storage call with which a restore or a standby accesses a backup archive, so that a hanging
 //! store cannot block a forced failover.
 //!
 //! An object store may take minutes to fail, and a directory may hang for ever, so each call runs on a thread of its
-//! own.
+//! own. The wait also ends when an admin request is pending.
 
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
