@@ -2,7 +2,7 @@
 //! to the backup archive.
 //!
 //! Before a key first encrypts anything, it seals an empty, create-only *record*. So members agree on its value even
-//! while they see different versions of a Secret. For keys without a record, the pages are asked.
+//! while they see different versions of a Secret. For keys without a record, the archive's index pages are checked.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The SHA-256 digest type of the archive.
+//! The type for SHA-256 digests in the backup archive.
 
 use std::fmt;
 

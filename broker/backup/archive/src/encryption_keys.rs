@@ -1,6 +1,4 @@
-//! Parses the backup archive's encryption keys, which users supply in a Kubernetes Secret or a file.
-//!
-//! Each key has a name.
+//! Parses the backup archive's named encryption keys, which users supply in a Kubernetes Secret or a file.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The position in a Raft group's log up to which a backup includes that group.
+//! The type for the position in a Raft group's log up to which a backup includes that group.
 
 use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_machines::ids::{Incarnation, RaftGroupId};

@@ -1,4 +1,5 @@
-//! The manifest of a backup, which lists the files backed up from each member and describes what they contain.
+//! The types for the manifest of a backup, which lists the files backed up from each member and describes what they
+//! contain.
 
 use std::collections::BTreeMap;
 

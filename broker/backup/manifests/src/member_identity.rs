@@ -1,4 +1,4 @@
-//! The identity that a member stores on its disk, including its UUID, its cluster and its Raft id.
+//! The types for the identity that a member stores on its disk, including its UUID, its cluster and its Raft id.
 //!
 //! The member must know these facts before it may act.
 //!

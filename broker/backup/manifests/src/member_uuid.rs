@@ -1,4 +1,4 @@
-//! The UUID that identifies a member's data directory.
+//! The type for the UUID that identifies a member's data directory.
 
 /// The UUID of a data directory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -1,4 +1,4 @@
-//! Reads the secrets for access to backup storage from a mounted Kubernetes Secret or from a file.
+//! Reads secrets, such as the backup archive's encryption keys, from a mounted Kubernetes Secret or from a file.
 
 use std::io::{self, Read};
 use std::path::Path;

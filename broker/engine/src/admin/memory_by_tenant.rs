@@ -1,4 +1,4 @@
-//! Reports how much of this member's memory each user and virtual host holds, and can free that memory.
+//! Reports how much of this member's memory each user and virtual host holds, and can free some kinds of it.
 //!
 //! Also finds the virtual hosts that have caused an alarm.
 

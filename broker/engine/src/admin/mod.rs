@@ -1,18 +1,21 @@
 //! Handles the requests of the admin API and of the RabbitMQ-compatible management API.
 //!
-//! The request types are in `api` and are exported here. `requests` carries them out; `reports` and `queue_and_policy_reports`
-//! build the responses that describe the cluster. `management_requests` carries out the requests of the management API.
-//! `scatter_gather` asks the other members for data that only they have; `queue_and_client_stats` collects these data, and
-//! `last_known_member_stats` keeps their stats for a while. `zone_risks` finds what would stop without a zone, and `zone_risk_text`
-//! puts this into words. `match_imported_bindings` recognises a binding that exists already, and `conditional_delete`
-//! deletes a queue if it is empty or unused. `access_reports` describes users, virtual hosts and permissions, and
+//! The request types are in `api` and are exported here. `requests` carries them out; `reports` and
+//! `queue_and_policy_reports` build the responses that describe the cluster. `management_requests` carries out the
+//! requests of the management API. `scatter_gather` asks the other members for data that only they have;
+//! `queue_and_client_stats` collects these data, and `last_known_member_stats` keeps their stats for a while.
+//! `zone_risks` finds what would stop without a zone, and `zone_risk_text` puts this into words.
+//! `match_imported_bindings` recognises a binding that exists already, and `conditional_delete` deletes a queue if it
+//! is empty or unused. `access_reports` describes users, virtual hosts and permissions, and
 //! `list_shovels_and_federation` lists what defines shovels and federation. `request_cost` tells the driver which
-//! requests are much work, and `request_reply_pairs` which reply each request gets. `import_dry_run` makes changes in a copy
-//! of the metadata. `browse_stream` checks a request for the messages of a stream, `stream_trim_and_offsets` trims one
-//! or moves a stored offset, and `stream_disk_and_lag` finds the lags of streams and the disk space that they take.
-//! `super_streams_and_topics` checks the requests that create and delete super streams. `canary_queues` prepares the queue of this
-//! member's canary. `memory_by_tenant` reports memory by owner, and frees it. `pause_and_inspect_queue` pauses and inspects
-//! a queue. `storable_password_hashes` checks what is stored of a password.
+//! requests are much work, and `request_reply_pairs` which reply each request gets. `import_dry_run` makes changes in a
+//! copy of the metadata. `browse_stream` checks a request for the messages of a stream, `stream_trim_and_offsets` trims
+//! one or moves a stored offset, and `stream_disk_and_lag` finds the lags of streams and the disk space that they take.
+//! `super_streams_and_topics` checks the requests that create and delete super streams. `canary_queues` prepares the
+//! queue of this member's canary. `memory_by_tenant` reports memory by owner, and frees it. `pause_and_inspect_queue`
+//! pauses and inspects a queue. `storable_password_hashes` checks what is stored of a password.
+//! `authorize_queue_access` looks up a queue and checks the user's permission. `message_flow_report` reports the paths
+//! from publishers to consumers.
 
 mod access_reports;
 mod authorize_queue_access;

@@ -1,5 +1,6 @@
-//! Collects stats for the management API about the queues that this member leads and the clients connected to this
-//! member.
+//! Collects stats for the management API about the queues that this member leads and the clients connected to it.
+//!
+//! Members send these reports to each other.
 
 use holdfast_amqp_codec::ShortStr;
 use holdfast_machines::codec::Codec;

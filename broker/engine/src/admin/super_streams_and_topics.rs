@@ -1,8 +1,8 @@
-//! Checks management API requests that change Kafka topics or super streams (RabbitMQ's partitioned streams).
+//! Checks management API requests that create or configure Kafka topics, or that create or delete super streams
+//! (RabbitMQ's partitioned streams).
 //!
-//! The requests create and configure topics, and create and delete super streams.
-//!
-//! A user needs the permissions with which a client could declare, bind or delete the exchange and each partition.
+//! For a super stream, a user needs the permissions with which a client could declare, bind or delete the exchange and
+//! each partition.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,5 @@
-//! The topic-wide and vhost-wide steps of restoring streams from a backup into a running cluster.
-//!
-//! Each applies to a whole Kafka topic, or to all streams of a virtual host.
+//! Carries out those steps of a restore into a running cluster that apply to a whole Kafka topic, or to all streams of
+//! a virtual host.
 
 use std::collections::BTreeMap;
 

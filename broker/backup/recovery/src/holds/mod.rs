@@ -2,6 +2,9 @@
 //!
 //! The functions here describe, verify and expire holds. They are slow and must not run on the core thread, which runs
 //! the main event loop.
+//!
+//! `checksum_cache` remembers the checksums of files, `stream_checksums` lists and verifies those of streams, and
+//! `pinned_file_errors` has the errors.
 
 mod checksum_cache;
 mod pinned_file_errors;

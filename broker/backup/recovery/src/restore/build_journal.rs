@@ -1,6 +1,5 @@
-//! Turns the files of a backup into the write-ahead log (journal) from which a restored cluster's first member starts.
-//!
-//! The files are the backup's copies of the old members' files.
+//! Turns a backup's copies of the old members' files into the write-ahead log (journal) from which a restored cluster's
+//! first member starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 

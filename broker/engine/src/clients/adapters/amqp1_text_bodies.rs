@@ -1,5 +1,7 @@
 //! Converts the string bodies of AMQP 1.0, such as those of JMS text messages, to plain text for clients of other
 //! protocols.
+//!
+//! This happens only while the global parameter `amqp1_plain_text` is `true`.
 
 use holdfast_amqp1::{plain_text, text_properties};
 use holdfast_machines::codec::Message;

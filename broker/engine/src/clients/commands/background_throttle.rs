@@ -1,11 +1,8 @@
 //! Throttles background Raft commands, such as the cleanup after a client disconnects.
 //!
-//! No client waits for these commands. Without the throttle, a mass disconnect would wake thousands of idle Raft groups
-//! at once.
-//!
-//! These commands only attach a command sequence again, or notify an idle group that sessions have ended. There are
-//! thousands when a fleet disconnects or a peer connection breaks, and they then wait for a slot. Any other command to
-//! the group sends them at once.
+//! No client waits for these commands. They only attach a command sequence again, or notify an idle group that sessions
+//! have ended. Each wakes its Raft group. There are thousands when a fleet disconnects or a peer connection breaks, and
+//! they then wait for a slot. Any other command to the group sends them at once.
 
 use std::collections::BTreeSet;
 

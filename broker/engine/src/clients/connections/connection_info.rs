@@ -1,4 +1,4 @@
-//! The protocol-independent state of a client connection: its peer, identity, virtual host and traffic.
+//! The type for the protocol-independent state of a client connection: its peer, identity, virtual host and traffic.
 
 use std::sync::Arc;
 

@@ -1,9 +1,8 @@
 //! Distinguishes the connections of network clients from those that the broker opens internally, for itself or for a
 //! shovel or federation link.
 //!
-//! A connection's origin decides whether it is listed and counts towards limits.
-//!
-//! [`holdfast_session::Needs`] describes what its protocol needs.
+//! A connection's origin decides whether it is listed and counts towards limits. [`holdfast_session::Needs`] describes
+//! what its protocol needs.
 
 use crate::io::ConnId;
 use crate::io::in_process_clients::{Move, Purpose};

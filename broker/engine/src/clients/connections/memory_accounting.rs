@@ -3,8 +3,8 @@
 //! The limits of one connection multiply by the number of connections, so all of them together have a limit too: half
 //! of the memory watermark.
 //!
-//! It applies only while memory is short, and to those who hold most. They get no new connections, and lose their largest
-//! ones if they still grow.
+//! That limit applies only while memory is short, and to those who hold most. They get no new connections, and lose
+//! their largest ones if they still grow.
 
 use std::cmp::Reverse;
 

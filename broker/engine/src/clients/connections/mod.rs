@@ -64,7 +64,7 @@ pub(crate) struct Connections {
     pub(super) barriers: BTreeSet<ConnId>,
     /// The endpoints with `has_entered`.
     pub(super) entered: usize,
-    /// Those of the sessions. `sessionless` has its own.
+    /// Those of the sessions. `raw` has its own.
     pub(super) sums: ConnectionCounters,
     pub(crate) flow: FlowControl,
     pub(crate) charges: memory_accounting::MemoryCharges,

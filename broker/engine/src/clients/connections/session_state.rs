@@ -1,4 +1,4 @@
-//! The state of a client's AMQP connection, including its channels and its pending responses.
+//! The types for a client connection that has an AMQP session, including its channels and its pending responses.
 //!
 //! A response is pending while it waits for earlier commands to complete.
 

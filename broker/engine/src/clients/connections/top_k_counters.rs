@@ -1,4 +1,4 @@
-//! A bounded map of counters that keeps only the most frequently used keys, for traffic reports.
+//! A bounded map of counters that favours the most frequently used keys, for traffic reports.
 //!
 //! The bound keeps a client that uses many keys from filling the memory.
 

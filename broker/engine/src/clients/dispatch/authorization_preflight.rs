@@ -1,7 +1,8 @@
 //! Dry-runs the permission checks of a client's request, to find which decisions must first be fetched from the
 //! external HTTP authorization server.
 //!
-//! This module names no permission itself: it calls the same functions as the request's handler.
+//! This module names no permission itself: it calls the same functions as the request's handler. A check that is
+//! missing here is denied to the users of that server.
 
 use holdfast_access::Gate;
 use holdfast_session::{Call, ChannelId, Publish, Request};

@@ -1,9 +1,7 @@
 //! Finishes the requests that a client sent just before it closed its socket.
 //!
-//! Some clients do not wait for a response.
-//!
-//! Their sessions stay until the publishes, settlements and commits that have arrived are carried out, together with
-//! the calls before them.
+//! Some clients do not wait for a response. Their sessions stay until the publishes, settlements and commits that have
+//! arrived are carried out, together with the calls before them.
 
 use std::collections::BTreeMap;
 

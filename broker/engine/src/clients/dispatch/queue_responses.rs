@@ -1,9 +1,7 @@
 //! Handles the responses that this member receives from queues: passes each confirm, delivery or reply to the client
 //! that waits for it.
 //!
-//! The responses are outputs of the queues' Raft groups. A reply goes to its pending request.
-//!
-//! These outputs of a state machine are called *effects*.
+//! The responses are outputs of the queues' state machines, and are called *effects*.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The loop that dispatches each pending client request to its handler, and sends the resulting output to the clients.
+//! Dispatches each pending client request to its handler, and sends the resulting output to the clients.
 
 use holdfast_access::{Identity, LoginRefusal};
 use holdfast_amqp_codec::ReplyCode;

@@ -1,8 +1,7 @@
 //! Checks the permissions for client requests.
 //!
-//! Queues and routes are looked up only here, so that no request reaches them without a permission check.
-//!
-//! The [`Gate`] makes the check, and each lookup needs its [`Permit`].
+//! Queues and routes are looked up only here, so that no request reaches them without a permission check. The [`Gate`]
+//! makes the check, and each lookup needs its [`Permit`].
 //!
 //! | file | holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Maps each kind of client request to the permission check that it needs.
+//! Maps each kind of synchronous client request (*call*) to the permission check that it needs.
 //!
 //! Both the request's handler and the dry run of its checks (the preflight) use this mapping.
 //!

@@ -1,8 +1,7 @@
 //! Rejects publishes to a queue that the Kubernetes operator has closed in preparation for deleting it.
 //!
-//! This lets the operator count the queue's messages reliably first.
-//!
-//! Once a queue is closed, this member confirms no publish to it. So a later count includes every confirmed message.
+//! Once a queue is closed, this member confirms no publish to it. So the operator's count before the deletion includes
+//! every confirmed message.
 
 use std::collections::BTreeMap;
 

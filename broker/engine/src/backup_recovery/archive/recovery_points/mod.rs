@@ -10,10 +10,10 @@
 //! | `member_latency` | which members are too slow to be asked |
 //! | `schedule` | when the next attempt is made, and how long clients may wait for it |
 //!
-//! The leader of the metadata coordinates. It asks the members that it hears, except slow ones. Each closes its
-//! effect barrier ([`crate::cluster::effect_barrier`]), takes its notes, and answers. With the last answer the
-//! coordinator takes its own notes, which is the time of the point, and lets the effect barriers open. Then the members
-//! send their notes. A group's place is the highest index that one of them has applied.
+//! The leader of the metadata coordinates. It asks the members that it hears, except slow ones. Each closes its effect
+//! barrier ([`crate::cluster::backup_effect_barrier`]), records its replicas' log positions (its *notes*), and answers.
+//! With the last answer the coordinator takes its own notes, which is the time of the point, and lets the effect
+//! barriers open. Then the members send their notes. A group's place is the highest index that one of them has applied.
 //!
 //! The cut is consistent because each effect barrier is closed from its member's notes until the time of the point. An
 //! effect that left before that time is therefore in the notes of its sender, and what clients do because of a later

@@ -2,9 +2,9 @@
 //!
 //! The archive's coordinator keeps this table. Only Raft groups with new positions are evaluated again.
 //!
-//! A group is behind unless a majority of its voters has answered, and one of them leads it in the highest term noted.
-//! That leader has applied all that other leaders have committed: they needed one of this majority, which reads nothing
-//! from members that were not asked between its notes and the point.
+//! A group is behind unless a majority of its voters has answered, and one of them leads it in the highest term
+//! reported. That leader has applied all that other leaders have committed: they needed one of this majority, which
+//! reads nothing from members that were not asked between recording its positions and the point.
 
 use std::collections::{BTreeMap, BTreeSet};
 

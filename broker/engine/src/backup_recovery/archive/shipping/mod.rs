@@ -1,6 +1,7 @@
 //! Uploads this member's Raft log entries and snapshots to the backup archive.
 //!
-//! The leader of the metadata Raft group asks for the uploads. Entries are retained until they are archived.
+//! The leader of the metadata Raft group asks for the uploads. Entries are retained until they are archived, up to a
+//! limit.
 //!
 //! | file | holds |
 //! |---|---|
