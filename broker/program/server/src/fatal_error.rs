@@ -1,4 +1,4 @@
-//! Fatal errors of the process, each with an exit code, its cause, and advice for the user.
+//! The types for fatal errors of the process, each with an exit code, its cause, and advice for the user.
 
 use std::fmt;
 

@@ -10,9 +10,9 @@
 //!
 //! Sockets use small tokio runtimes. The member has its own thread (`threads::event_loop`), which passes its Raft
 //! groups to worker threads (`threads::raft_worker_pool`), and the journal has another one (`storage::journal_thread`).
-//! Everything that a client or a peer can fill is bounded: the lanes (`threads::inbox`), and the bytes that wait for a
-//! client's socket (`network::clients`), for a link (`network::peers`) or for the disk (`threads::event_loop`). [`run`]
-//! starts all of it.
+//! Everything that a client or a peer can fill is bounded: the lanes (`threads::event_loop_inbox`), and the bytes that
+//! wait for a client's socket (`network::clients`), for a link (`network::peers`) or for the disk
+//! (`threads::event_loop`). [`run`] starts all of it.
 
 pub mod admin;
 pub mod archive;

@@ -1,5 +1,5 @@
-//! The connection handshake, from the first protocol header through SASL to `open` (§2.2, §2.4, §5.3), and the errors
-//! that close a connection.
+//! Handles the AMQP 1.0 connection handshake, from the first protocol header through SASL to `open` (§2.2, §2.4, §5.3),
+//! and the errors that close a connection.
 //!
 //! ```text
 //!  client:  SASL header             sasl-init           AMQP header, open

@@ -1,10 +1,9 @@
 //! Decides which of an MQTT client's packets the broker still processes while the client is blocked from publishing.
 //!
-//! Acknowledgements are an example, because they free memory and disk space.
-//!
-//! A device publishes and subscribes on one connection, so reading cannot simply stop. Its publishes stay in the input.
-//! An acknowledgement must not overtake them, since they may result from the acknowledged message. So earlier publishes
-//! are let through with the acknowledgement, up to a limit; beyond that, the acknowledgement waits too.
+//! A device publishes and subscribes on one connection, so packets that free memory and disk space, such as
+//! acknowledgements, must still be read. Its publishes stay in the input. An acknowledgement must not overtake them,
+//! since they may result from the acknowledged message. So earlier publishes are let through with the acknowledgement,
+//! up to a limit; beyond that, the acknowledgement waits too.
 
 use bytes::BytesMut;
 

@@ -1,4 +1,4 @@
-//! Delays packets to an MQTT client until all earlier changes to its session state are durable.
+//! Delays packets to an MQTT client until the QoS 2 state that was recorded before them is durable.
 //!
 //! The packets keep their order. A persistent session stores the packet ids of QoS 2 in its queue, a batch at a time.
 

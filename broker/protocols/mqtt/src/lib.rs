@@ -8,8 +8,8 @@
 //!      │                               │                      │
 //!      └──error: CONNACK with a code───┴──► end ◄─────────────┘ error: DISCONNECT with a code (version 5)
 //!
-//!  from the client:  codec ─► publishing ─► line ─► engine ─► confirm ─► barrier ─► PUBACK, PUBREC
-//!  to the client:    queues and retained messages ─► delivering ───────► barrier ─► PUBLISH
+//!  from the client:  codec ─► publish ─► waiting ─► engine ─► confirm ─► barrier ─► PUBACK, PUBREC
+//!  to the client:    queues and retained messages ─► delivery ─────────► barrier ─► PUBLISH
 //! ```
 //!
 //! [`Mqtt`] does no I/O. The engine gives bytes to the session's `Connection::handle_bytes`, takes requests from

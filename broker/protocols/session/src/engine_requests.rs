@@ -1,5 +1,5 @@
-//! The requests, replies and deliveries that pass between a client connection and the broker's engine (the part that
-//! runs queues and exchanges).
+//! The types for the requests, replies and deliveries that pass between a client connection and the broker's engine
+//! (the part that runs queues and exchanges).
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Properties, ReplyCode, ShortStr};

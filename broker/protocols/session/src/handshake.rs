@@ -1,4 +1,4 @@
-//! The handshake, from the protocol header to `connection.open-ok` (AMQP 0-9-1 §2.2.4).
+//! Performs the broker's side of the handshake, from the protocol header to `connection.open-ok` (AMQP 0-9-1 §2.2.4).
 
 use holdfast_amqp_codec::{LongStr, Method, MethodId, ReplyCode, ShortStr};
 

@@ -1,9 +1,7 @@
-//! Defines the MQTT-specific requests that a client's session sends to the broker's core, such as claiming a client id
-//! or storing a retained message, and their replies.
+//! Defines the MQTT-specific requests that a client's session sends to the broker's engine, such as claiming a client
+//! id or storing a retained message, and their replies.
 //!
 //! AMQP has no methods for these operations.
-//!
-//! They travel between the MQTT adapter and the engine.
 
 use holdfast_amqp_codec::{FieldTable, ShortStr};
 

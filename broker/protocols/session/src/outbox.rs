@@ -1,6 +1,6 @@
-//! Buffers a client connection's output, such as bytes to send to the client and requests to the rest of the broker.
+//! Buffers a client connection's output, such as bytes to send to the client and requests to the broker's engine.
 //!
-//! The requests go to the engine. Events for the connection's protocol adapter are buffered here too.
+//! Events for the connection's protocol adapter are buffered here too.
 
 use std::collections::VecDeque;
 

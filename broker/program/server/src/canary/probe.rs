@@ -1,4 +1,4 @@
-//! One run of a member's self-test over AMQP 0-9-1: logs in, starts a consumer, publishes a persistent message, waits
+//! Runs a member's self-test once over AMQP 0-9-1: logs in, starts a consumer, publishes a persistent message, waits
 //! for the confirm and the delivery, and disconnects.
 
 use std::time::Instant;

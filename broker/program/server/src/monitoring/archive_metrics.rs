@@ -1,5 +1,5 @@
-//! Prometheus metrics about the writing of the cluster's backup archive. They are reported only if an archive is
-//! configured.
+//! Exports Prometheus metrics about the writing of the cluster's backup archive. They are reported only if an archive
+//! is configured.
 
 use holdfast_engine::Metrics;
 use prometheus_client::metrics::counter::ConstCounter;

@@ -1,5 +1,5 @@
-//! The metrics of the engine and of this process, in Prometheus' text format. A metric that RabbitMQ also has is named
-//! as in RabbitMQ. The names of all others begin with `holdfast_`.
+//! Exports the metrics of the engine and of this process, in Prometheus' text format. A metric that RabbitMQ also has
+//! is named as in RabbitMQ. The names of all others begin with `holdfast_`.
 
 use std::fmt::{self, Write};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! The metrics of the traffic between members.
+//! Exports Prometheus metrics of the traffic between members.
 
 use std::fmt::{self, Write};
 

@@ -1,4 +1,4 @@
-//! Metrics of single queues: `/metrics/per-object` and `/metrics/detailed`, as RabbitMQ serves them.
+//! Serves the metrics of single queues: `/metrics/per-object` and `/metrics/detailed`, as RabbitMQ serves them.
 //!
 //! Each member reports only the queues whose leader it is, so that each queue counts once in the cluster. But
 //! each member reports the consumers and deliveries of streams that it serves.

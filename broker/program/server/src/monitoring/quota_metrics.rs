@@ -1,4 +1,4 @@
-//! Prometheus metrics of quotas and their usage.
+//! Exports Prometheus metrics of quotas and their usage.
 //!
 //! Every member reports the values for the whole cluster, so a query should aggregate them with `max`.
 

@@ -1,4 +1,4 @@
-//! Prometheus metrics of shovels and federation links.
+//! Exports Prometheus metrics of shovels and federation links.
 //!
 //! Each member reports only the ones assigned to it, so that each is counted once in the cluster.
 

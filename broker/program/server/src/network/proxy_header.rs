@@ -1,4 +1,5 @@
-//! The PROXY protocol header (versions 1 and 2), with which a load balancer passes on the client's original address.
+//! Parses the PROXY protocol header (versions 1 and 2), with which a load balancer passes on the client's original
+//! address.
 
 use std::io;
 use std::net::SocketAddr;

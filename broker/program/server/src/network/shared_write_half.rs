@@ -1,7 +1,5 @@
-//! Lets the broker's main event loop write directly to a socket, by sharing the socket's write half with the
-//! connection's Tokio task.
-//!
-//! The loop runs on the core thread.
+//! Lets the broker's main event loop (the core thread) write directly to a socket, by sharing the socket's write half
+//! with the connection's Tokio task.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

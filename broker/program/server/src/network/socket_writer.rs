@@ -1,9 +1,7 @@
 //! Queues the outgoing bytes of one socket, and writes them in batches to save system calls.
 //!
-//! The bytes come from the core thread.
-//!
-//! Waking the socket's thread costs more than a small write. The core therefore writes a few bytes itself, if none
-//! wait before them.
+//! The bytes come from the core thread. Waking the socket's thread costs more than a small write. The core therefore
+//! writes a few bytes itself, if none wait before them.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};

@@ -3,7 +3,7 @@
 //!
 //! Anybody can attempt a login, so hashes are not computed in the order of arrival:
 //!
-//! - One at a time for each user and door. Wrong passwords for one user do not hold up other users.
+//! - One at a time for each user and login port. Wrong passwords for one user do not hold up other users.
 //! - Of these, the newest first. A login does not wait for the wrong passwords that came before it.
 //! - One at a time for the management API, which leaves one for AMQP.
 //! - The passwords that wait have a limit. Beyond it, the longest lines lose their oldest.

@@ -16,7 +16,7 @@ use crate::storage::journal_replacement::{DirOperations, RealDirOperations};
 const NAMESPACE: &str = "namespace";
 const FRESH_NAMESPACE: &str = "namespace.new";
 
-/// See [`holdfast_engine::identity::LastBoot::site`].
+/// See [`holdfast_engine::member_identity::LastBoot::site`].
 pub(crate) fn site(data_dir: &Path) -> u32 {
     let path = data_dir.canonicalize().unwrap_or_else(|_| data_dir.into());
     crc32c::crc32c(format!("{} {}", host_name(), path.display()).as_bytes())

@@ -1,10 +1,8 @@
 //! Pauses the write-ahead log (journal), so that a forced recovery after a loss of quorum can read or replace its
 //! files.
 //!
-//! Nothing becomes durable during the pause.
-//!
-//! While its journal is paused, a member acknowledges nothing, votes for nobody and confirms nothing, since all of that
-//! waits for the disk. Every pause ends by itself.
+//! Nothing becomes durable during the pause. The member acknowledges nothing, votes for nobody and confirms nothing,
+//! since all of that waits for the disk. Every pause ends by itself.
 //!
 //! There are two reasons for a pause, and the journal continues once both have ended. A *freeze* keeps the disks of the
 //! surviving members unchanged between a recovery's plan and its apply. *Work* reads or replaces the files. Only one

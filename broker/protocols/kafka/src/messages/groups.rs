@@ -1,4 +1,4 @@
-//! The Kafka requests and responses for consumer groups, such as JoinGroup and OffsetCommit.
+//! The types for the Kafka requests and responses for consumer groups, such as JoinGroup and OffsetCommit.
 
 use std::collections::{BTreeMap, BTreeSet};
 

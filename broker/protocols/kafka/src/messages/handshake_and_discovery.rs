@@ -1,5 +1,5 @@
-//! The Kafka requests and responses with which a client logs in and discovers the cluster, such as SaslHandshake,
-//! Metadata and FindCoordinator.
+//! The types for the Kafka requests and responses with which a client logs in and discovers the cluster, such as
+//! SaslHandshake, Metadata and FindCoordinator.
 
 use bytes::Bytes;
 

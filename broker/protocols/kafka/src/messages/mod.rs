@@ -1,6 +1,6 @@
 //! Defines the fields of the Kafka requests and responses that the broker supports.
 //!
-//! [`crate::api`] lists the supported versions.
+//! [`crate::supported_apis`] lists the supported versions.
 //!
 //! Fields are listed in their order on the wire. `epoch: i16 [3..] = -1` exists from version 3 on, and is -1 otherwise.
 //! `handshake_and_discovery`, `topics`, `produce_fetch`, `groups` and `transactions` each hold the messages of one subject. `api_versions` has the

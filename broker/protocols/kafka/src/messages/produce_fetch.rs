@@ -1,4 +1,4 @@
-//! The requests and responses that write and read partitions, such as Produce and Fetch.
+//! The types for the Kafka requests and responses that write and read partitions, such as Produce and Fetch.
 
 use super::OfTopic;
 use crate::Code;

@@ -1,4 +1,4 @@
-//! The Kafka requests and responses that create, change and delete topics.
+//! The types for the Kafka requests and responses that create, change and delete topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! The Kafka requests and responses with which producers run transactions (KIP-98) and admin tools inspect them
-//! (KIP-664).
+//! The types for the Kafka requests and responses with which producers run transactions (KIP-98) and admin tools
+//! inspect them (KIP-664).
 //!
 //! A field named `id` is a transactional id.
 

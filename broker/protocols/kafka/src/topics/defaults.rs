@@ -1,4 +1,4 @@
-//! The default settings of new topics.
+//! The default settings of new topics, which apply unless the creator of a topic sets others.
 
 use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::TopicDefault;

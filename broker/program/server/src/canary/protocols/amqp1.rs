@@ -1,4 +1,4 @@
-//! A member's self-test over AMQP 1.0: sends a message to the member's own canary queue and receives it back.
+//! Runs a member's self-test over AMQP 1.0: sends a message to the member's own canary queue and receives it back.
 //!
 //! The fields of each performative are in the order of §2.7 of the specification.
 

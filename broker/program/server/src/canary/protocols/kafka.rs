@@ -1,4 +1,4 @@
-//! A member's self-test (canary) over the Kafka protocol: produces a test record and fetches it back.
+//! Runs a member's self-test (canary) over the Kafka protocol: produces a test record and fetches it back.
 //!
 //! The member's own canary stream serves as the topic.
 

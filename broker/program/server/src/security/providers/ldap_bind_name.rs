@@ -1,7 +1,8 @@
 //! Builds the user name for an LDAP bind to Active Directory, which accepts `NAME@DOMAIN` or `DOMAIN\name`. Users may
 //! log in with either form, or with their name alone.
 //!
-//! It takes `NAME@DOMAIN` for a `userPrincipalName` first, whose `NAME` can be another account's `sAMAccountName`.
+//! Active Directory takes `NAME@DOMAIN` for a `userPrincipalName` first, whose `NAME` can be another account's
+//! `sAMAccountName`.
 
 use holdfast_admin::authentication_config::USERNAME;
 

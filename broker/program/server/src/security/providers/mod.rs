@@ -8,6 +8,7 @@
 //! - `single_sign_on`: the console's authorization code flow.
 //! - `ldap_authentication`: LDAP logins, with failover and a cache. `ldap_client` has the requests to one server.
 //! - `ldap_bind_name`: Active Directory's names of users.
+//! - `ldap_response_limit`: limits what an LDAP server can send.
 //! - `http_backend`: RabbitMQ's HTTP back end.
 //! - `https_client`, `secret_files`: how providers are reached.
 //! - `status`: whether each provider works.
