@@ -1,5 +1,5 @@
-//! The inputs and outputs of the broker's deterministic core ([`crate::Member`]). The actual I/O is done by a *driver*:
-//! the real server or the simulator.
+//! The types for the inputs and outputs of the broker's deterministic core ([`crate::Member`]). The actual I/O is done
+//! by a *driver*: the real server or the simulator.
 //!
 //! The driver owns sockets, files and clocks. The member makes every decision. The driver repeats these steps:
 //!

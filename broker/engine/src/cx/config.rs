@@ -1,4 +1,4 @@
-//! The configuration of a member, including the part that can change while it runs.
+//! The types for the configuration of a member, including the part that can change while it runs.
 
 use holdfast_machines::MachineVersion;
 use holdfast_manifests::member_identity::MemberUuid;

@@ -1,9 +1,7 @@
 //! The command and result types for pinning the write-ahead log's files, so that they are not deleted while a backup
 //! copies them.
 //!
-//! Another command releases the files afterwards.
-//!
-//! A set of pinned files is a *hold*. The driver executes the commands.
+//! Another command releases the files afterwards. A set of pinned files is a *hold*. The driver executes the commands.
 
 use bytes::Bytes;
 

@@ -1,5 +1,5 @@
-//! Clients that run in the broker's own process and speak AMQP 0-9-1 without a socket: the management API, and the
-//! health probe that sends test messages (the canary).
+//! The types for clients that run in the broker's own process and speak AMQP 0-9-1 without a socket: the management
+//! API, and the health probe that sends test messages (the canary).
 
 use holdfast_access::Identity;
 

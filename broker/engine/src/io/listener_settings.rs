@@ -1,4 +1,4 @@
-//! The settings of the Kafka, MQTT and STOMP listeners.
+//! The types for the settings of the Kafka, MQTT and STOMP listeners.
 //!
 //! Also defines [`ListenerClient`], which holds the details of a newly connected client.
 

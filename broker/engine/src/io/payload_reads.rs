@@ -1,9 +1,7 @@
 //! Reads message payloads from the write-ahead log in the background, so that the member's event loop need not wait for
 //! the disk.
 //!
-//! The engine only issues the read requests.
-//!
-//! The driver executes them.
+//! The engine only issues the read requests. The driver (the server or the simulator) executes them.
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location, ReadError};

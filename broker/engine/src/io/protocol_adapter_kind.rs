@@ -1,4 +1,4 @@
-//! An enum of the client protocols, such as MQTT and STOMP, that the broker translates internally to AMQP 0-9-1.
+//! An enum of the client protocols that the broker translates internally to AMQP 0-9-1: MQTT and STOMP.
 
 pub(crate) use holdfast_session::adapter::ListenerSettings;
 

@@ -1,4 +1,4 @@
-//! The commands and events of outgoing connections to other brokers, for shovels and federation.
+//! The command and event types for outgoing connections to other brokers, for shovels and federation.
 //!
 //! The driver (the server or the simulator) resolves names, checks that the destination is allowed, and does TLS.
 //!

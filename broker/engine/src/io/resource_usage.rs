@@ -1,4 +1,5 @@
-//! Measurements of CPU and disk usage, which the server passes as input to the broker's deterministic core.
+//! The type for measurements of CPU and disk usage, which the server passes as input to the broker's deterministic
+//! core.
 
 /// What the process has used since the last report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,9 +1,8 @@
 //! Works out in advance which permissions a Kafka request needs, so that an external HTTP authorization server can be
 //! asked for them.
 //!
-//! It does so with a dry run of the request's permission checks.
-//!
-//! A check that is missing here is denied to the users of that server, as their row in the table of guards shows.
+//! It does so with a dry run of the request's permission checks. A check that is missing here is denied to the users of
+//! that server.
 
 use holdfast_access::Gate;
 use holdfast_kafka::groups::{Access, groups_of};

@@ -1,8 +1,8 @@
-//! Detects and aborts Kafka transactions that are open in a partition but unknown to their transaction coordinator.
-//! They would block `read_committed` consumers forever.
+//! Finds Kafka transactions that stay open in a partition, so that their coordinator can abort those that it does not
+//! know. These would block `read_committed` consumers forever.
 //!
-//! Partition leaders tell the coordinators which transactions stay open. A coordinator may not know one because its
-//! state was lost or set back.
+//! Partition leaders report them to the coordinators. A coordinator may not know one because its state was lost or set
+//! back.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,7 @@
 //! Throttles Kafka users whose requests put too much load on the broker.
 //!
-//! The cost of a request is known only after it has run, so it is counted as a debt that the user pays off over time.
-//!
-//! Each tick pays off `PER_TICK` for all users together, in equal shares, and a user who owes more than that waits.
+//! The cost of a request is known only after it has run, so it is counted as a debt. Each tick pays off `PER_TICK` for
+//! all users together, in equal shares, and a user who owes more than that waits.
 
 use std::collections::BTreeMap;
 

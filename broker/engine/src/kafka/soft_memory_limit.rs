@@ -1,8 +1,7 @@
 //! Applies a soft limit to the broker memory that each user's Kafka clients take.
 //!
-//! The limit can be overshot, because some usage is known only after the memory is taken.
-//!
-//! A response is measured after it is made, and other members report late.
+//! The limit can be overshot, because some usage is known only after the memory is taken: a response is measured after
+//! it is made, and other members report late.
 
 use holdfast_machines::memory_accounts::{MemoryAccounts, Owner, Shares};
 

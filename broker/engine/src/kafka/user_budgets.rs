@@ -1,9 +1,7 @@
 //! Limits the memory and processing work that the broker spends on each user's Kafka requests.
 //!
-//! Connections of a user who is over budget have to wait, and this module decides when they continue.
-//!
 //! A request that may be expensive, or have a large response, waits while its user has too many unread responses or has
-//! caused too much work lately.
+//! caused too much work lately. This module also decides which waiting connection continues next.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,7 +1,7 @@
 //! Limits how many bytes of messages this member sends at a time to the consumers connected to another member.
 //!
 //! The limit covers all queues that this member leads, and applies per peer and per iteration of the event loop (a
-//! *round*).
+//! *round*). Of further deliveries, the peer gets only the numbers, and asks for the messages later.
 
 use holdfast_machines::ids::MemberId;
 

@@ -1,6 +1,6 @@
 //! Limits how much client input the member takes in during one iteration of its event loop (a *round*).
 //!
-//! The driver applies the limit.
+//! The driver (the server or the simulator) applies the limit.
 
 use crate::io::Input;
 

@@ -1,9 +1,7 @@
 //! Hooks that show the test simulator which time-limited leases, such as Raft leader leases, a member believes it
 //! holds.
 //!
-//! They also expose the peer messages that prove or use a lease.
-//!
-//! The member itself uses none of this.
+//! They also expose the peer messages that prove or use a lease. The member itself uses none of this.
 
 use bytes::Bytes;
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};

@@ -1,9 +1,7 @@
 //! The response that a queue's leader sends to another member when a client browses the queue (reads messages without
 //! consuming them).
 //!
-//! Each response contains one batch of messages.
-//!
-//! It is sent with [`holdfast_machines::queue::QueueReply::Page`].
+//! Each response contains one batch of messages, and is sent with [`holdfast_machines::queue::QueueReply::Page`].
 
 use holdfast_machines::codec::{Codec, DecodeError, Message};
 use holdfast_machines::codec_struct;

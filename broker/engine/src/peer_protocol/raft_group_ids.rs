@@ -1,5 +1,5 @@
-//! Derives the id and the incarnation number of a queue's Raft group. The incarnation changes whenever the group is
-//! forcibly recovered from quorum loss.
+//! Finds the id of a queue's Raft group, and the incarnation of the group to which a Raft term belongs. The incarnation
+//! changes whenever the group is forcibly recovered from quorum loss.
 
 use holdfast_journal::RaftGroupKey;
 use holdfast_machines::ids::{BootId, Incarnation, QueueId, RaftGroupId};

@@ -1,6 +1,5 @@
-//! The requests and responses with which members fetch statistics from each other for the management API.
-//!
-//! Defines these queries and reports, and their encoding.
+//! The requests and responses with which members fetch statistics from each other for the management API, and their
+//! encoding.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
 //! Decides which member runs each shovel or federation link.
 //!
-//! That member is the link's owner. The choice depends only on the cluster's metadata, because all members must come to
-//! the same result.
+//! It chooses a Raft group, whose leader runs the link. The choice depends only on the cluster's metadata, because all
+//! members must come to the same result.
 
 use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::meta::MetaMachine;

@@ -1,8 +1,7 @@
 //! Limits the total size of the messages that a member's shovels and federation links buffer.
 //!
-//! At the limit, each shovel or link that holds more than an equal share stops reading from its source.
-//!
-//! These links are *over budget*. The other links go on, however long these are blocked.
+//! At the limit, each shovel or link that holds more than an equal share is *over budget*, and stops reading from its
+//! source. The others go on, however long it is blocked.
 
 use std::collections::BTreeSet;
 

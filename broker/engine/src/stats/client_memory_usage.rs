@@ -1,5 +1,5 @@
-//! Statistics on how much of a member's memory its clients use, broken down by what the memory holds and by whom it is
-//! used.
+//! The types for stats on how much of a member's memory its clients use, broken down by what the memory holds and by
+//! whom it is used.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemoryKind {

@@ -1,4 +1,4 @@
-//! The stats that each member reports about its clients' connections, channels and consumers.
+//! The types for the stats that each member reports about its clients' connections, channels and consumers.
 
 use holdfast_machines::field_table::{Arguments, Value};
 

@@ -1,4 +1,4 @@
-//! The stats that members report about themselves and about the replicas of their Raft groups.
+//! The types for the stats that members report about themselves and about the replicas of their Raft groups.
 
 use crate::stats::streams::StreamDiskUsage;
 

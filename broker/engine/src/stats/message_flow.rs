@@ -1,4 +1,5 @@
-//! The stats of message flow: from publishing channels through exchanges and queues to consuming channels.
+//! The types for the stats of message flow: from publishing channels through exchanges and queues to consuming
+//! channels.
 
 use crate::stats::rate::Rate;
 

@@ -1,4 +1,4 @@
-//! The statistics that the broker reports about queues and exchanges.
+//! The types for the statistics that the broker reports about queues and exchanges.
 //!
 //! A queue's statistics come from its leader.
 

@@ -1,4 +1,4 @@
-//! The quota usage of a virtual host or user, with its limit.
+//! The types for the quota usage of a virtual host or user, with its limit.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The stats of shovels and federation links.
+//! The types for the stats of shovels and federation links.
 
 use holdfast_machines::meta::Pause;
 use holdfast_shovel::link_config::{LinkKind, LinkName, Plan};

@@ -1,4 +1,4 @@
-//! The stats of streams: readers, lag, disk usage and Kafka producers.
+//! The types for the stats of streams: readers, lag, disk usage and Kafka producers.
 //!
 //! They add to the summary that a stream's leader reports. Only the member that a reader is connected to knows that
 //! reader.

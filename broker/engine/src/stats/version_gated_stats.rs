@@ -1,10 +1,9 @@
-//! Statistics that members exchange only when all of them run a recent enough version, such as consumer capacity and
-//! TLS details.
+//! The types for stats that members exchange only when all of them run a recent enough version, such as consumer
+//! capacity and TLS details.
 //!
-//! They extend the stats of queues, connections and members.
-//!
-//! That takes [`holdfast_machines::MachineVersion::DETAILED_REPORTS`]; machine version 8 does not have them. Until
-//! then, they are known only of the member that is asked.
+//! They extend the stats of queues, connections and members. They are sent only once the cluster has
+//! [`holdfast_machines::MachineVersion::DETAILED_REPORTS`]; machine version 8 does not have them. Until then, they are
+//! known only of the member that is asked.
 
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::ConsumerId;

@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 /// One directory of files.
 ///
-/// Durability is as on a real disk, and `conformance` checks it. Written bytes are durable after `sync_data` of their
+/// Durability is as on a real disk, and `filesystem_conformance` checks it.
+/// Written bytes are durable after `sync_data` of their
 /// file. Created, renamed and removed names are durable after `sync_dir`. Until then a crash may keep any part of these
 /// changes, in any order.
 ///

@@ -1,9 +1,7 @@
 //! Defines the names and headers of the segment files that make up the write-ahead log (journal).
 //!
-//! Each header has a list of the older segments.
-//!
-//! The list says which older files must exist, and how far each is valid. A missing or truncated file is therefore
-//! noticed. A removed file that comes back after a power loss is not replayed.
+//! Each header has a list of the older segments. It says which older files must exist, and how far each is valid. A
+//! missing or truncated file is therefore noticed. A removed file that comes back after a power loss is not replayed.
 
 use crate::format::checksum::crc_around;
 use crate::format::encoding::Cursor;

@@ -2,7 +2,7 @@
 //!
 //! Such a map grows with the stored data, so syncs, batch writes and timer ticks must never iterate over it.
 //!
-//! It is a `BTreeMap`. In this crate's tests it also counts steps: one for each lookup, and one for each visited item.
+//! In this crate's tests it also counts steps: one for each lookup, and one for each visited item.
 
 #[cfg(not(test))]
 pub(crate) type LargeMap<K, V> = std::collections::BTreeMap<K, V>;

@@ -1,8 +1,7 @@
 //! Tracks each Kafka connection's read position (cursor) in the partitions that it has recently read.
 //!
-//! Each partition is a stream. The cursors tell the cache which prefetched data to keep.
-//!
-//! Kafka connections read whole record batches.
+//! Each partition is a stream. The cursors tell the cache which prefetched data to keep. Kafka connections read whole
+//! record batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 

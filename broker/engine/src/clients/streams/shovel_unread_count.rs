@@ -1,6 +1,7 @@
-//! Counts how many of a stream's messages a shovel or federation link has yet to read.
+//! Gives an upper bound on how many of a stream's messages a shovel or federation link has yet to read.
 //!
-//! A shovel with `src-delete-after: queue-length` takes this count as the stream's length.
+//! The link is told this number as the stream's length. It is the link's backlog, and what `src-delete-after:
+//! queue-length` waits for.
 
 use crate::clients::{Connections, Streams};
 use crate::cluster::Cluster;

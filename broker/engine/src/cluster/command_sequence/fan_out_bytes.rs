@@ -1,9 +1,8 @@
-//! Counts the unconfirmed bytes of fan-out messages (those routed to several queues), so that their publishers can be
-//! throttled.
+//! Counts the unconfirmed bytes of fan-out messages (those routed to several queues), to limit the memory of the copies
+//! in flight.
 //!
-//! Each count covers the commands sent to one Raft group.
-//!
-//! [`crate::clients::commands::fan_out_pacing`] throttles these *paced* commands.
+//! Each count covers the commands sent to one Raft group. [`crate::clients::commands::fan_out_pacing`] throttles these
+//! *paced* commands.
 //!
 //! A command counts from when it is first sent until it is confirmed, or until the sequence must attach again. A group
 //! that does not answer therefore cannot keep the budget.

@@ -1,4 +1,4 @@
-//! The leader of the metadata Raft group grants read leases to members here. It also delays the reply to each metadata
+//! Grants read leases to members, on the leader of the metadata Raft group. Also delays the reply to each metadata
 //! write until all lease holders have applied the write.
 //!
 //! A lease thus proves that a member's copy of the metadata is up to date.

@@ -1,9 +1,7 @@
-//! Gives this member access to the cluster's metadata, which is stored in a Raft group of its own.
+//! Gives this member access to the cluster's metadata, which is stored in a Raft group of its own (group 0).
 //!
 //! This module covers the local replica of that group, requests to its leader, and the leases that prove that the local
 //! replica is up to date.
-//!
-//! It is Raft group 0.
 //!
 //! | file | holds |
 //! |---|---|

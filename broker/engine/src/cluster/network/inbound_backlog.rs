@@ -1,10 +1,8 @@
 //! Buffers Raft traffic from other members when it arrives faster than this member's event loop can handle it.
 //!
-//! Each iteration of the loop handles a limited number of Raft messages (*envelopes*). Only those for the queues' Raft
-//! groups are buffered.
-//!
-//! These envelopes wait here, as they might in the network. The members' heartbeats, and messages about leases and the
-//! metadata, overtake them.
+//! Each iteration of the loop handles only so many *envelopes* (bundles of Raft messages) for the queues' groups. The
+//! others wait here, as they might in the network. The members' heartbeats, and messages about leases and the metadata,
+//! overtake them.
 
 use std::collections::VecDeque;
 

@@ -1,8 +1,7 @@
 //! Tracks dead-lettered messages from the time they are sent until all their target queues have stored them.
 //!
-//! They are tracked for the Raft group that sent them.
-//!
-//! Dead letters are named by their own numbers here, whether or not they are parked.
+//! They are tracked for the Raft group that sent them, and named by their own numbers here, whether or not they are
+//! parked.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! Temporarily stops the rebalancer from making a particular member the leader of a particular Raft group.
 //!
-//! These groups can still move to other members.
+//! That group's leadership can still move to other members.
 
 use std::collections::BTreeMap;
 

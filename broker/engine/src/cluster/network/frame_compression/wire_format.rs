@@ -1,8 +1,5 @@
 //! The wire format of a compressed frame between members, called a *short frame*.
 //!
-//! Its fields are `SHORT_FRAME`, the ordinary frame's first byte, that frame's length (varint), a count (varint), and
-//! the parts.
-//!
 //! ```text
 //! short frame = SHORT_FRAME | the ordinary frame's first byte | its length varint | count varint | part…
 //! ```
