@@ -3,8 +3,8 @@
 //!
 //! Each writes a resource or a field as a GitOps commit would, and waits for the operator to act on it.
 //!
-//! Each command's file says what is written, and which [`wait::Stage`] a status means. `apply_or_print_manifest` and `wait` do the
-//! rest, and `gitops_warning` finds who else writes a field.
+//! Each command's file says what is written, and which [`wait::Stage`] a status means. `apply_or_print_manifest` and
+//! `wait` do the rest, and `gitops_warning` finds out whether Argo CD or Flux would undo the change.
 
 mod apply_or_print_manifest;
 pub mod backup;

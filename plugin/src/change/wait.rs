@@ -1,7 +1,8 @@
 //! Makes a `kubectl holdfast` command wait for the operation that it requested, such as a backup, and shows the
 //! progress.
 //!
-//! The wait ends when the operator has finished the operation or cannot continue it.
+//! The wait ends when the operator has finished the operation or cannot continue it. It also ends if no operator takes
+//! up the request, or the API server stays unreachable.
 
 use std::time::{Duration, Instant};
 

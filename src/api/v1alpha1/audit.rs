@@ -1,4 +1,4 @@
-//! `spec.audit` of a cluster: the settings of the audit log.
+//! Types for `spec.audit` of a cluster: the settings of the audit log.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

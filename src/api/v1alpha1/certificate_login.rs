@@ -1,4 +1,4 @@
-//! `spec.listeners.certificateLogin` of a cluster: authentication by client certificate.
+//! Types for `spec.listeners.certificateLogin` of a cluster: authentication by client certificate.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

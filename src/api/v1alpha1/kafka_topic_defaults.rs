@@ -1,4 +1,4 @@
-//! `spec.kafkaTopics` of a cluster: the settings for new Kafka topics.
+//! The type for `spec.kafkaTopics` of a cluster: the settings for new Kafka topics.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,5 @@
-//! The fields of a `MessageQueueRestore` for putting back the messages that were lost in a failover to a standby
-//! cluster.
+//! Types for the fields of a `MessageQueueRestore` for putting back the messages that were lost in a failover to a
+//! standby cluster.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

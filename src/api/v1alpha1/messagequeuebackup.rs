@@ -1,9 +1,9 @@
 //! The custom resource `MessageQueueBackup` (`mqb`), which represents one consistent backup of a cluster.
 //!
 //! A backup is either a set of volume snapshots, or a point in time that is retained in the cluster's continuous
-//! backup.
+//! backup. The snapshots are of members that together have every queue.
 //!
-//! The snapshots are of members that together have every queue. Methods are in `messagequeuebackup_ext`.
+//! This file has only the types. Their methods are in `messagequeuebackup_ext`.
 
 use std::collections::BTreeMap;
 

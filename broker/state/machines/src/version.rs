@@ -68,7 +68,7 @@ impl MachineVersion {
     pub const MQTT: MachineVersion = MachineVersion(10);
     /// A topic permission is accepted if it is a regular expression with its names as literal text.
     pub const LITERAL_NAMES: MachineVersion = MachineVersion(11);
-    /// Adds [`crate::queue::QueueCommand::PublishOnce`] and [`crate::queue::mqtt::PacketId::Opened`].
+    /// Adds [`crate::queue::QueueCommand::PublishOnce`] and [`crate::queue::mqtt_state::PacketId::Opened`].
     pub const MQTT_EXACTLY_ONCE: MachineVersion = MachineVersion(11);
     /// A will names its user, and is deleted with that user.
     pub const WILL_USERS: MachineVersion = MachineVersion(11);

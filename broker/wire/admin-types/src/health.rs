@@ -1,4 +1,4 @@
-//! A broker's health report (`GET /v1/health`).
+//! Admin API types for a broker's health report (`GET /v1/health`).
 
 use std::collections::BTreeMap;
 

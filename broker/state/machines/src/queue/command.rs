@@ -1,4 +1,4 @@
-//! The commands of the queue state machine.
+//! The types for the commands of the queue state machine.
 
 use super::browsing::WantedPage;
 use super::consumer_group_store::ConsumerGroupChange;

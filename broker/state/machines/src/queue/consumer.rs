@@ -1,4 +1,4 @@
-//! A consumer of a queue and its unsettled deliveries.
+//! The state of one consumer of a queue, including its unsettled deliveries.
 
 use super::consumer_rotation::RotationSlot;
 use super::message_record::MessageRecord;

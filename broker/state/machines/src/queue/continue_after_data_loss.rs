@@ -1,8 +1,7 @@
 //! Lets queues resume from an incomplete replica, as a last resort after a permanent loss of quorum.
 //!
-//! The replica may lack log entries or message contents.
-//!
-//! This happens when a forced recovery of their Raft group finds no better replica.
+//! This happens when a forced recovery of their Raft group finds no better replica. The log entries or message contents
+//! that the replica lacks are then lost.
 
 use super::command::QueueCommand;
 use super::machine::QueueMachine;

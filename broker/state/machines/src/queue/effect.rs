@@ -1,4 +1,4 @@
-//! The outputs (effects) of the queue state machine, such as publisher confirms, deliveries and replies.
+//! The types for the outputs (effects) of the queue state machine, such as publisher confirms, deliveries and replies.
 //!
 //! Each effect is addressed either to the member that a client is connected to, or to the Raft leader.
 

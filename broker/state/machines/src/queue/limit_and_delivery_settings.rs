@@ -1,4 +1,5 @@
-//! A queue's limits and delivery settings, such as maximum length, overflow behaviour, message TTL and priorities.
+//! The types for a queue's limits and delivery settings, such as maximum length, overflow behaviour, message TTL and
+//! priorities.
 //!
 //! They come from queue arguments and policies.
 

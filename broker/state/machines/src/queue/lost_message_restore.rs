@@ -1,10 +1,8 @@
 //! Restores messages that a queue lost in a failover to a standby cluster.
 //!
-//! The messages are appended while the queue stays in use.
-//!
-//! Each has a position in its source, a queue of the former primary. A queue remembers the position of the last message
-//! that it took from each source, and takes only the next one. So any number of restores may run or be interrupted, and
-//! no message is stored twice or skipped.
+//! The messages are appended while the queue stays in use. Each has a position in its source, a queue of the former
+//! primary. A queue remembers the position of the last message that it took from each source, and takes only the next
+//! one. So any number of restores may run or be interrupted, and no message is stored twice or skipped.
 
 use super::effect::{QueueEffect, QueueReply};
 use super::machine::QueueMachine;

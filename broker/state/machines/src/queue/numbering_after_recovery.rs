@@ -1,10 +1,8 @@
 //! Keeps a Raft group from reusing sequence numbers after a forced recovery from quorum loss.
 //!
-//! Each recovery starts a new *incarnation* of the group, with its own range of numbers.
-//!
-//! After a forced recovery, a group continues from an older state in a new incarnation. It may not know all numbers
-//! that it assigned before, but other groups and gateways may. The numbers of each incarnation therefore begin above
-//! all that earlier incarnations can have assigned.
+//! After each such recovery, the group continues from an older state as a new *incarnation*. It may not know all
+//! numbers that it assigned before, but other groups and gateways may. The numbers of each incarnation therefore begin
+//! above all that earlier incarnations can have assigned.
 
 /// Size of the range of numbers that each incarnation has. It is so large that no group ever assigns half of it. If log
 /// entries are lost, nobody knows which numbers they assigned. The group then skips half a range, which is certainly

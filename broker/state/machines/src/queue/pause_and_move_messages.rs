@@ -1,8 +1,8 @@
-//! Administrative operations on a queue: pausing its deliveries, and moving or deleting messages.
+//! Applies administrative operations on a queue: pausing its deliveries, and moving or deleting messages.
 //!
-//! A *mover* is the consumer with which the management API does the latter in a queue that is paused or has message
-//! groups. It gets the messages in the order in which they are browsed, whatever holds them back. It processes none, so
-//! those that it returns have not failed.
+//! A *mover* is the consumer with which the management API moves or deletes messages in a queue that is paused or has
+//! message groups. It gets the messages in the order in which they are browsed, whatever holds them back. It processes
+//! none, so those that it returns have not failed.
 
 use super::command::QueueCommand;
 use super::effect::{QueueEffect, QueueReply};

@@ -175,7 +175,7 @@ impl ReadyMessages {
         self.grouped.as_deref().map(GroupedMessages::messages)
     }
 
-    /// Moves messages whose delay has ended by `now_ms` back to their lines, at most `most` of them. Returns how many
+    /// Moves messages whose delay has ended by `now_ms` back to their lines, at most `max` of them. Returns how many
     /// were moved.
     pub(super) fn wake(&mut self, now_ms: u64, max: usize) -> usize {
         let mut woken = self.grouped.as_mut().map_or(0, |grouped| grouped.wake(now_ms, max));

@@ -1,4 +1,5 @@
-//! Queues with `x-single-active-consumer`: one consumer gets all messages, the others wait to take its place.
+//! Implements queues with `x-single-active-consumer`: one consumer gets all messages, the others wait to take its
+//! place.
 
 use super::effect::QueueEffect;
 use super::state::Queue;

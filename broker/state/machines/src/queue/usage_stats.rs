@@ -1,5 +1,5 @@
-//! Statistics for monitoring a queue: the size of its message bodies, its first message, its growth, and how well its
-//! consumers keep up.
+//! Computes statistics for monitoring a queue: the size of its message bodies, its first message, its growth, and how
+//! well its consumers keep up.
 //!
 //! No command of the state machine depends on them.
 

@@ -1,4 +1,4 @@
-//! Exchanges of the type `x-federation-upstream`, which prevent loops of federated messages.
+//! Implements exchanges of the type `x-federation-upstream`, which prevent loops of federated messages.
 
 use crate::field_table::{Arguments, Value};
 use crate::meta::{Binding, Destination};

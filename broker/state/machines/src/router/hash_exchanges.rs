@@ -1,4 +1,4 @@
-//! Hash and random exchanges, which route each message to exactly one of their targets.
+//! Implements hash and random exchanges, which route each message to one of their targets.
 
 use super::Publication;
 use super::binding_targets::Target;

@@ -1,5 +1,7 @@
-//! The binding patterns of a topic exchange: words separated by dots, where `*` stands for one word and `#` for any
-//! number of words (AMQP 0-9-1 §3.1.3.3).
+//! Matches routing keys against the binding patterns of a topic exchange.
+//!
+//! A pattern consists of words separated by dots, where `*` stands for one word and `#` for any number of words (AMQP
+//! 0-9-1 §3.1.3.3).
 
 use super::Targets;
 use super::binding_targets::Target;

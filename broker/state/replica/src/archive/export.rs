@@ -1,5 +1,5 @@
-//! Reads a Raft replica's data for the continuous backup (the archive): log entries, the initial state, and snapshots
-//! with their message contents.
+//! Supplies a Raft replica's data for the continuous backup (the archive): log entries, the initial state, and
+//! snapshots with their message contents.
 //!
 //! Nothing is read from disk here, and no group is woken. A caller gets records a few at a time, each with its present
 //! place: the journal moves bodies, so a place holds only for a moment.

@@ -2,8 +2,8 @@
 //!
 //! The replicas of deleted Raft groups are kept until then too.
 //!
-//! The archived index is a floor of compaction on every replica, and outranks the forced compactions. The host does not
-//! limit what it keeps. Its caller measures that with [`Host::count_retained`], and gives up the oldest part.
+//! The archived index is a floor of compaction on every replica, and outranks the forced compactions. The [`Host`] does
+//! not limit what it keeps. Its caller measures that with [`Host::count_retained`], and gives up the oldest part.
 
 use std::collections::{BTreeMap, BTreeSet};
 

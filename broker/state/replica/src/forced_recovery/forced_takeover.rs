@@ -1,9 +1,7 @@
 //! Recovers a Raft group from permanent quorum loss, by rebuilding the group around one surviving replica.
 //!
-//! The member that holds this copy of the group keeps running.
-//!
-//! That copy becomes the first replica of the group's next incarnation. `holdfast_machines::meta::NextIncarnation`
-//! describes what the metadata does for this.
+//! The member that holds this replica keeps running. Its copy of the group becomes the first replica of the group's
+//! next incarnation. `holdfast_machines::meta::NextIncarnation` describes what the metadata does for this.
 //!
 //! The steps, and the state of the disk after a crash in each of them:
 //! 1. The replica stops taking part in the old incarnation. Its machine applies the rest of its log, committed or not

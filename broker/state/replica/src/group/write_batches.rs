@@ -1,5 +1,5 @@
-//! Tracks the batches that a Raft replica is writing to the write-ahead log (the journal), and what the replica must do
-//! once each batch is on disk.
+//! Tracks the batches that a member's Raft replicas are writing to the write-ahead log (the journal), and what they
+//! must do once each batch is on disk.
 //!
 //! Batches finish in the order in which they were handed out, even if the reports come in another order. The action
 //! after a batch may rely on all earlier batches, as raft-rs' `on_persist_ready` does.

@@ -1,4 +1,4 @@
-//! The lifecycle states of a member's replica of a Raft group.
+//! The type for the lifecycle states of a member's replica of a Raft group.
 
 use holdfast_journal::{EntryReader, RaftGroupKey};
 use holdfast_machines::Machine;

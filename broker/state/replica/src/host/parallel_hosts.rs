@@ -1,13 +1,11 @@
 //! Lets a member divide its Raft groups into sets, called *hosts*, that run in parallel.
 //!
-//! The hosts share memory, the disk and one write-ahead log.
+//! The hosts share memory, the disk and one write-ahead log (the journal), including its batch numbers and maintenance
+//! reports.
 //!
-//! They also share the numbers of write batches, and the journal's maintenance reports.
-//!
-//! A member may spread its groups over several [`Host`]s, so that several threads can work on them. Each host has its
-//! own groups and its own batches. The only mutable state that hosts share is [`crate::DiskReservations`]. The caller that
-//! owns the hosts assigns each group to one of them for as long as they run. It also tells every host which members are
-//! suspected, and carries out the outputs.
+//! Each [`Host`] has its own groups and its own batches. The only mutable state that hosts share is
+//! [`crate::DiskReservations`]. The caller that owns the hosts assigns each group to one of them for as long as they
+//! run. It also tells every host which members are suspected, and carries out the outputs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Evicts Raft log entries from the in-memory cache as soon as replication, delivery and backup no longer need them.
+//! Evicts the payloads of Raft log entries from the in-memory cache as soon as replication, delivery and backup no
+//! longer need them.
 //!
 //! The allocator then reuses the same memory, which is much faster than cycling through the whole cache.
 

@@ -1,12 +1,10 @@
 //! Detects that the Raft logs of two replicas hold conflicting histories (a fork), as can happen after members start
 //! from outdated disks.
 //!
-//! Replicas record how each recent term began, and compare these records.
+//! Replicas record how each recent term began, and compare these records, which outlast compaction and restarts.
 //!
-//! These records outlast compaction and restarts.
-//!
-//! A history forks when members start from older disks, and these must elect a leader. So each fork is at the start of a
-//! term. The other history lacks that term, or began it at another index, or with other entries.
+//! Members that start from outdated disks must elect a leader, so each fork is at the start of a term. The other
+//! history lacks that term, or began it at another index, or with other entries.
 
 use bytes::{BufMut, Bytes};
 

@@ -1,8 +1,7 @@
-//! Limits how many Raft groups hold elections at the same time.
+//! Limits how many Raft groups wake up and hold elections at the same time.
 //!
-//! When a member fails or returns, thousands of idle groups may need to wake up.
-//!
-//! With the limit, each election ends before its timeout, and no iteration of the event loop is long.
+//! When a member fails or returns, thousands of idle groups may need to wake up. With the limit, each election ends
+//! before its timeout, and no iteration of the event loop is long.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;

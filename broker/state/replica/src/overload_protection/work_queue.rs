@@ -12,7 +12,7 @@ const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub struct GroupWorkQueue {
     wait_queue: VecDeque<RaftGroupId>,
-    /// The groups in `line`.
+    /// The groups in `wait_queue`.
     waiting: BTreeSet<RaftGroupId>,
     in_flight: BTreeMap<RaftGroupId, Instant>,
 }

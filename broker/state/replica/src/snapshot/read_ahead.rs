@@ -1,8 +1,7 @@
 //! Prefetches queued messages from disk while a Raft snapshot is being sent to another replica.
 //!
-//! Their contents are read on a background thread, unless the operating system has them cached.
-//!
-//! Most of a large stream is not cached, and waiting for the disk would stall all Raft groups of the member.
+//! Their contents are read on a background thread, unless the operating system has them cached. Most of a large stream
+//! is not cached, and waiting for the disk would stall all Raft groups of the member.
 
 use std::collections::BTreeMap;
 

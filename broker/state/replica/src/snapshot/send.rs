@@ -1,6 +1,6 @@
 //! Sends a Raft snapshot to a follower, together with the payloads of the queued messages that the follower lacks.
 //!
-//! They are sent in chunks that bypass raft-rs.
+//! The state machine's state and the payloads are sent in chunks that bypass raft-rs.
 //!
 //! Payloads that a snapshot still has to send are kept even if they die. All other dead payloads are given up, so that
 //! a long transfer does not fill the disk.

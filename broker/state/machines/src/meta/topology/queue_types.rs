@@ -1,6 +1,7 @@
 //! Defines the queue types, and the features that each type supports.
 //!
-//! This is the only such table. It is modelled on the capabilities in RabbitMQ's `rabbit_queue_type.erl`.
+//! No other file has a table of these features. This one is modelled on the capabilities in RabbitMQ's
+//! `rabbit_queue_type.erl`.
 //!
 //! A queue's type is stored as its argument `x-queue-type`, as the client sent it, and only this file reads that text.
 

@@ -1,9 +1,8 @@
-//! The Raft command that makes queues refuse publishes when they are about to be deleted.
+//! The type for the Raft command that makes queues refuse publishes when they are about to be deleted.
 //!
-//! The operator sends this command first, then counts the messages in the queues, and then deletes the queues.
-//!
-//! The metadata group only carries it: like any command, it is answered once every member that may confirm messages has
-//! applied it.
+//! The operator sends this command first, then counts the messages in the queues, and then deletes the queues. The
+//! metadata group only carries the command: like any other, it is answered once every member that may confirm messages
+//! has applied it.
 
 use crate::codec::codec_struct;
 use std::collections::BTreeSet;

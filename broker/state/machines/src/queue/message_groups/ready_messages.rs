@@ -1,4 +1,4 @@
-//! The ready messages of all message groups of a queue, and the rule for when a group may deliver.
+//! Holds the ready messages of all message groups of a queue, and decides when a group may deliver.
 
 use super::deterministic_slab::MessageGroupNumber;
 use super::group_key::Grouping;
@@ -171,7 +171,7 @@ impl GroupedMessages {
         self.retries.first_key_value().map(|((ready_ms, _), _)| *ready_ms)
     }
 
-    /// Ends the delays that are over by `now_ms`, at most `most` of them. Returns how many.
+    /// Ends the delays that are over by `now_ms`, at most `max` of them. Returns how many.
     pub(in crate::queue) fn wake(&mut self, now_ms: u64, max: usize) -> usize {
         let over: Vec<MessageRecord> =
             self.retried().take_while(|message| message.ready_ms <= now_ms).take(max).collect();

@@ -1,8 +1,6 @@
 //! Tracks which messages are waiting for delivery in one message group (messages that share an ordering key).
 //!
-//! It stores their Raft log positions as a sorted set.
-//!
-//! Most groups have one message, and some have millions.
+//! It stores their Raft log positions as a sorted set. Most groups have one message, and some have millions.
 
 use crate::ids::MessageRef;
 use crate::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};

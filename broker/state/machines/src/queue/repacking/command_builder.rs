@@ -1,5 +1,5 @@
-//! Builds the Raft commands that repack a queue: they copy unconsumed messages from old log entries into a new entry,
-//! so that the old entries can be deleted.
+//! Builds the Raft commands for repacking: they copy the messages that are still needed from old log entries into a new
+//! entry, so that the old entries can be deleted.
 //!
 //! This applies to entries whose messages have mostly been consumed.
 

@@ -1,8 +1,9 @@
-//! Scans a range of Raft log entries for messages that are still in a queue. These messages can then be rewritten,
-//! which frees the disk space of the old entries.
+//! Finds the messages that are still needed in a range of Raft log entries. These messages can then be rewritten, which
+//! frees the disk space of the old entries.
 //!
-//! The state machine only keeps counts, so the scan visits the messages. It works in slices, on a copy that shares its
-//! records with the state machine.
+//! The state machine only keeps a count for each entry, so the scan visits the in-memory records of ready,
+//! unacknowledged and dead-lettered messages. It works in slices, on a copy that shares its records with the state
+//! machine.
 
 use super::message_locations::Repacked;
 use crate::ids::MessageRef;

@@ -1,7 +1,5 @@
 //! Applies the Raft commands that operate on streams (append-only logs).
 //!
-//! They are handled by the same state machine as the commands for queues.
-//!
 //! A stream is a queue with a [`Stream`] in place of ready messages. So it is created and deleted like any queue, and
 //! takes publishes, transactions, dead letters and forwarded messages by the same commands, each of them once.
 

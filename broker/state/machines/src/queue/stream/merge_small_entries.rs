@@ -2,9 +2,8 @@
 //!
 //! The merged entry is called a *pack*. It holds one *chunk*: a run of consecutive messages.
 //!
-//! A slow publisher makes a log entry for each message, and each entry that stays costs memory and time at every start.
-//! So the leader proposes the messages of a closed chunk again, in one command. The state machine compares them with
-//! the chunk's checksum, and releases the old entries.
+//! A slow publisher makes a log entry for each message. So the leader proposes the messages of a closed chunk again, in
+//! one command. The state machine compares them with the chunk's checksum, and releases the old entries.
 
 use super::messages_in_log::{Payload, StreamMessage};
 use super::state::{Arrival, Stream};

@@ -1,10 +1,9 @@
 //! Makes a stream's next offset jump ahead after a restore from backup or a recovery from permanent quorum loss, so
 //! that no offset is used twice.
 //!
-//! In both cases, the stream continues from an older or incomplete state.
-//!
-//! Readers may have seen offsets that this state has not assigned yet. If new messages got them again, these readers
-//! would skip them. So the next offset jumps beyond all that the stream can have assigned.
+//! In both cases, the stream continues from an older or incomplete state. Readers may have seen offsets that this state
+//! has not assigned yet. If new messages got them again, these readers would skip them. So the next offset jumps beyond
+//! all that the stream can have assigned.
 
 use super::chunk::Chunk;
 use super::state::Stream;

@@ -1,4 +1,4 @@
-//! Deletes the oldest messages of a stream when they exceed its age or size limit.
+//! Deletes the oldest messages of a stream when they exceed its age or size limit, or on request.
 //!
 //! Messages are dropped in whole chunks, and never early:
 //!
