@@ -1,4 +1,4 @@
-//! The steps that force a cluster which has lost quorum to continue from its surviving members.
+//! Forces a cluster that has lost quorum to continue from its surviving members.
 //!
 //! These members are frozen and report what their disks hold. One of them makes a recovery plan. Each member then
 //! prepares and applies its share of the plan.

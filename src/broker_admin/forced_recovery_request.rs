@@ -1,4 +1,5 @@
-//! The admin API request that tells one member to prepare or apply the plan for a forced recovery after quorum loss.
+//! The types for the admin API request that tells one member to prepare or apply the plan for a forced recovery after
+//! quorum loss.
 
 use holdfast_admin::{Encoded, PartRequest, RawInventory};
 

@@ -1,12 +1,10 @@
 //! Validates a cluster's backup archive settings, and passes them to the broker pods.
 //!
-//! They cover the archive that the cluster writes, the one that it follows as a standby, and the one that it is
-//! restored from.
+//! They cover the archive that the cluster writes (`archive`), the one that it follows as a standby (`standby`), and
+//! the one that it is restored from (`bootstrap.recovery`).
 //!
-//! The spec's fields are `archive`, `standby` and `bootstrap.recovery`.
-//!
-//! The sections of the broker's configuration are environment variables. Older brokers ignore those, and they change
-//! only with the pod, together with the mounts that they name.
+//! The settings are passed in environment variables. Older brokers ignore those, and they change only with the pod,
+//! together with the mounts that they name.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Describes the changes to a cluster that must wait for its next maintenance window.
+//! The types for the changes to a cluster that must wait for its next maintenance window.
 
 use std::collections::{BTreeMap, BTreeSet};
 

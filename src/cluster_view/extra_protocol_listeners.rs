@@ -1,4 +1,4 @@
-//! Renders the brokers' configuration of the listeners for protocols other than AMQP 0-9-1.
+//! Renders the brokers' configuration of the listeners for additional protocols, such as Kafka, STOMP and MQTT.
 
 use serde_json::{Map, Value, json};
 

@@ -2,8 +2,8 @@
 //!
 //! It has the cluster's Kubernetes objects and broker health ([`observe`]), and its validated spec ([`validate`]).
 //!
-//! These are the first two steps of a cluster's pass. Backups and recoveries reach the brokers through
-//! [`observe::brokers_of`], and restores build their Jobs from a [`validate::ValidatedCluster`].
+//! Observing and validating are the first two steps of a cluster's reconcile. Backups and recoveries reach the brokers
+//! through [`observe::brokers_of`], and restores build their Jobs from a [`validate::ValidatedCluster`].
 
 pub mod archive_settings;
 pub mod authentication_settings;

@@ -1,11 +1,8 @@
 //! Configures the health check that sends test messages through each broker during a rolling update (the canary). Also
 //! tracks the last good pod template, so that a failed update can be rolled back.
 //!
-//! The canary's settings are passed to the pods.
-//!
-//! The spec's field is `rollout.canary`.
-//!
-//! The status records the last good spec instead of its template, since a newer operator can always read a spec.
+//! The canary's settings are in `rollout.canary`. The status records the last good spec instead of its template, since
+//! a newer operator can always read a spec.
 
 use k8s_openapi::api::core::v1::EnvVar;
 use serde::Serialize;

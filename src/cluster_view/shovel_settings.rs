@@ -1,7 +1,7 @@
 //! Validates a cluster's `spec.shovels`, and passes it to the broker pods. This section lists the remote brokers and
 //! Secrets that shovels and federation links may use.
 //!
-//! They are passed in an environment variable, which older brokers ignore.
+//! The section is passed in an environment variable, which older brokers ignore.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,6 @@
 //! Decides when to expand a member's volume automatically (`storage.autoGrow`).
 //!
 //! A volume grows when it is nearly full, or too small to take over replicas from a member that is leaving the cluster.
-//!
 //! Each broker reports how full its own volume is. Only the volume claims record the growth, so `storage.size` stays
 //! what Git says.
 

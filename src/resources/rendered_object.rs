@@ -1,6 +1,6 @@
-//! A Kubernetes object that a controller has built, ready for server-side apply.
+//! The type for a Kubernetes object that a controller has built, ready for server-side apply.
 //!
-//! [`apply_or_print_manifest`](super::ownership::apply_or_print_manifest) applies it.
+//! [`write`](super::ownership::write) applies it.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
-//! Corrects the broker addresses and credentials in a Secret that a tool such as Velero has copied from another
-//! namespace.
+//! Corrects the broker addresses in a connection Secret that a tool such as Velero has copied from another namespace,
+//! and removes its outdated keys.
 //!
-//! Otherwise, an application that was copied with the Secret would consume the original cluster's messages.
+//! The copy has the original cluster's addresses and password, so an application that was copied with it would consume
+//! that cluster's messages.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! `MessageQueueCluster` (`mqc`): one replicated broker cluster. Data only; its status is in
-//! `messagequeuecluster_status`, and methods are in `messagequeuecluster_ext`.
+//! The types for the custom resource `MessageQueueCluster` (`mqc`), which describes one replicated broker cluster.
+//!
+//! Its status is in `messagequeuecluster_status`, and methods are in `messagequeuecluster_ext`.
 //!
 //! Every list and string has a maximum length, which bounds the cost of the CEL rules. The rules check single fields
 //! and immutability. Fields that contradict each other, and changes that cannot be made at the moment, are reported as

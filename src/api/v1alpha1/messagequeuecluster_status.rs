@@ -1,4 +1,4 @@
-//! The status of a `MessageQueueCluster`. Data only.
+//! The types for the status of a `MessageQueueCluster`.
 
 use std::collections::BTreeMap;
 

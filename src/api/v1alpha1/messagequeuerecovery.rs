@@ -1,5 +1,5 @@
-//! The custom resource `MessageQueueRecovery` (`mqrec`), which forces a cluster back into service after it has lost a
-//! majority of its disks.
+//! The types for the custom resource `MessageQueueRecovery` (`mqrec`), which forces a cluster back into service after
+//! it has lost a majority of its disks.
 //!
 //! The cluster continues from the remaining disks, once a person has reviewed and approved the data loss.
 

@@ -1,4 +1,5 @@
-//! The part of a cluster's status that shows how much work remains until a spec change has taken full effect.
+//! The type for the part of a cluster's status that shows how much work remains until a spec change has taken full
+//! effect.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

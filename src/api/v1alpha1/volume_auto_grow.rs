@@ -1,6 +1,4 @@
 //! The types of `spec.storage.autoGrow`, which configures automatic volume expansion for a `MessageQueueCluster`.
-//!
-//! This file contains no logic.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

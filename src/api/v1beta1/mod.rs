@@ -1,9 +1,8 @@
 //! Version `holdfast.dev/v1beta1` of the CRDs, which adds stricter validation rules to the schemas of `v1alpha1`.
 //!
-//! The rules reject specs that cannot work.
-//!
-//! It has no Rust types. Objects are stored, and read and written by the operator and the plugin, as `v1alpha1`: so the
-//! CRDs of the previous release can be put back, and no rule of this version can reject a write of a status.
+//! The rules reject specs that cannot work. This version has no Rust types. Objects are stored, and read and written by
+//! the operator and the plugin, as `v1alpha1`: so the CRDs of the previous release can be put back, and no rule of this
+//! version can reject a write of a status.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,

@@ -1,9 +1,8 @@
 //! Handles a `MessageQueueBackup` resource that a tool such as Velero has recreated, treating it as a read-only
 //! reference to the original backup.
 //!
-//! Such a resource has the original's annotations.
-//!
-//! It never creates, owns, deletes or releases snapshots, or a backup in an archive.
+//! Such a resource has the original's annotations. It never creates, owns, deletes or releases snapshots, or a backup
+//! in an archive.
 
 use std::{collections::BTreeMap, time::Duration};
 

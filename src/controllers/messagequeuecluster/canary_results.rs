@@ -1,5 +1,4 @@
-//! Reports whether the brokers' test messages (the canary) get through, and whether an update was rolled back because
-//! they did not.
+//! Reports whether the brokers' test messages (the canary) get through, and whether an update was rolled back.
 //!
 //! After a good update, lets the brokers raise the version of their Raft state machines.
 

@@ -2,7 +2,7 @@
 //! users.
 //!
 //! This connection Secret decides the name and password, whatever an imported definitions file says. With
-//! `spec.defaultUser`, the operator first copies both from the Secret named there.
+//! `spec.defaultUser`, the operator first copies both into it from the Secret that this field names.
 
 use holdfast_admin::percent_encoded;
 use http::Method;

@@ -1,7 +1,7 @@
 //! Turns a former primary cluster into a standby after another cluster has taken over. The volumes are reused, but
 //! their data is discarded.
 //!
-//! 1. `plan::demotion` and then the Job of `preflight_job` decide whether the data may go.
+//! 1. `plan::demotion_preconditions` and then the Job of `preflight_job` decide whether the data may go.
 //! 2. The volume claims are marked. The first mark is the point of no return.
 //! 3. All members stop, and the cluster's id is removed everywhere, last from the status.
 //! 4. Ordinary passes start a standby. A member with a marked claim drops that cluster's data when it starts.

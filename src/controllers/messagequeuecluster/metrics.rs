@@ -1,4 +1,4 @@
-//! The Prometheus metrics that the operator exports about its clusters.
+//! Exports Prometheus metrics about the operator's clusters.
 //!
 //! They are computed from the watched `MessageQueueCluster` objects at every scrape, so they are available even when no
 //! broker can be scraped.

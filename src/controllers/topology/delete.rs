@@ -34,14 +34,14 @@ pub(super) struct PendingDeletion<'a> {
     pub user: String,
 }
 
-/// What `removals` has decided by.
+/// What `delayed_deletion` has decided by.
 #[derive(Clone, Copy)]
 pub(super) struct Counted<'a> {
     pub routes: &'a Routes,
     pub closed: &'a Closed,
 }
 
-/// Returns the objects that are left to `removals`, and the topic permissions that are due.
+/// Returns the objects that are left to `delayed_deletion`, and the topic permissions that are due.
 pub(super) async fn stage<'a>(
     pass: &Pass<'_>,
     cluster: &Cluster,

@@ -1,5 +1,5 @@
-//! A Prometheus metric that counts the custom resources for queues, users and other broker objects whose condition is
-//! `Stalled`.
+//! Exports a Prometheus metric that counts the custom resources for queues, users and other broker objects whose
+//! condition is `Stalled`.
 //!
 //! It is computed from the watched resources at every scrape.
 

@@ -204,7 +204,7 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// As [`Self::backup_file_pinning`], if the work has ended early.
+    /// As [`Self::report_interruption`], if the work has ended early.
     pub(super) async fn conclude(
         &self,
         object: &TopologyResource,

@@ -1,4 +1,4 @@
-//! The CRDs `Policy` and `OperatorPolicy`.
+//! The types for the CRDs `Policy` and `OperatorPolicy`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The CRDs `Queue`, `Exchange`, `Binding` and `SuperStream`.
+//! The types for the CRDs `Queue`, `Exchange`, `Binding` and `SuperStream`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The CRDs `Shovel` and `Federation`.
+//! The types for the CRDs `Shovel` and `Federation`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The CRD `Topic`, which declares a Kafka topic.
+//! The types for the CRD `Topic`, which declares a Kafka topic.
 
 use super::{Table, cel_rules, default_vhost, yes};
 use crate::api::v1alpha1::custom_schemas;

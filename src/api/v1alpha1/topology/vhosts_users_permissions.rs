@@ -1,4 +1,4 @@
-//! The CRDs for access control: `Vhost`, `User`, `Permission` and `TopicPermission`.
+//! The types for the access control CRDs: `Vhost`, `User`, `Permission` and `TopicPermission`.
 
 use std::collections::BTreeMap;
 

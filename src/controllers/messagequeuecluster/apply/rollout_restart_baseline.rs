@@ -1,7 +1,7 @@
 //! Records a baseline annotation on each StatefulSet, so that the operator can tell a new `kubectl rollout restart`
 //! from an old one.
 //!
-//! The annotation is written once, and only later restarts count as requests.
+//! The annotation is written once.
 
 use std::collections::BTreeSet;
 

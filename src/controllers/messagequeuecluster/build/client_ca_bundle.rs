@@ -3,7 +3,7 @@
 //! Clients trust these besides the cluster's own CA. The bundle is stored in the Secret that holds the connection
 //! details for applications.
 //!
-//! The list has the CAs of `listeners.clientTLS`, and keeps the former ones until every member serves the present
+//! The bundle has the CAs of `listeners.clientTLS`, and keeps the former ones until every member serves the present
 //! certificate.
 
 use std::time::Duration;

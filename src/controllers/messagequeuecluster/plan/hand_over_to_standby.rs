@@ -1,9 +1,9 @@
 //! Plans the primary cluster's side of a switchover to a standby (`archive.handOver`): the primary disconnects its
 //! clients, and writes its final state to the backup archive that the standby follows.
 //!
-//! It acts only if the operator has seen it false on this object, with this store, after the bootstrap. The status then
-//! has the id of the next attempt. Brokers make one attempt for each id, so a manifest that is applied again repeats
-//! nothing, and neither does one that comes with the field set.
+//! The field acts only if the operator has seen it false on this object, with this store, after the bootstrap. The
+//! status then has the id of the next attempt. Brokers make one attempt for each id, so a manifest that is applied
+//! again repeats nothing, and neither does one that comes with the field set.
 
 use super::super::{archive_settings::key, observe::ObservedCluster, validate::ValidatedCluster};
 use crate::{

@@ -154,7 +154,8 @@ fn next_step(
             _ => (step(&name, RemovalStep::NoteLeft), said(format!("{name} is to be removed"))),
         };
     }
-    // The request is withdrawn. By the rules of `surplus`, the member might still leave instead of its successor.
+    // The request is withdrawn. By the rules of `choose_member_to_remove`, the member might still leave instead of its
+    // successor.
     if let Some(successor) = member_replacement::requested_successor(cluster, status)
         && because.is_none()
         && answers(number)

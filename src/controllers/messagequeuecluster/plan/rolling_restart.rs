@@ -25,7 +25,7 @@ use crate::{
 /// Normally, a new pod exists after about a second.
 pub const PODLESS: Duration = Duration::from_secs(30);
 
-/// A pod to remove. The module `remove` first checks whether the other members can do without it.
+/// A pod to remove. The module `remove_pod` first checks whether the other members can do without it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodRemoval {
     pub member: u32,

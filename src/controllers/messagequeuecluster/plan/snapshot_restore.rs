@@ -1,8 +1,7 @@
 //! Plans how a new cluster is restored from a backup's volume snapshots.
 //!
-//! Kubernetes Jobs send the data to the first member while it is still empty. That member then bootstraps the cluster.
-//!
-//! These Jobs are called loaders.
+//! Kubernetes Jobs, called loaders, send the data to the first member while it is still empty. That member then
+//! bootstraps the cluster.
 
 use super::super::{
     observe::{ObservedCluster, restore::RestoreFacts},

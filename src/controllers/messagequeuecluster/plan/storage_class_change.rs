@@ -1,6 +1,4 @@
 //! Chooses the next member to replace after the storage class in a cluster's spec has changed.
-//!
-//! The candidates are the members whose storage class differs from the spec's.
 
 use super::super::{
     observe::{MemberFacts, ObservedCluster},

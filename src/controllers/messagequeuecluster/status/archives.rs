@@ -1,8 +1,7 @@
 //! Computes a cluster's status fields and Kubernetes Events about continuous backups (archives).
 //!
-//! A cluster may write an archive, follow one as a standby, or be restored from one.
-//!
-//! The fields are `status.archive`, `status.standby` and `status.restore`.
+//! A cluster may write an archive (`status.archive`), follow one as a standby (`status.standby`), or be restored from
+//! one (`status.restore`).
 
 use jiff::Timestamp;
 use kube::runtime::events::{Event, EventType};

@@ -1,4 +1,4 @@
-//! Cleans up after a failed restore: stops all Jobs that send data, then removes the partial data.
+//! Plans the cleanup after a failed restore: all Jobs that send data are stopped, then the partial data is removed.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! Reconciles a `Binding` custom resource: checks whether its AMQP binding exists in the broker, and declares or
-//! deletes the binding.
+//! Defines how the AMQP binding of a `Binding` resource is found, declared and deleted in the broker.
 //!
 //! A binding is identified by all its fields, so it can be missing, but never differ from its spec.
 

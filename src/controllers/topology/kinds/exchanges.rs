@@ -1,4 +1,4 @@
-//! Declares, compares and deletes the exchange of an `Exchange` resource.
+//! Defines how the exchange of an `Exchange` resource is declared in the broker, compared with the spec, and deleted.
 
 use serde_json::{Value, json};
 

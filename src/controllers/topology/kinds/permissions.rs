@@ -1,6 +1,5 @@
-//! Keeps users' permissions and topic permissions in the broker in line with their Kubernetes custom resources.
-//!
-//! It declares, compares and deletes them.
+//! Defines how the permissions of `Permission` and `TopicPermission` resources are declared in the broker, compared
+//! with the spec, and deleted.
 
 use serde_json::{Value, json};
 

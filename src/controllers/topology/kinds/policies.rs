@@ -1,7 +1,5 @@
-//! Manages the RabbitMQ-style policies that Kubernetes resources describe: declares them in the broker, compares them
-//! with the spec, and deletes them.
-//!
-//! This includes what RabbitMQ calls operator policies.
+//! Defines how the RabbitMQ-style policies of `Policy` and `OperatorPolicy` resources are declared in the broker,
+//! compared with the spec, and deleted.
 
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
-//! Manages the queue or stream that a `Queue` resource describes: declares it in the broker, compares it with the spec,
-//! and deletes it.
+//! Defines how the queue or stream of a `Queue` resource is declared in the broker, compared with the spec, and
+//! deleted.
 //!
-//! A check protects stored messages when the resource is deleted.
+//! Also has the check that keeps messages from being deleted with a resource.
 
 use serde_json::{Value, json};
 

@@ -1,6 +1,7 @@
-//! Keeps the broker's shovels and federation upstreams in line with their Kubernetes custom resources.
+//! Defines how the shovels and upstreams of `Shovel` and `Federation` resources are declared in the broker, compared
+//! with the spec, and deleted.
 //!
-//! They are declared, compared and deleted as runtime parameters of the cluster.
+//! Both are runtime parameters of the cluster.
 
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Declares, compares and deletes a super stream (a partitioned stream).
+//! Defines how a super stream (a partitioned stream) is declared in the broker, compared with the spec, and deleted.
 //!
 //! Its exchange, partitions and bindings are declared one by one, so that it can grow, and a missing one is recreated.
 //!

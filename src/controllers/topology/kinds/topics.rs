@@ -1,4 +1,4 @@
-//! Manages a Kafka topic in the broker: creates it, compares it with its `Topic` resource, and deletes it.
+//! Defines how the Kafka topic of a `Topic` resource is declared in the broker, compared with the spec, and deleted.
 //!
 //! A topic is created and grown in one step each, so that no producer sees only some of its new partitions. In all else
 //! it is a super stream, with Kafka's layout or with that of a super stream that it has adopted.

@@ -1,6 +1,5 @@
-//! Reconciles a `User` resource with the user account in the broker.
-//!
-//! Declares the account with its tags and limits, compares it with the resource, and deletes it.
+//! Defines how the account of a `User` resource, with its tags and limits, is declared in the broker, compared with the
+//! spec, and deleted.
 
 use serde_json::{Value, json};
 

@@ -1,5 +1,5 @@
-//! Manages a virtual host and its limits in the broker: creates it, compares it with its Kubernetes resource, and
-//! deletes it.
+//! Defines how the virtual host of a `Vhost` resource, with its limits, is declared in the broker, compared with the
+//! spec, and deleted.
 
 use holdfast_admin::percent_encoded;
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! Reports in the cluster's status which queues would become unavailable if an availability zone failed.
+//! Builds the status message that says what would stop if an availability zone failed: queues, or the cluster's
+//! metadata.
 //!
 //! It combines information from all brokers.
 
