@@ -2,7 +2,7 @@
 //! size of each record.
 
 use crate::format::record::RECORD_HEADER_BYTES;
-use crate::indexes::no_scan_map::LargeMap;
+use crate::indexes::large_map_alias::LargeMap;
 use crate::indexes::range_set::RangeSet;
 
 /// The approximate size of a record, in one byte: the binary exponent and three more bits.

@@ -1,7 +1,7 @@
 //! A map keyed by Raft log index and stored in blocks, which is compact and fast when consecutive indexes are added in
 //! ascending order.
 
-use crate::indexes::no_scan_map::LargeMap;
+use crate::indexes::large_map_alias::LargeMap;
 use crate::indexes::range_set::RangeSet;
 
 /// Blocks of 256 indexes, each a sorted list. Empty blocks are dropped.

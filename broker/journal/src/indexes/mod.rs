@@ -9,12 +9,12 @@
 //! | `consecutive_entries` | consecutive entries, handled together |
 //! | `live_set` | the live records of a group, with their sizes |
 //! | `payloads_after_compaction` | the bodies that remain after a compaction |
-//! | `no_scan_map` | a map whose steps are counted in tests |
+//! | `large_map_alias` | a map whose steps are counted in tests |
 
 pub(crate) mod consecutive_entries;
+pub(crate) mod large_map_alias;
 pub(crate) mod live_set;
 pub(crate) mod log_index_map;
-pub(crate) mod no_scan_map;
 pub(crate) mod payloads_after_compaction;
 pub(crate) mod raft_index_set;
 pub(crate) mod range_set;

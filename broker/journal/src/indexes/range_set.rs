@@ -1,6 +1,6 @@
 //! Sets of Raft log indexes, stored as ranges, which is compact and fast for long runs of consecutive indexes.
 
-use crate::indexes::no_scan_map::LargeMap;
+use crate::indexes::large_map_alias::LargeMap;
 
 /// Ascending, disjoint ranges with excluded ends. The live indexes of a long queue are often a single range. Comparing
 /// ten million indexes then costs next to nothing.

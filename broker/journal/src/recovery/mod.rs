@@ -39,7 +39,7 @@ use crate::format::footer::{Footer, is_elsewhere};
 use crate::format::record::{CheckpointMark, Record, corrupt_record};
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name, segment_number};
 use crate::indexes::consecutive_entries::EntryRun;
-use crate::indexes::no_scan_map::LargeMap;
+use crate::indexes::large_map_alias::LargeMap;
 use crate::maintenance::accounting::{Accounting, JOURNAL_KEY};
 use crate::maintenance::keep_orphan_checkpoints;
 use crate::maintenance::task;

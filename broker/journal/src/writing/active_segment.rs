@@ -4,7 +4,7 @@
 use crate::disk::filesystem::{DIRECT_ALIGNMENT, FileSystem, StoredFile};
 use crate::format::footer::FooterBuilder;
 use crate::format::segment::{SealedSegment, SegmentHeader, Stamp, align_up, file_epoch, segment_name};
-use crate::indexes::no_scan_map::LargeMap;
+use crate::indexes::large_map_alias::LargeMap;
 use crate::maintenance::scheduler::Scheduler;
 use crate::maintenance::task::sync_dir;
 use crate::reading::reader::{JournalReader, ReadableSegment};

@@ -11,7 +11,7 @@ use crate::format::record::{
     corrupt_record, indexes_record,
 };
 use crate::format::segment::{SealedSegment, SegmentHeader, align_up, segment_name};
-use crate::indexes::no_scan_map::LargeMap;
+use crate::indexes::large_map_alias::LargeMap;
 use crate::indexes::payloads_after_compaction::KeptBodies;
 use crate::indexes::range_set::RangeSet;
 use crate::maintenance::accounting::Accounting;

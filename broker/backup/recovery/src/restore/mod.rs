@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `backup_coverage` | which members' copies have which groups, and what is wrong with a copy |
 //! | `build_journal` | the bootstrap member's journal, with each group at its place, from intact copies |
-//! | `in_place_reader` | what a restore into a running cluster reads: the metadata, and one queue at a time |
+//! | `read_for_live_restore` | what a restore into a running cluster reads: the metadata, and one queue at a time |
 //! | `from_archive` | the same from an archive: a restore to a point, a standby, some groups for a restore in place, and a failover's lost messages |
 //! | `verify_journal` | reads the new journal again, and compares it with the manifest |
 //!
@@ -29,7 +29,7 @@
 mod backup_coverage;
 mod build_journal;
 mod from_archive;
-mod in_place_reader;
+mod read_for_live_restore;
 mod verify_journal;
 
 use holdfast_machines::meta::{ExpectedMember, NewUser};
@@ -43,7 +43,7 @@ pub use from_archive::{
     ArchiveRestore, ArchivedGroup, ClaimOutcome, Contents, Failover, LostKind, LostQueue, Selection, SourceError,
     Standby, check_bootstrap_member, is_finished, metadata_at, queue_names, read_groups,
 };
-pub use in_place_reader::{OpenCopy, OpenQueue, some_queues};
+pub use read_for_live_restore::{OpenCopy, OpenQueue, some_queues};
 pub use verify_journal::check;
 
 #[derive(Clone, Debug)]

@@ -21,7 +21,7 @@ mod coordinator;
 mod pin_journal_files;
 
 pub use crate::api::backup_barrier::{BarrierReport, BarrierRequest};
-pub use crate::io::backup_file_pinning::{HoldCommand, HoldResult};
+pub use crate::io::backup_pin_types::{HoldCommand, HoldResult};
 pub use crate::peer_protocol::backup_barrier::RaftGroupCut;
 pub(crate) use coordinator::Coordination;
 pub use coordinator::is_hold_name;

@@ -33,8 +33,8 @@ use crate::format::record::{
 };
 use crate::format::segment::SealedSegment;
 use crate::indexes::consecutive_entries::EntryRun;
+use crate::indexes::large_map_alias::LargeMap;
 use crate::indexes::live_set::RecordSize;
-use crate::indexes::no_scan_map::LargeMap;
 use crate::indexes::range_set::RangeSet;
 use crate::types::{Corruption, Incarnation, RaftGroupKey};
 use std::collections::BTreeSet;
